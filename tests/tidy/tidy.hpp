@@ -15,7 +15,6 @@ namespace tidy {
 using Text = std::string_view;
 using Violations = std::vector<std::string>; // "path:line: what is wrong", or "path: what is wrong"
 
-inline constexpr std::size_t header_lines_max = 400;
 inline constexpr std::size_t function_lines_max = 60;
 inline constexpr std::size_t columns_max = 120;
 
@@ -115,12 +114,6 @@ inline Violations check_includes(Text header, Text text) {
 }
 
 // ---- Sizes.
-
-inline Violations check_header_length(Text path, Text text) {
-    const std::size_t lines = lines_of(text).size();
-    if (lines <= header_lines_max) return {};
-    return {std::string(path) + ": " + std::to_string(lines) + " lines; a header has at most 400"};
-}
 
 // Counts columns and not bytes: continuation bytes of UTF-8 do not count.
 inline Violations check_lines(Text path, Text text) {

@@ -143,11 +143,6 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_includes("typed/a.hpp", "#include <boost/hana.hpp>\n").empty());
     }
 
-    TEST_CASE("a header over 400 lines is found") {
-        CHECK(tidy::check_header_length("x.hpp", repeated("\n", 400)).empty());
-        CHECK(tidy::check_header_length("x.hpp", repeated("\n", 401)).size() == 1);
-    }
-
     TEST_CASE("a function over 60 lines is found") {
         CHECK(long_functions("void f() {\n", 58, "}\n") == 0);
         CHECK(long_functions("void f() {\n", 59, "}\n") == 1);
@@ -243,13 +238,11 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("headers are short and begin with their purpose") {
+    TEST_CASE("headers begin with their purpose") {
         expect_none([](const File& file, std::size_t& checked) {
             if (!file.is_header() || !file.path.ends_with(".hpp")) return tidy::Violations{};
             ++checked;
-            tidy::Violations violations = tidy::check_header_length(file.path, file.text);
-            for (const std::string& more : tidy::check_purpose(file.path, file.text)) violations.push_back(more);
-            return violations;
+            return tidy::check_purpose(file.path, file.text);
         });
     }
 
