@@ -11,6 +11,7 @@ import sys
 COLUMNS = 120
 PAGE = r"\bdocs/[\w/-]+\.md\b"
 TYPE = re.compile(r" *(inline )?(namespace|class|struct|union|enum)\b")
+COMMAND = re.compile(r"(@(?:return|retval|param|tparam|throws|note) )?(.*)")
 SECTION = re.compile(r"---- ([^.]*)\.? ?(.*)")  # "// ---- reading" stands above a group of members
 
 
@@ -59,6 +60,7 @@ class Header:
         self.purpose = ""
         self.out = []
         self.comment = []  # the lines above the next declaration
+        self.is_reference = False  # whether that comment is in `///` form, which may use Doxygen's commands
         self.behind = None  # the column of the comment behind the previous line
         self.head = []  # the lines of a declaration that is not complete yet
         self.in_enum = False
@@ -74,13 +76,15 @@ class Header:
             self.body_end = None if ended else self.body_end
             return
         column = re.match(r'([^"/]|"([^"\\]|\\.)*"|/(?!/))*', line).end()
-        code, comment = line[:column].rstrip(), line[column + 3:]
+        is_reference = line.startswith("///", column)
+        code, comment = line[:column].rstrip(), re.sub(r"^//(/<?)? ?", "", line[column:])
         if self.out and self.out[-1].endswith("\\"):  # in a macro
             self.out.append(line)
         elif not code and column < len(line) and column == self.behind:
             self.out.append(f"{line[:column]}///< {markdown(comment)}")
         elif not code and column < len(line):
             self.comment.append(comment)
+            self.is_reference = is_reference
         else:
             self.behind = column if comment else None
             if self.head or code and not re.match(r" *[#}]|(public|protected|private):", code):
@@ -130,6 +134,8 @@ class Header:
     def document(self, indent, condition=""):
         """Writes the comment above a declaration."""
         text = []
+        if self.is_reference:
+            text = [(match[1] or "") + markdown(match[2]) for match in map(COMMAND.match, self.comment)]
         while len(text) < len(self.comment):
             end = (self.comment + [""]).index("", len(text))
             text += paragraph(self.comment[len(text):end], indent) + self.comment[end:end + 1]
