@@ -240,7 +240,7 @@ private:
     [[gnu::noinline]] void write_group(bool last) {
         keep_error(creator_.check_is_current());
         keep_error(pairs_.check_rows(node_));
-        keep_error(Engine::check_batch(pairs_));
+        keep_error(pairs_.check());
         const std::size_t end = last ? pairs_.bytes().size() : last_at_;
         if (error_ || end == 0) return;
         if (in_order_ && !continues_order(end)) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/codec.hpp>
+#include <kvilt/core/range.hpp>
 #include <kvilt/core/record.hpp>
 #include <kvilt/core/row_key.hpp>
 #include <kvilt/core/running_transaction.hpp>
@@ -13,9 +14,31 @@
 
 namespace kvilt {
 
-// Owns copies of its keys and values, in the log's own format. If it writes a key several times the last write wins. A
-// batch may be applied more than once, and reused after clear(). The store checks the sizes when it applies the batch.
-// For one thread at a time.
+[[gnu::cold]] inline std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes) {
+    if (key_bytes > key_bytes_max)
+        return failure(Errc::invalid_argument, "write",
+                       "the key has " + std::to_string(key_bytes) + " bytes, at most 65536 are allowed");
+    return failure(Errc::invalid_argument, "write",
+                   "the value has " + std::to_string(value_bytes) +
+                       " bytes, at most 1 GiB is allowed; split it over several keys");
+}
+
+/// Checks the size limits of one entry.
+///
+/// @retval Errc::invalid_argument The key exceeds 64 KiB or the value exceeds 1 GiB.
+[[gnu::always_inline]] inline Result<void> check_sizes(std::size_t key_bytes, std::size_t value_bytes) {
+    if (key_bytes > key_bytes_max || value_bytes > value_bytes_max) return too_large(key_bytes, value_bytes);
+    return {};
+}
+
+/// A sequence of writes that a store commits atomically.
+///
+/// Owns copies of its keys and values, in the format of the write-ahead log. If it writes a key several times, the last
+/// write wins. A batch may be applied more than once, and reused after clear(). For one thread at a time.
+///
+/// A batch never drops an entry. An entry that exceeds the size limits is stored as a put whose key is one byte too
+/// long. Every backend rejects that key, so the commit fails even if the records have meanwhile been copied to another
+/// batch, a transaction or a bulk load by code that never called check().
 class Batch {
 public:
     template <class K, class V>
@@ -39,7 +62,7 @@ public:
     void clear_records() noexcept {
         bytes_.clear();
         count_ = 0;
-        largest_key_bytes_ = largest_value_bytes_ = 0;
+        rejected_key_bytes_ = rejected_value_bytes_ = 0;
         grows_ = erases_ranges_ = false;
     }
 
@@ -51,8 +74,16 @@ public:
     // The records as LogRecords back to back, in order, without sequences; 8-byte aligned.
     Bytes bytes() const noexcept { return {bytes_.data(), bytes_.size()}; }
 
-    std::size_t largest_key_bytes() const noexcept { return largest_key_bytes_; }
-    std::size_t largest_value_bytes() const noexcept { return largest_value_bytes_; }
+    /// Checks the size limits, which every store does before it applies the batch. Takes constant time.
+    ///
+    /// @retval Errc::invalid_argument A key exceeds 64 KiB, a value exceeds 1 GiB, or the batch exceeds 2 GiB.
+    Result<void> check() const {
+        KVILT_TRY(check_sizes(rejected_key_bytes_, rejected_value_bytes_));
+        if (bytes_.size() <= batch_bytes_max) return {};
+        return failure(Errc::invalid_argument, "write",
+                       "the batch has " + std::to_string(bytes_.size()) +
+                           " bytes, at most 2 GiB are allowed; split it");
+    }
 
     // Visits the records in order.
     template <class Visitor>
@@ -79,6 +110,7 @@ public:
 
     // For the store that applies the batch. In another store, the number of a map would stand for another map.
     Result<void> check_rows(const void* store) const {
+        KVILT_TRY(check_sizes(rejected_key_bytes_, rejected_value_bytes_));
         if (has_row_key_) return refuse_row_key();
         if (maps_of_ == nullptr) return {};
         if (mixes_stores_ || maps_of_ != store)
@@ -87,12 +119,35 @@ public:
         return RunningTransaction::check_none(store, "apply batch", "write through the argument of the function");
     }
 
-    // For the engine: adds a record with its stamp. It does not store an over-long key or value, but remembers its
-    // size, so that applying the batch fails.
+    /// Adds a record with its stamp. If the record exceeds the size limits, the batch can no longer be committed.
     void add(const Record& record) {
-        largest_key_bytes_ = std::max(largest_key_bytes_, record.key.size());
-        largest_value_bytes_ = std::max(largest_value_bytes_, record.cell.value.size());
-        if (record.key.size() > key_bytes_max || record.cell.value.size() > value_bytes_max) return;
+        if (record.key.size() > key_bytes_max || record.cell.value.size() > value_bytes_max) [[unlikely]]
+            return add_oversized(record);
+        append(record);
+    }
+
+private:
+    void add_own(const Record& record) {
+        has_row_key_ |= is_row_key(record.key);
+        add(record);
+    }
+
+    [[gnu::cold, gnu::noinline]] void add_oversized(const Record& record) {
+        const Cell& cell = record.cell;
+        if (cell.kind == Kind::range_tombstone && cell.value.size() <= value_bytes_max) {
+            // A bound may have any length. No key fits between this one and the end of its longest valid prefix.
+            const auto from = prefix(record.key.substr(0, key_bytes_max)).to;
+            if (from && (cell.value.empty() || *from < cell.value)) append({.key = *from, .cell = cell});
+            return;
+        }
+        rejected_key_bytes_ = record.key.size();
+        rejected_value_bytes_ = cell.value.size();
+        std::string key(record.key.substr(0, key_bytes_max));
+        key.resize(key_bytes_max + 1);
+        append({.key = key});
+    }
+
+    void append(const Record& record) {
         const std::size_t at = bytes_.size();
         const std::size_t end = at + LogRecord::bytes_for(record);
         bytes_.resize_and_overwrite(end, [&](char* bytes, std::size_t) noexcept {
@@ -104,16 +159,10 @@ public:
         erases_ranges_ |= record.cell.kind == Kind::range_tombstone;
     }
 
-private:
-    void add_own(const Record& record) {
-        has_row_key_ |= is_row_key(record.key);
-        add(record);
-    }
-
     std::string bytes_; // aligned to 16: a record is too long for the string object itself, and operator new aligns
     std::size_t count_ = 0;
-    std::size_t largest_key_bytes_ = 0;
-    std::size_t largest_value_bytes_ = 0;
+    std::size_t rejected_key_bytes_ = 0; // sizes of the last oversized entry, for the error message
+    std::size_t rejected_value_bytes_ = 0;
     bool grows_ = false;
     bool erases_ranges_ = false;
     bool has_row_key_ = false; // put() or erase() got a key that belongs to a map

@@ -14,7 +14,7 @@ namespace kvilt::engine {
 template <class P, class Condition>
     requires std::invocable<Condition&>
 Result<bool> apply_if(Engine<P>& engine, Condition&& holds, const Batch& batch, const WriteOptions& options) {
-    KVILT_TRY(Engine<P>::check_batch(batch));
+    KVILT_TRY(batch.check());
     KVILT_TRY(Engine<P>::check_sync(options));
     if constexpr (P::erases_ranges && P::on_disk)
         if (batch.erases_ranges()) KVILT_TRY(begin_range_tombstones(engine.state()));

@@ -70,7 +70,7 @@ public:
     }
 
     Result<void> apply(const Batch& batch, const WriteOptions& options) {
-        KVILT_TRY(check_batch(batch));
+        KVILT_TRY(batch.check());
         if (batch.empty()) return {};
         if constexpr (P::erases_ranges && P::on_disk)
             if (batch.erases_ranges()) KVILT_TRY(begin_range_tombstones(*state_));
@@ -282,15 +282,6 @@ public:
             return options.sync || state_->options.log.sync == Sync::every_write;
         else
             return options.sync;
-    }
-
-    static Result<void> check_batch(const Batch& batch) {
-        KVILT_TRY(check_sizes(batch.largest_key_bytes(), batch.largest_value_bytes()));
-        if (batch.bytes().size() > batch_bytes_max)
-            return failure(Errc::invalid_argument, "write",
-                           "the batch has " + std::to_string(batch.bytes().size()) +
-                               " bytes, at most 2 GiB are allowed; split it");
-        return {};
     }
 
     static Result<void> check_sync(const WriteOptions& options) {

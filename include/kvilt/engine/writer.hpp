@@ -13,19 +13,6 @@
 
 namespace kvilt::engine {
 
-[[gnu::cold]] inline std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes) {
-    if (key_bytes > key_bytes_max)
-        return failure(Errc::invalid_argument, "write",
-                       "the key has " + std::to_string(key_bytes) + " bytes, at most 65536 are allowed");
-    return failure(Errc::invalid_argument, "write",
-                   "the value has " + std::to_string(value_bytes) +
-                       " bytes, at most 1 GiB is allowed; split it over several keys");
-}
-[[gnu::always_inline]] inline Result<void> check_sizes(std::size_t key_bytes, std::size_t value_bytes) {
-    if (key_bytes > key_bytes_max || value_bytes > value_bytes_max) return too_large(key_bytes, value_bytes);
-    return {};
-}
-
 // The caller holds the writer lock. The functions that each write calls are always inlined: in a file with several
 // stores the compiler would otherwise run out of its budget for inlining.
 template <class P>

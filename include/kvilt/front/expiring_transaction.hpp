@@ -59,6 +59,7 @@ public:
         return {};
     }
     Result<void> apply(const Batch& batch, const WriteOptions& = {}) {
+        KVILT_TRY(batch.check());
         batch.for_each([this](const LogRecord& record) {
             write(record.key(), record.kind() == Kind::put ? std::optional(record.value()) : std::nullopt,
                   DeadlineStamp::read(record.cell()));

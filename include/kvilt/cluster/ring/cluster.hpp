@@ -125,7 +125,7 @@ public:
     }
     template <class See = IgnoredCell> // called with the written cell
     Result<WriteSummary> write(const WriteRequest& request, NodeId via, See see = {}) {
-        KVILT_TRY(engine::check_sizes(request.key.size(), request.value.size()));
+        KVILT_TRY(check_sizes(request.key.size(), request.value.size()));
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
         bool must_prune = false;
         const auto write_once = [&](Coordinator& coordinator) -> Result<WriteSummary> {

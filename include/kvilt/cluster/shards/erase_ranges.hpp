@@ -126,6 +126,7 @@ auto engines_of(const Node& node) {
 template <class Node, class P>
 Result<void> erase_ranges(Node& node, const std::vector<engine::Engine<P>*>& engines, const Batch& ranges,
                           const WriteOptions& options) {
+    KVILT_TRY(ranges.check());
     if constexpr (P::ordered) {
         KVILT_TRY_ASSIGN(erased, (RangeEraser<Node, P>(node, engines, ranges).erase(options)));
         if (erased) return {};

@@ -88,7 +88,7 @@ public:
     }
 
     Result<void> apply(const Batch& batch, const WriteOptions& options) {
-        KVILT_TRY(Engine::check_batch(batch));
+        KVILT_TRY(batch.check());
         KVILT_TRY(Engine::check_sync(options));
         KVILT_TRY(begin_range_tombstones(batch));
         std::vector<Part> parts = split(batch);
@@ -108,7 +108,7 @@ public:
     template <class Condition>
     Result<bool> commit_if(std::vector<std::size_t> read, Condition&& holds, const Batch& batch,
                            const WriteOptions& options) {
-        KVILT_TRY(Engine::check_batch(batch));
+        KVILT_TRY(batch.check());
         KVILT_TRY(Engine::check_sync(options));
         KVILT_TRY(begin_range_tombstones(batch));
         const std::vector<Part> parts = split(batch);

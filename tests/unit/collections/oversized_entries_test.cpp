@@ -1,0 +1,82 @@
+// An entry that exceeds the size limits fails its whole commit, whichever way it takes into the store.
+#include <kvilt/bulk_load.hpp>
+#include <kvilt/env/memory.hpp>
+#include <kvilt/log/mapped.hpp>
+#include <kvilt/map.hpp>
+#include <kvilt/store.hpp>
+#include <kvilt/table.hpp>
+#include <kvilt/table/lsm.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <doctest/doctest.h>
+
+#include <string>
+
+using namespace kvilt;
+
+namespace {
+
+using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+
+struct User {
+    int id = 0;
+    std::string email{};
+};
+using Users = Table<User, PrimaryKey<&User::id>, UniqueIndex<&User::email>>;
+
+const std::string too_long(70'000, 'a');
+
+} // namespace
+
+TEST_CASE("a batch with an oversized key fails, also after its records were copied") {
+    MemoryWorld world;
+    auto store = Tree::open("store", {}, world.environment()).value();
+    Batch batch;
+    batch.put("short", "1");
+    SUBCASE("put") { batch.put(too_long, "2"); }
+    SUBCASE("erase") { batch.erase(too_long); }
+    CHECK(batch.count() == 2);
+    CHECK(store.apply(batch).error().subject == "the key has 70000 bytes, at most 65536 are allowed");
+
+    Batch copy;
+    batch.for_each([&](const LogRecord& record) { copy.add(record.record()); });
+    CHECK(store.apply(copy).error() == Errc::invalid_argument);
+
+    BulkLoad load(store);
+    load.add(batch);
+    CHECK(load.commit().error() == Errc::invalid_argument);
+    CHECK(!store.get("short").value());
+
+    batch.clear();
+    batch.put("short", "1");
+    CHECK(store.apply(batch));
+}
+
+TEST_CASE("a row whose index entry is oversized is never written") {
+    MemoryWorld world;
+    auto store = Tree::open("store", {}, world.environment()).value();
+    auto users = Users::open(store, "users").value();
+    const User user{1, too_long};
+    CHECK(users.put(user).error() == Errc::invalid_argument);
+    CHECK(transact(store, [&](auto& t) { t.put(users, user); }).error() == Errc::invalid_argument);
+    {
+        BulkLoad load(store);
+        load.put(users, user);
+        CHECK(load.commit().error() == Errc::invalid_argument);
+    }
+    CHECK(users.verify().value() == 0);
+}
+
+TEST_CASE("the bounds of an erased range may be longer than a key") {
+    MemoryWorld world;
+    auto store = Tree::open("store", {}, world.environment()).value();
+    const std::string below(key_bytes_max, 'a');
+    const std::string above = below.substr(1) + 'b';
+    store.put(below, "").value();
+    store.put(above, "").value();
+    store.erase_range(prefix(too_long)).value();
+    CHECK(store.get(above).value());
+    store.erase_range(from(too_long)).value();
+    CHECK(store.get(below).value());
+    CHECK(!store.get(above).value());
+}
