@@ -19,6 +19,7 @@ namespace detail {
 // The calls of a scan and of a store, on bytes.
 struct AnyCursor {
     virtual ~AnyCursor() = default;
+    virtual bool is_open() const = 0;
     virtual bool next() = 0;
     virtual void reverse() = 0;
     virtual Bytes key() const = 0;
@@ -43,6 +44,7 @@ template <class Cursor>
 class CursorOf final : public AnyCursor {
 public:
     explicit CursorOf(Cursor cursor) : cursor_(std::move(cursor)) {}
+    bool is_open() const override { return cursor_.is_open(); }
     bool next() override { return cursor_.next(); }
     void reverse() override { cursor_.reverse(); }
     Bytes key() const override { return cursor_.key(); }
@@ -173,6 +175,7 @@ public:
 
 private:
     struct Cursor {
+        bool is_open() const { return cursor->is_open(); }
         bool next() { return cursor->next(); }
         void reverse() { cursor->reverse(); }
         Bytes key() const { return cursor->key(); }

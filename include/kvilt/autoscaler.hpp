@@ -74,18 +74,20 @@ struct ScalingReport {
 };
 
 // Call step() at even intervals, such as once a minute: from a thread of your own, or between requests. S is the type
-// of the store, which must outlive this object. For one thread at a time; the store may be in use meanwhile.
+// of the store, which may be moved. For one thread at a time; the store may be in use meanwhile. Once the store is
+// closed or destroyed, step() fails with Errc::closed.
 template <class S>
 class Autoscaler {
 public:
     // Throws kvilt::Exception if an option makes no sense.
     Autoscaler(S& store, AutoscalerOptions options)
-        : store_(&store), options_(checked(std::move(options)).value()), rule_(options_),
+        : store_(detail::NodeAccess::borrow(store)), options_(checked(std::move(options)).value()), rule_(options_),
           last_(store.cluster().load()) {}
 
     // Measures, and lets nodes join or leave if the traffic asks for it; this moves their share of the data, in this
     // call. Errc::unavailable: a node is down, so that no other one can join or leave. A later step goes on.
-    [[nodiscard]] Result<ScalingReport> step() {
+    [[nodiscard]] OwningResult<ScalingReport> step() {
+        KVILT_TRY(store_.check());
         auto cluster = store_->cluster();
         RingLoad load = cluster.load();
         ScalingReport report{.requests_s = rate(last_, load)};
@@ -127,7 +129,7 @@ private:
                static_cast<double>(to.time_us - from.time_us);
     }
 
-    S* store_;
+    detail::Lease<S> store_;
     AutoscalerOptions options_;
     ScalingRule rule_;
     RingLoad last_;

@@ -66,7 +66,7 @@ public:
     }
 
     // Returns all backups, the oldest first.
-    [[nodiscard]] Result<std::vector<Backup>> list() const {
+    [[nodiscard]] OwningResult<std::vector<Backup>> list() const {
         KVILT_TRY_ASSIGN(places, find());
         std::vector<Backup> backups;
         for (const Place& one : places) backups.push_back(describe(one));

@@ -6,7 +6,7 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/engine/install_run.hpp>
 #include <kvilt/env/executor.hpp>
-#include <kvilt/env/fork_guard.hpp>
+#include <kvilt/env/lifetime.hpp>
 #include <kvilt/table/bulk_run.hpp>
 #include <kvilt/table/sort_records.hpp>
 
@@ -86,7 +86,8 @@ struct BulkRunOf<engine::Engine<P>> {
 // Cost: pairs that come in the order of their keys are written once, and take little memory; others are written twice.
 // If the store has threads::Many, a thread of its own writes half of these. Other threads may use the store meanwhile;
 // during commit() their writes wait for some milliseconds.
-// Lifetime: destroy it before you close or destroy the store. You may move the store.
+// Lifetime: the store may be moved. Closing or destroying it drops the load, which then fails with Errc::closed.
+// Exceptions: if a call throws, for example std::bad_alloc or from a codec, the load fails, and commit() says so.
 // Threads: one at a time. Several threads may each have a BulkLoad of the same store.
 template <class S>
 class BulkLoad : detail::CanBulkLoad<S> {
@@ -101,7 +102,8 @@ public:
           group_bytes_(std::min(group_bytes_max_, ordered_bytes)) {
         keep_error(detail::NodeAccess::check(store));
         if (error_) return;
-        node_ = &detail::NodeAccess::node(store);
+        node_ = detail::NodeAccess::ref(store);
+        abandoner_ = {node_.lifetime(), [this] { return Abandoner{*this}; }};
         for (std::size_t shard = 0; shard < collections::shard_count(*node_); ++shard) {
             auto& state = detail::engine_of(*node_, shard).state();
             keep_error(state.health.check_writable());
@@ -136,16 +138,20 @@ public:
             static_assert(!S::template has<Capability::sharded>,
                           "kvilt: over shards a bulk load is not atomic, and rows could miss index entries. Load the "
                           "rows into a table without indexes, then open it with them, which builds them.");
-            use_indexed(table.row_prefix());
-            add_one([&] { table.load_in(pairs_, row); });
+            add_one([&] {
+                use_indexed(table.row_prefix());
+                if (!error_) table.load_in(pairs_, row);
+            });
         }
     }
     template <class Key, class Value, class S_ = S>
         requires(S::template has<Capability::expires>)
     void put(const Key& key, const Value& value, const typename S_::PutOptions& options) {
-        const KeyBytes<Key> bytes(key);
-        keep_error(check_no_row_key(bytes));
-        add_one([&] { keep_error(node_->add_to(pairs_, bytes, ValueBytes<Value>(value), options)); });
+        add_one([&] {
+            const KeyBytes<Key> bytes(key);
+            keep_error(check_no_row_key(bytes));
+            if (!error_) keep_error(node_->add_to(pairs_, bytes, ValueBytes<Value>(value), options));
+        });
     }
     template <class Map, class Key = typename Map::KeyType, class S_ = S>
         requires(S::template has<Capability::expires>)
@@ -156,36 +162,43 @@ public:
 
     // Adds the puts of a batch. Errc::invalid_argument: it also erases something.
     void add(const Batch& batch) {
-        keep_error(batch.check_rows(node_));
+        add_one([&] { keep_error(batch.check_rows(node_.get())); });
         bool has_deadlines = false;
         batch.for_each([&](const LogRecord& record) { has_deadlines = has_deadlines || !record.stamp().empty(); });
-        if (has_deadlines && !error_) begin_deadlines();
+        if (has_deadlines) add_one([&] { begin_deadlines(); });
         batch.for_each([&](const LogRecord& record) {
-            if (record.kind() != Kind::put)
-                keep_error(failure(Errc::invalid_argument, "bulk load", "it only adds: erase before or afterwards"));
-            add_one([&] { pairs_.add(record.record()); });
+            add_one([&] {
+                if (record.kind() == Kind::put)
+                    pairs_.add(record.record());
+                else
+                    keep_error(
+                        failure(Errc::invalid_argument, "bulk load", "it only adds: erase before or afterwards"));
+            });
         });
     }
 
     // The first error so far, for programs that want to stop early.
-    [[nodiscard]] Result<void> status() const { return error_ ? std::unexpected(*error_) : Result<void>(); }
+    [[nodiscard]] Result<void> status() const {
+        if (error_) return std::unexpected(*error_);
+        return interrupted_ ? interruption() : node_.check();
+    }
 
     // Adds all pairs to the store. When it returns they survive power loss, and so does all that was written before.
     // The object can do nothing more. Errc::full: the device has no room; the store is as before.
     // In a store with shards, each shard gets its pairs at one moment. An error or a crash during this call may leave
     // some shards without theirs: then load again.
     [[nodiscard]] Result<void> commit() {
+        keep_error(status());
+        interrupted_ = true; // if the rest throws, the store may have only some of the files, or none
         keep_error(guard_.check(node_));
         if (creator_.is_current()) {
-            if (interrupted_) keep_error(interruption());
             if (!error_) write_group(true);
-            interrupted_ = true; // if the rest throws, the store may have only some of the files, or none
             worker_.reset();
-            wait_for_worker();
+            if (!error_) wait_for_worker();
             if (!error_) keep_error(install());
-            interrupted_ = false;
             runs_.clear();
         }
+        interrupted_ = false;
         auto result = status();
         if (!error_)
             error_ = Error{Errc::invalid_argument, 0, "bulk load", "it was committed already: begin another one"};
@@ -204,6 +217,15 @@ private:
         bool one_value = false;            // for each key
         bool in_order = false;             // behind the group before, whose run it continues
         bool begun = false;                // the worker has begun to write it
+    };
+
+    // Stops the worker and removes the files of the load before the store is closed.
+    struct Abandoner {
+        BulkLoad& load;
+        ~Abandoner() {
+            load.worker_.reset();
+            load.runs_.clear();
+        }
     };
 
     static Result<void> interruption() {
@@ -225,21 +247,25 @@ private:
         }
     }
 
+    // Every addition goes through here. After an exception, any part of the pair or of its group may be missing, so
+    // interrupted_ stays set for good.
     template <class Add>
     [[gnu::always_inline]] void add_one(Add add) {
-        if (error_) return;
+        if (error_ || interrupted_ || !node_.is_open()) return;
+        interrupted_ = true;
         const std::size_t before = pairs_.bytes().size();
         add();
         if (pairs_.bytes().size() != before) last_at_ = before;
         if (pairs_.bytes().size() >= group_bytes_) [[unlikely]]
             write_group(false);
+        interrupted_ = false;
     }
 
     // Writes the collected pairs, or lets the worker do it if that is idle. Unless they are the last ones, the last
     // pair waits for the next group: that may begin with the same key.
     [[gnu::noinline]] void write_group(bool last) {
         keep_error(creator_.check_is_current());
-        keep_error(pairs_.check_rows(node_));
+        keep_error(pairs_.check_rows(node_.get()));
         keep_error(pairs_.check());
         const std::size_t end = last ? pairs_.bytes().size() : last_at_;
         if (error_ || end == 0) return;
@@ -256,14 +282,12 @@ private:
         Group group{.end = end, .one_value = !absent_.empty(), .in_order = in_order_};
         for (std::size_t shard = 0; shard < runs_.size(); ++shard)
             group.sequences.push_back(runs_[shard]->next_sequence(published(shard), last));
-        interrupted_ = true; // if this throws, pairs are lost
         std::swap(group.pairs, pairs_);
         if (!error_ && (last || !hand_over(group))) keep_error(write(group));
         std::swap(group.pairs, pairs_);
         pairs_.clear_records();
         waiting.for_each([&](const LogRecord& record) { pairs_.add(record.record()); });
         last_at_ = 0;
-        interrupted_ = false;
     }
 
     static const LogRecord* record_at(const Batch& batch, std::size_t at) noexcept {
@@ -377,7 +401,7 @@ private:
             return 0;
     }
 
-    Node* node_ = nullptr;
+    detail::NodeRef<Node> node_{};
     std::size_t group_bytes_max_;
     std::size_t group_bytes_;                  // of the next group
     std::vector<std::unique_ptr<Run>> runs_{}; // one for each shard
@@ -394,7 +418,8 @@ private:
     [[no_unique_address]] typename Threads::Mutex handing_{}; // guards the next two; held while the worker writes
     Group handed_{};                                          // is written if `end` is 0
     std::optional<Error> handed_error_{};
-    std::unique_ptr<Worker> worker_{}; // the last member: it uses the others
+    std::unique_ptr<Worker> worker_{}; // uses the members above
+    detail::Lease<Abandoner> abandoner_{};
 };
 
 } // namespace kvilt

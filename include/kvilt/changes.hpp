@@ -67,7 +67,7 @@ private:
     }
 
     std::vector<LogPosition> ends_; // read before the snapshot is taken
-    Snapshot<Node, false> snapshot_;
+    ReadPoint<Node> snapshot_;
     std::vector<engine::HistoryPosition> positions_{};
 };
 
@@ -82,14 +82,15 @@ template <class S>
 [[nodiscard]] Result<typename detail::CanBeFollowed<S>::Feed> follow(S& store, Bytes position = {}) {
     using Feed = typename detail::CanBeFollowed<S>::Feed;
     KVILT_TRY(detail::NodeAccess::check(store));
-    auto& node = detail::NodeAccess::node(store);
+    const auto ref = detail::NodeAccess::ref(store);
+    auto& node = *ref;
     if (!position.empty()) {
         KVILT_TRY_ASSIGN(positions, cluster::decode_positions(position, cluster::states_of(node).size()));
-        return Feed::open(node, positions);
+        return Feed::open(ref, positions);
     }
     const detail::FollowedMoment moment(node);
     KVILT_TRY(node.sync());
-    return Feed::open(node, moment.positions());
+    return Feed::open(ref, moment.positions());
 }
 
 // Copies the present content of a store, and returns the feed of what comes after it. Calls use(const Commit&) with
@@ -104,7 +105,8 @@ template <class S, class Use>
     constexpr std::size_t part_bytes = 256_KiB;
     using Feed = typename detail::CanBeFollowed<S>::Feed;
     KVILT_TRY(detail::NodeAccess::check(store));
-    auto& node = detail::NodeAccess::node(store);
+    const auto ref = detail::NodeAccess::ref(store);
+    auto& node = *ref;
     const detail::FollowedMoment moment(node);
     KVILT_TRY(node.sync());
     Batch records;
@@ -117,7 +119,7 @@ template <class S, class Use>
         KVILT_TRY(rows.status());
     }
     KVILT_TRY(pass_on(records, cluster::encode_positions(moment.positions()), use));
-    return Feed::open(node, moment.positions());
+    return Feed::open(ref, moment.positions());
 }
 
 // Makes the changes of a commit in another store, all or nothing, and keeps the position under `position_key` there:
@@ -126,6 +128,7 @@ template <class S, class Use>
 // those that were added.
 template <class S, class Key>
 [[nodiscard]] Result<void> apply(S& copy, const Commit& commit, const Key& position_key) {
+    KVILT_TRY(detail::NodeAccess::check(copy));
     if (commit.has_deadlines()) {
         if constexpr (S::template has<Capability::expires>)
             KVILT_TRY(detail::NodeAccess::node(copy).deadline_of({.expires_in = std::chrono::microseconds::max()}));

@@ -35,15 +35,23 @@ struct CanBeCopied {
 template <class From, class To>
 class CopyInParts : CanBeCopied<From> {
 public:
-    CopyInParts(From& from, To& to, const CopyOptions& options) : from_(from), to_(to), options_(options) {}
+    CopyInParts(From& from, To& to, const CopyOptions& options)
+        : from_(NodeAccess::borrow(from)), to_(NodeAccess::borrow(to)), options_(options) {}
+
+    // Errc::closed: one of the stores was closed, or belongs to the parent process.
+    Result<void> check() const {
+        KVILT_TRY(from_.check());
+        KVILT_TRY(to_.check());
+        KVILT_TRY(NodeAccess::check(*from_));
+        return NodeAccess::check(*to_);
+    }
 
     // Reads where an earlier attempt has stopped. If there was none, calls begin(), which returns the position in the
     // changes of the source, before anything is written to the target.
     template <class Begin>
     Result<void> resume(const char* kind, Begin begin) {
-        KVILT_TRY(NodeAccess::check(from_));
-        KVILT_TRY(NodeAccess::check(to_));
-        collections::CopyTarget<To> target(to_);
+        KVILT_TRY(check());
+        collections::CopyTarget<To> target(*to_);
         KVILT_TRY_ASSIGN(known, target.find_state(kind));
         if (known) {
             state = std::move(*known);
@@ -59,7 +67,7 @@ public:
         constexpr std::size_t keys_max = 256;
         std::vector<std::string> keys;
         const auto copy_keys = [&]() -> Result<void> {
-            KVILT_TRY_ASSIGN(values, collections::read_present(from_, keys));
+            KVILT_TRY_ASSIGN(values, collections::read_present(*from_, keys));
             Batch records;
             for (std::size_t n = 0; n < keys.size(); ++n) {
                 if (!values[n].value) continue; // it has expired
@@ -72,7 +80,7 @@ public:
         };
         state.pairs = state.bytes = 0;
         Result<void> copied;
-        KVILT_TRY(collections::StoreKeys<From>::visit(from_, {}, [&](Bytes key) {
+        KVILT_TRY(collections::StoreKeys<From>::visit(*from_, {}, [&](Bytes key) {
             if (key != collections::copy_state_key) keys.emplace_back(key);
             if (keys.size() == keys_max) copied = copy_keys();
             return copied ? Visit::more : Visit::stop;
@@ -85,27 +93,27 @@ public:
 
     Result<void> copy_part() {
         Batch records;
-        KVILT_TRY(collections::read_part(from_, state, records, options_.memory_bytes_max));
+        KVILT_TRY(collections::read_part(*from_, state, records, options_.memory_bytes_max));
         return write(records);
     }
     Result<void> write(Batch& records) {
-        KVILT_TRY(collections::CopyTarget<To>(to_).write(records, state));
+        KVILT_TRY(collections::CopyTarget<To>(*to_).write(records, state));
         if (options_.on_progress) options_.on_progress(progress());
-        return {};
+        return check(); // on_progress may have closed a store
     }
 
-    Result<void> make_durable() { return collections::CopyTarget<To>(to_).make_durable(); }
-    Result<void> finish() { return collections::CopyTarget<To>(to_).finish(state); }
+    Result<void> make_durable() { return collections::CopyTarget<To>(*to_).make_durable(); }
+    Result<void> finish() { return collections::CopyTarget<To>(*to_).finish(state); }
 
     CopyProgress progress() const { return {state.pairs, state.bytes, state.changes}; }
-    From& from() const noexcept { return from_; }
+    From& from() const { return *from_; }
     std::size_t memory_bytes_max() const noexcept { return options_.memory_bytes_max; }
 
     collections::CopyState state{};
 
 private:
-    From& from_;
-    To& to_;
+    Lease<From> from_;
+    Lease<To> to_;
     CopyOptions options_;
 };
 
@@ -136,7 +144,7 @@ template <class From, class To>
 // Copies a store while the program writes to it, and follows its changes until the program goes on with the other one.
 // `from` needs a change feed, as for follow(). Until finish(), only this object may write to `to`. After an error or a
 // crash, call it again, or make a new one: it goes on where it has stopped.
-// Threads: one at a time. The stores must outlive it.
+// Threads: one at a time. The stores may be moved. Once one is closed or destroyed, calls fail with Errc::closed.
 template <class From, class To>
 class LiveCopy {
     using Feed = typename decltype(follow(std::declval<From&>()))::value_type;
@@ -172,7 +180,7 @@ public:
 private:
     // After an error or an exception, the target alone knows what is copied.
     Result<void> begin() {
-        if (std::exchange(ready_, false)) return {};
+        if (std::exchange(ready_, false)) return parts_.check();
         feed_.reset();
         KVILT_TRY(parts_.resume("live copy", [this]() -> Result<std::string> {
             KVILT_TRY_ASSIGN(feed, follow(parts_.from()));

@@ -21,7 +21,7 @@ namespace kvilt {
 // Writes to two stores, and copies to the second one what was there before. Reads come from the first one.
 // A write succeeds if the first store has it. If the second one cannot be reached, copy() and finish() write again.
 // Threads: any thread may call put(), erase(), put_if_absent() and compare_and_set(), if both stores allow that, while
-// one calls copy(). Both stores must outlive this object.
+// one calls copy(). Both stores may be moved. Once one is closed or destroyed, calls fail with Errc::closed.
 template <class From, class To>
 class DualStore : collections::CanWriteToBoth<From, To>, public detail::SingleKeyCalls<DualStore<From, To>> {
     using Node = collections::DualNode<From, To>;
@@ -62,23 +62,44 @@ private:
     template <class A, class B>
     friend Result<DualStore<A, B>> write_to_both(A& from, B& to);
 
-    explicit DualStore(std::unique_ptr<Node> node) : node_(std::move(node)) {}
+    // Ends the lifetime of this store's handles when it is destroyed.
+    struct EndsHandles {
+        std::shared_ptr<detail::Lifetime> lifetime;
+        ~EndsHandles() { lifetime->end(); }
+    };
 
-    Result<void> check_not_forked() const {
-        if (node_ != nullptr) [[likely]]
-            return node_->check();
-        return failure(Errc::closed, "use store", "the store was moved from");
+    DualStore(detail::Lease<From> from, detail::Lease<To> to, std::unique_ptr<Node> node)
+        : from_(std::move(from)), to_(std::move(to)), node_(std::move(node)), ends_with_from_(ends_with(*from_)),
+          ends_with_to_(ends_with(*to_)) {}
+
+    template <class S>
+    detail::Lease<EndsHandles> ends_with(S& store) const {
+        return {detail::NodeAccess::ref(store).lifetime(), [this] { return EndsHandles{node_.lifetime()}; }};
     }
 
-    std::unique_ptr<Node> node_;
+    Result<void> check_not_forked() const {
+        KVILT_TRY(from_.check());
+        KVILT_TRY(to_.check());
+        return node_->check();
+    }
+
+    detail::Lease<From> from_; // the node refers to these two
+    detail::Lease<To> to_;
+    detail::NodeOwner<Node> node_;
+    detail::Lease<EndsHandles> ends_with_from_;
+    detail::Lease<EndsHandles> ends_with_to_;
 };
 
 // From now on, write only through the returned object: in all threads and programs that write to `from`. `to` must be
 // empty, or have been written by such an object. Errc::exists: it has other keys.
 template <class From, class To>
 [[nodiscard]] Result<DualStore<From, To>> write_to_both(From& from, To& to) {
-    KVILT_TRY_ASSIGN(node, (collections::DualNode<From, To>::open(from, to)));
-    return DualStore<From, To>(std::move(node));
+    KVILT_TRY(detail::NodeAccess::check(from));
+    KVILT_TRY(detail::NodeAccess::check(to));
+    auto first = detail::NodeAccess::borrow(from);
+    auto second = detail::NodeAccess::borrow(to);
+    KVILT_TRY_ASSIGN(node, (collections::DualNode<From, To>::open(*first, *second)));
+    return DualStore<From, To>(std::move(first), std::move(second), std::move(node));
 }
 
 } // namespace kvilt

@@ -57,7 +57,7 @@ struct CanBeFollowed<RemoteStore<remote::Etcd>> {
     KVILT_TRY(detail::NodeAccess::check(store));
     const remote::etcd::Node& node = detail::NodeAccess::node(store);
     KVILT_TRY_ASSIGN(seen, position.empty() ? node.keys().present() : remote::etcd::ChangeFeed::decode(position));
-    return remote::etcd::ChangeFeed::open(node, seen);
+    return remote::etcd::ChangeFeed::open(detail::NodeAccess::ref(store), seen);
 }
 
 // Copies the present content of a store, and returns the feed of what comes after it. Calls use(const Commit&) with
@@ -77,7 +77,7 @@ template <class Use>
     }
     KVILT_TRY(rows.status());
     KVILT_TRY(pass_on(records, remote::etcd::ChangeFeed::encode(seen), use));
-    return remote::etcd::ChangeFeed::open(node, seen);
+    return remote::etcd::ChangeFeed::open(detail::NodeAccess::ref(store), seen);
 }
 
 } // namespace kvilt

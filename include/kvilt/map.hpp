@@ -12,7 +12,7 @@ namespace kvilt {
 
 // The names of all maps of a store, sorted.
 template <class S>
-[[nodiscard]] Result<std::vector<std::string>> map_names(S& store) {
+[[nodiscard]] OwningResult<std::vector<std::string>> map_names(S& store) {
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
     return catalogue.names("map");
 }

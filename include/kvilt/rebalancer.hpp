@@ -59,18 +59,20 @@ inline void divide_load(std::span<const std::string> sample, double requests, do
 } // namespace detail
 
 // Call step() at even intervals, such as once a minute: from a thread of your own, or between requests. S is the type
-// of the store, which must outlive this object. For one thread at a time; the store may be in use meanwhile.
+// of the store, which may be moved. For one thread at a time; the store may be in use meanwhile. Once the store is
+// closed or destroyed, step() fails with Errc::closed.
 template <class S>
 class Rebalancer {
 public:
     explicit Rebalancer(S& store, const RebalancerOptions& options = {})
-        : store_(&store), options_(options), last_(store.cluster().load()) {
+        : store_(detail::NodeAccess::borrow(store)), options_(options), last_(store.cluster().load()) {
         if constexpr (splits) cluster().load_meter().keep_keys();
     }
 
     // Measures, splits shards, and lets nodes exchange some; this moves their data, in this call. After a split, the
     // next step decides who should have the parts. Errc::unavailable: a node is down. A later step goes on.
-    [[nodiscard]] Result<RebalancingReport> step() {
+    [[nodiscard]] OwningResult<RebalancingReport> step() {
+        KVILT_TRY(store_.check());
         const std::vector<double> requests = measure();
         KVILT_TRY(store_->cluster().continue_moves());
         cluster::LoadPlan plan = make_plan(requests);
@@ -227,7 +229,7 @@ private:
         return bytes;
     }
 
-    S* store_;
+    detail::Lease<S> store_;
     RebalancerOptions options_;
     RingLoad last_;
     std::vector<unsigned> hot_steps_{}; // in a row, by shard

@@ -8,7 +8,7 @@
 #include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/engine/engine.hpp>
-#include <kvilt/env/fork_guard.hpp>
+#include <kvilt/env/lifetime.hpp>
 #include <kvilt/front/backend.hpp>
 #include <kvilt/front/erase_range.hpp>
 #include <kvilt/front/snapshot.hpp>
@@ -42,7 +42,8 @@ struct MoreCalls {}; // what a store has because of its conflict policy: see <kv
 
 // A key-value store made of six policies. It contains the code of these policies and nothing else. Move-only.
 // Keys have at most 64 KiB, values at most 1 GiB; both may contain any bytes. Codecs convert other types (typed/).
-// Lifetime: calls keep no references to their arguments. Destroy snapshots and scans before their store is closed.
+// Lifetime: calls keep no references to their arguments. Maps, tables, scans, snapshots and other handles stay valid
+// when the store is moved. They may outlive it: their calls then fail with Errc::closed.
 // Threads: with threads::Many any thread may call any member, except close(), moves and the destructor.
 // Errors: see docs/errors.md. After a failed write to the log the store is read-only until resume() succeeds.
 // Collections with a name and types of their own: see <kvilt/map.hpp>. Transactions: see <kvilt/transaction.hpp>.
@@ -76,13 +77,13 @@ public:
     // Creates a store in memory. Throws kvilt::Exception if an option is invalid; open() returns that error instead.
     explicit Store(const Options& options = {})
         requires(!on_disk)
-        : node_(make(options).value().release()) {}
+        : node_(make(options).value()) {}
 
     [[nodiscard]] static Result<Store> open(const Options& options = {})
         requires(!on_disk)
     {
         KVILT_TRY_ASSIGN(node, make(options));
-        return Store(std::move(node));
+        return Store(Owner(std::move(node)));
     }
 
     // Opens the store in `directory`, or creates one if there is none. `environment` must outlive the store. Errc:
@@ -92,7 +93,7 @@ public:
         requires on_disk
     {
         KVILT_TRY_ASSIGN(node, make(options, directory, environment));
-        return Store(std::move(node));
+        return Store(Owner(std::move(node)));
     }
 
     // ---- writing
@@ -158,12 +159,12 @@ public:
 
     // Returns what get() returns for each key, in order, but faster. To read keys as of one moment, use a snapshot.
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::vector<std::optional<Value>>> get_many(std::span<const Key> keys) const {
+    [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(std::span<const Key> keys) const {
         KVILT_TRY(check_usable());
         return read_values<Value>(*node_, keys);
     }
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::vector<std::optional<Value>>> get_many(std::initializer_list<Key> keys) const {
+    [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(std::initializer_list<Key> keys) const {
         return get_many<Value>(std::span<const Key>(keys.begin(), keys.size()));
     }
 
@@ -192,7 +193,8 @@ public:
         requires(has<Capability::ordered_keys>) && (has<Capability::ordered_placement>)
     {
         check_usable().value();
-        return ScanRange<typename Node::ScanCursor, Key, Value>(Chosen::scan(*node_, std::move(range), options));
+        return detail::make_scan_range<Key, Value>(node_.lifetime(),
+                                                   [&] { return Chosen::scan(*node_, std::move(range), options); });
     }
 
     template <class Key = Bytes, class Value = Bytes, Level L>
@@ -217,7 +219,7 @@ public:
         requires(has<Capability::versions>) && (!replicated)
     {
         check_usable().value();
-        return Snapshot < Node, has<Capability::ordered_keys> && has < Capability::ordered_placement >> (*node_);
+        return Snapshot < Node, has<Capability::ordered_keys> && has < Capability::ordered_placement >> (node_.ref());
     }
 
     // ---- replication
@@ -247,7 +249,7 @@ public:
 
     // Returns all concurrent values of `key`, and the context to pass to the write that replaces them.
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<Fetched<Value>> fetch(const Key& key, const RingReadOptions& options = {}) const
+    [[nodiscard]] OwningResult<Fetched<Value>> fetch(const Key& key, const RingReadOptions& options = {}) const
         requires replicated
     {
         KVILT_TRY(check_usable());
@@ -259,7 +261,7 @@ public:
         requires replicated
     {
         check_not_forked().value();
-        return RingClient<typename Chosen::Ring>(*node_, node);
+        return RingClient<typename Chosen::Ring>(node_.ref(), node);
     }
 
     // Returns the operator's interface: see which nodes own a key, stop and start nodes, repair replicas.
@@ -267,7 +269,7 @@ public:
         requires replicated
     {
         check_not_forked().value();
-        return RingHandle<typename Chosen::Ring>(*node_);
+        return RingHandle<typename Chosen::Ring>(node_.ref());
     }
 
     // ---- maintenance
@@ -320,42 +322,43 @@ public:
         return node_->resume();
     }
 
-    [[nodiscard]] Stats stats() const { return node_ ? node_->stats() : Stats{.writable = false}; }
+    [[nodiscard]] Stats stats() const { return node_.get() ? node_->stats() : Stats{.writable = false}; }
 
     // Makes every acknowledged write durable, closes the files and unlocks the directory, also if it returns an error.
-    // Every later call fails with Errc::closed. A store that is destroyed without close() keeps what is in its log.
+    // Every later call fails with Errc::closed, also through maps, scans and other handles; an uncommitted bulk load
+    // is dropped. A store that is destroyed without close() keeps what is in its log.
     [[nodiscard]] Result<void> close() {
         KVILT_TRY(check_not_forked());
         KVILT_TRY(detail::check_may_close(*node_));
-        auto result = node_->close();
-        node_.reset();
-        return result;
+        return node_.close();
     }
 
 private:
     friend struct detail::NodeAccess; // for <kvilt/map.hpp>
 
-    explicit Store(std::unique_ptr<Node> node) : node_(node.release()) {}
+    using Owner = detail::NodeOwner<Node, on_disk>;
+
+    explicit Store(Owner node) : node_(std::move(node)) {}
 
     auto front() const
         requires replicated
     {
-        return RingClient<typename Chosen::Ring>(*node_, node_->front());
+        return RingClient<typename Chosen::Ring>(detail::NodeRef<Node>::during_call(*node_), node_->front());
     }
 
     Result<void> check_usable() const {
-        if (node_ != nullptr) [[likely]]
+        if (node_.get() != nullptr) [[likely]]
             return {};
         return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");
     }
-    Result<void> check_readable(Bytes key) const { return node_ ? check_no_row_key(key) : check_usable(); }
+    Result<void> check_readable(Bytes key) const { return node_.get() ? check_no_row_key(key) : check_usable(); }
     [[gnu::always_inline]] Result<void> check_writable(Bytes key) const {
         KVILT_TRY(check_not_forked());
         return check_no_row_key(key);
     }
     // For calls that write or that wait for a thread: a forked child must not make them.
     Result<void> check_not_forked() const {
-        if constexpr (on_disk) KVILT_TRY(node_.get_deleter().check_usable());
+        if constexpr (on_disk) KVILT_TRY(node_.creator().check_is_current());
         return check_usable();
     }
 
@@ -372,8 +375,7 @@ private:
             return Node::open(std::move(each), where...);
     }
 
-    std::conditional_t<on_disk, std::unique_ptr<Node, detail::DeleteInCreatorProcess<Node>>, std::unique_ptr<Node>>
-        node_;
+    Owner node_;
 };
 
 namespace compose {

@@ -13,7 +13,7 @@ namespace kvilt {
 
 // The names of all tables of a store, sorted.
 template <class S>
-[[nodiscard]] Result<std::vector<std::string>> table_names(S& store) {
+[[nodiscard]] OwningResult<std::vector<std::string>> table_names(S& store) {
     if constexpr (S::template has<Capability::replicated>) {
         KVILT_TRY(detail::NodeAccess::check(store));
         return collections::RingCatalogue(detail::NodeAccess::node(store)).names();

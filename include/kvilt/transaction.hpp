@@ -47,7 +47,7 @@ concept CollectionOf = requires(const C& collection, T& transaction) { collectio
 } // namespace detail
 
 // What the function of transact() gets. Reads show the store as of the first of them, changed by the function's own
-// writes. For one thread. Neither it nor its scans may be used after the function has returned.
+// writes. For one thread. Its scans and collections fail with Errc::closed once the attempt has ended.
 template <class S>
 class Transaction : CanHoldTransactions<S> {
     using Node = typename TransactionNodeOf<collections::NodeOf<S>>::type;
@@ -129,8 +129,8 @@ public:
         static_assert(collections::ordered<S>,
                       "kvilt: this store keeps its keys in no order, so its transactions have no scans. Use "
                       "memtable::Art, and for hashed shards partition::ScatterGather.");
-        return ScanRange<typename Node::ScanCursor, Key, Value>(
-            kept_.scan(std::move(range), std::nullopt, MapRows::hidden));
+        return detail::make_scan_range<Key, Value>(
+            node_.lifetime(), [&] { return kept_.scan(std::move(range), std::nullopt, MapRows::hidden); });
     }
 
     // For collections: whether `node` is that of this transaction's store.
@@ -154,7 +154,7 @@ private:
     }
 
     Node kept_;
-    Node* node_ = &kept_; // where NodeAccess looks for it
+    detail::NodeOwner<Node> node_{kept_}; // where NodeAccess looks for it
     std::optional<Error> error_{};
 };
 

@@ -38,7 +38,7 @@ public:
     Result<void> erase(const Query& query, const WriteOptions& options, KeyOf key_of) const {
         KVILT_TRY_ASSIGN(selected, query.selected());
         if (selected.empty()) return {};
-        if (query.source_.source.node != &node_ || !indexes_.answers(query.first_))
+        if (query.source_.source.node.get() != &node_ || !indexes_.answers(query.first_))
             return failure(Errc::invalid_argument, "erase", "the query is one of another table");
         if constexpr (sizeof...(Indexes) == 0 && !InTransaction<Node>)
             if (query.rows_max_ == query.no_limit) return erase_range(query, selected, options);

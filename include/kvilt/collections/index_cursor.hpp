@@ -50,7 +50,7 @@ private:
 
     const Node* node_;
     std::string rows_;
-    Snapshot<Node, true> moment_;
+    ReadPoint<Node> moment_;
     Entries entries_;
     std::string row_{};
     Result<void> status_{};
@@ -107,7 +107,7 @@ private:
 
     const Node* node_;
     std::string rows_;
-    Snapshot<Node, true> moment_;
+    ReadPoint<Node> moment_;
     Entries entries_;
     std::size_t ahead_ = 16; // a query may want only some rows
     std::vector<Found> found_{};
@@ -118,7 +118,7 @@ private:
 // Where a query by an index reads.
 template <class Node, class Index, bool all>
 struct IndexSource {
-    const Node* node;
+    detail::NodeRef<Node> node;
     std::string rows;
 
     auto scan(Bytes placed, Range entries) const {

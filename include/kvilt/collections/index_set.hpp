@@ -121,7 +121,7 @@ public:
     // is without a row, all as of one moment. Returns the number of rows.
     template <class Node, class KeyOf>
     Result<std::uint64_t> verify(const Node& node, KeyOf key_of) const {
-        const Snapshot<Node, true> moment(node);
+        const ReadPoint<Node> moment(node);
         std::uint64_t rows = 0;
         const auto check_row = [&](Bytes key, Bytes value) -> Result<void> {
             ++rows;
@@ -221,7 +221,7 @@ private:
     }
 
     template <class Node, class Visitor>
-    static Result<void> for_each_pair(const Node& node, const std::string& first, const Snapshot<Node, true>& moment,
+    static Result<void> for_each_pair(const Node& node, const std::string& first, const ReadPoint<Node>& moment,
                                       Visitor visit) {
         for (std::size_t shard = 0; shard < shard_count(node); ++shard) {
             auto pairs = scan_shard(node, shard, kvilt::prefix(first), moment.mark());

@@ -28,7 +28,7 @@ namespace kvilt {
 // Keys: an argument stands for the key with the same value, whatever its type: 7 for std::uint64_t{7}, a tuple with a
 // string literal for one with a std::string. No key is equal to an integer that is out of the range of the key's type.
 // Limits are those of the store, but a key is at most 17 bytes shorter.
-// Lifetime: destroy maps and their scans before you close or destroy the store. You may move the store.
+// Lifetime: the store may be moved. Once it is closed or destroyed, maps and their scans fail with Errc::closed.
 // Threads and errors: as in the store. Every change is atomic. Copies of a map are cheap and share all pairs.
 template <class Key, class Value, class S = void>
 class Map : collections::CanHoldMaps<S>, NeedsKeyCodec<Key>, NeedsValueCodec<Value> {
@@ -64,9 +64,11 @@ public:
     // `change` runs again on the new one. A deadline stays as it is, unless `options` has another.
     template <class K = Key, class Change>
     [[nodiscard]] Result<bool> update(const K& key, Change&& change, const PutOptions& options = {}) {
-        return change_row(row_of(key), options, [&](std::optional<Value>& value) {
+        return change_row(row_of(key), options, [&](std::optional<Value>& value) -> Result<bool> {
             const bool present = value.has_value();
-            return collections::run_change(change, value) && (present || value);
+            const bool writes = collections::run_change(change, value);
+            KVILT_TRY(node_.check()); // `change` may have closed the store
+            return writes && (present || value);
         });
     }
 
@@ -107,6 +109,7 @@ public:
     // Takes the pair with the least key, so that a map can be a queue. Returns an empty optional if the map is empty.
     // If another thread puts a smaller key meanwhile, that one may stay.
     [[nodiscard]] Result<std::optional<std::pair<Key, Value>>> pop_first(const WriteOptions& options = {}) {
+        KVILT_TRY(node_.check());
         for (;;) {
             std::string row;
             {
@@ -127,14 +130,16 @@ public:
     // maps, and of the store's own keys, happen together or not at all.
     template <class K = Key>
     [[nodiscard]] Result<void> put_in(Batch& batch, const K& key, ValueArgument value) const {
+        KVILT_TRY(node_.check());
         KVILT_TRY_ASSIGN(row, row_to_put(key));
-        batch.add_row({.key = row, .cell = {.kind = Kind::put, .value = bytes_of(value)}}, node_, use_);
+        batch.add_row({.key = row, .cell = {.kind = Kind::put, .value = bytes_of(value)}}, node_.get(), use_);
         return {};
     }
     template <class K = Key>
     [[nodiscard]] Result<void> put_in(Batch& batch, const K& key, ValueArgument value, const PutOptions& options) const
         requires(S::template has<Capability::expires>)
     {
+        KVILT_TRY(node_.check());
         KVILT_TRY_ASSIGN(row, row_to_put(key));
         batch.keep(use_);
         return node_->add_to(batch, row, bytes_of(value), options);
@@ -142,7 +147,7 @@ public:
     template <class K = Key>
     void erase_in(Batch& batch, const K& key) const {
         if (const std::optional<std::string> row = row_of(key))
-            batch.add_row({.key = *row, .cell = {.kind = Kind::tombstone}}, node_, use_);
+            batch.add_row({.key = *row, .cell = {.kind = Kind::tombstone}}, node_.get(), use_);
     }
 
     // Writes the rows that have an older type with the present one, and forgets the older types: a later version of the
@@ -164,12 +169,14 @@ public:
     // Returns the value, or an empty optional if the key is absent.
     template <class K = Key>
     [[nodiscard]] Result<std::optional<Value>> get(const K& key) const {
+        KVILT_TRY(node_.check());
         const std::optional<std::string> row = row_of(key);
         return row ? collections::read_row<Value>(*node_, *row, older_.get()) : std::optional<Value>();
     }
 
     template <class K = Key>
     [[nodiscard]] Result<bool> contains(const K& key) const {
+        KVILT_TRY(node_.check());
         const std::optional<std::string> row = row_of(key);
         return row ? node_->view(*row, std::nullopt, [](Bytes) {}) : Result<bool>(false);
     }
@@ -179,8 +186,10 @@ public:
     [[nodiscard]] auto time_left(const K& key) const
         requires(S::template has<Capability::expires>)
     {
+        using Left = decltype(node_->time_left(Bytes()));
+        if (!node_.is_open()) return Left(detail::handle_is_closed());
         const std::optional<std::string> row = row_of(key);
-        return row ? node_->time_left(*row) : decltype(node_->time_left(*row))();
+        return row ? node_->time_left(*row) : Left();
     }
 
     // Scans return pairs in the order of their keys, as of now. They can be reversed, as those of the store:
@@ -218,17 +227,17 @@ public:
     // The same map within a transaction: see <kvilt/transaction.hpp>.
     template <class Transaction>
     [[nodiscard]] Map<Key, Value, Transaction> in(Transaction& transaction) const {
-        transaction.check_store(node_).value();
-        return {detail::NodeAccess::node(transaction), prefix_, older_};
+        transaction.check_store(node_.get()).value();
+        return {detail::NodeAccess::ref(transaction), prefix_, older_};
     }
 
 private:
     template <class, class, class>
     friend class Map;
 
-    Map(Node& node, std::string prefix, std::shared_ptr<const collections::OlderRows> older,
+    Map(detail::NodeRef<Node> node, std::string prefix, std::shared_ptr<const collections::OlderRows> older,
         collections::CollectionUse use = nullptr)
-        : node_(&node), prefix_(std::move(prefix)), older_(std::move(older)), use_(std::move(use)) {}
+        : node_(std::move(node)), prefix_(std::move(prefix)), older_(std::move(older)), use_(std::move(use)) {}
 
     // The key of a row, or nothing if no Key is equal to `key`.
     template <class K>
@@ -292,11 +301,10 @@ private:
                                       prefix_.size());
     }
     auto pairs(Range rows) const {
-        using Cursor = collections::RowCursor<collections::PresentCursor<typename Node::ScanCursor>>;
-        return ScanRange<Cursor, Key, Value>(scan_rows(std::move(rows)));
+        return detail::make_scan_range<Key, Value>(node_.lifetime(), [&] { return scan_rows(std::move(rows)); });
     }
 
-    Node* node_;
+    detail::NodeRef<Node> node_;
     std::string prefix_;                                  // of the keys of all rows
     std::shared_ptr<const collections::OlderRows> older_; // nullptr if all rows have the present type
     collections::CollectionUse use_;                      // nullptr in a transaction
@@ -319,8 +327,8 @@ public:
         KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
         collections::CatalogueEntry entry{.name = std::string(name), .kind = "map", .key = typed::key_shape_of<Key>()};
         KVILT_TRY_ASSIGN(opened, collections::open_collection<Value>(catalogue, entry, functions...));
-        return Map<Key, Value, S>(catalogue.node(), collections::row_prefix(entry.number), std::move(opened.older),
-                                  std::move(opened.use));
+        return Map<Key, Value, S>(detail::NodeAccess::ref(store), collections::row_prefix(entry.number),
+                                  std::move(opened.older), std::move(opened.use));
     }
 };
 

@@ -102,12 +102,13 @@ struct ReadLevel<S> {
 template <class S>
 class WriteGuard {
 public:
-    // Errc::closed: the store belongs to the parent process. Errc::invalid_argument: the function of a transact() has
-    // called, and `node` is not that of its transaction.
-    Result<void> check(const NodeOf<S>* node) const {
+    // Errc::closed: the store was closed, or belongs to the parent process. Errc::invalid_argument: the function of a
+    // transact() has called, and `node` is not that of its transaction.
+    Result<void> check(const detail::NodeRef<NodeOf<S>>& node) const {
+        KVILT_TRY(node.check());
         if constexpr (on_disk<S>) KVILT_TRY(creator_.check_is_current());
         return RunningTransaction::check_none(
-            node, "write", "write through the argument of the function, as in t.put(map, key, value)");
+            node.get(), "write", "write through the argument of the function, as in t.put(map, key, value)");
     }
 
 private:

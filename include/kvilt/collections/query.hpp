@@ -7,6 +7,7 @@
 #include <kvilt/collections/row_range.hpp>
 
 #include <algorithm>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -42,7 +43,7 @@ private:
 template <class Node, bool all>
 struct RowSource {
     static constexpr bool in_all_shards = all;
-    const Node* node;
+    detail::NodeRef<Node> node;
     std::optional<typename Node::SnapshotMark> at{};
 
     // `placed` is the key of one of the rows, or its beginning and append_placed_bytes().
@@ -67,10 +68,12 @@ struct NextMember {
 // You can also keep a query in a variable, and add conditions one after the other: if (newest) query.reverse();
 // Each condition concerns the first member of the key that query() did not name, and applies beside those before it. An
 // integer that is out of the range of the member's type is less or greater than all keys.
+// A query holds no cursor, so it can be copied, and may outlive its store: reading then fails with Errc::closed.
 // `Members` has the types of the key's members, of which query() has named `named`.
 template <class Source, class Row, class Members, std::size_t named>
 class Query {
-    using Cursor = collections::LimitedCursor<decltype(std::declval<const Source&>().scan({}, {}))>;
+    using Limited = collections::LimitedCursor<decltype(std::declval<const Source&>().scan({}, {}))>;
+    using Cursor = detail::LeasedCursor<Limited>;
     using Rows = RowRange<Cursor, Row>;
 
 public:
@@ -158,10 +161,11 @@ public:
 
     // ---- reading
 
-    // For range-for loops. Throws kvilt::Exception if the store returns an error, or if the token is of another query.
-    auto begin() {
-        running_.emplace(cursor(rows_max_).value());
-        return running_->begin();
+    /// Runs the query, for range-for loops. Each call has a cursor of its own, so loops over one query may be nested.
+    /// The iterator and its copies own that cursor. Throws kvilt::Exception where for_each() would return an error.
+    typename Rows::Iterator begin() const {
+        const auto rows = std::make_shared<Rows>(cursor(rows_max_).value());
+        return {*rows, rows};
     }
     std::default_sentinel_t end() const noexcept { return {}; }
 
@@ -193,7 +197,7 @@ public:
     }
 
     // Returns the first rows, at most limit() of them, and a token with which a later query continues.
-    [[nodiscard]] Result<Page> page() const {
+    [[nodiscard]] OwningResult<Page> page() const {
         if (rows_max_ == 0) return failure(Errc::invalid_argument, "read page", "limit(0) allows no row: allow one");
         KVILT_TRY_ASSIGN(rows, cursor(std::max(rows_max_, rows_max_ + 1))); // the last one shows that there are more
         Page page;
@@ -248,6 +252,7 @@ private:
 
     // The keys of all rows that the query selects, whatever its limit.
     Result<Range> selected() const {
+        KVILT_TRY(source_.source.node.check());
         Range rows = rows_;
         if (no_such_bound_)
             return failure(Errc::invalid_argument, "query", "a bound is out of the range of the key's members");
@@ -277,10 +282,12 @@ private:
         return cursor(std::move(rows), rows_max);
     }
     Cursor cursor(Range rows, std::size_t rows_max) const {
-        if (rows.empty()) return Cursor(std::nullopt, 0);
-        auto scan = source_.scan(placed_key(), std::move(rows));
-        if (reverse_) scan.reverse();
-        return Cursor(std::move(scan), rows_max);
+        return Cursor(source_.source.node.lifetime(), [&] {
+            if (rows.empty()) return Limited(std::nullopt, 0);
+            auto scan = source_.scan(placed_key(), std::move(rows));
+            if (reverse_) scan.reverse();
+            return Limited(std::move(scan), rows_max);
+        });
     }
 
     Source source_;
@@ -291,7 +298,6 @@ private:
     bool reverse_ = false;
     bool no_such_bound_ = false;
     std::string token_{};
-    std::optional<Rows> running_{};
 };
 
 namespace collections {

@@ -5,22 +5,25 @@
 
 #include <cstddef>
 #include <iterator>
+#include <memory>
 #include <type_traits>
 #include <utility>
 
 namespace kvilt {
 
-// A move-only std::ranges::input_range of rows, in the order of their keys, as of the moment when it was made. If the
-// store returns an error, the step throws kvilt::Exception. Single pass, for one thread at a time. Destroy it before
-// the store.
+/// A move-only std::ranges::input_range of rows, in the order of their keys, as of the moment when it was made.
+///
+/// It can be read once, by one thread at a time, and may outlive its store. ScanRange lists the errors.
 template <class Cursor, class Row>
 class RowRange {
+    using Pairs = ScanRange<Cursor, Bytes, Row>;
+
 public:
-    explicit RowRange(Cursor cursor) : cursor_(std::move(cursor)) {}
+    explicit RowRange(Cursor cursor) : pairs_(std::move(cursor)) {}
 
     // Returns the same rows in descending order.
     RowRange reverse() && {
-        cursor_.reverse();
+        pairs_ = std::move(pairs_).reverse();
         return std::move(*this);
     }
 
@@ -31,40 +34,34 @@ public:
         using difference_type = std::ptrdiff_t;
 
         Iterator() = default;
-        explicit Iterator(RowRange& range) : range_(&range) { range_->step(); }
-        Row operator*() const { return decode_value<Row>(range_->cursor_.value()).value(); }
+        // `owner` is null, or keeps `range` alive.
+        Iterator(RowRange& range, std::shared_ptr<const void> owner)
+            : owner_(std::move(owner)), at_(range.pairs_.begin()) {}
+
+        Row operator*() const { return (*at_).second; }
         Iterator& operator++() {
-            range_->step();
+            ++at_;
             return *this;
         }
         void operator++(int) { ++*this; }
-        friend bool operator==(const Iterator& iterator, std::default_sentinel_t) { return iterator.done(); }
+        friend bool operator==(const Iterator& iterator, std::default_sentinel_t end) { return iterator.at_ == end; }
 
     private:
-        bool done() const { return range_->done_; }
-
-        RowRange* range_ = nullptr;
+        std::shared_ptr<const void> owner_{};
+        typename Pairs::Iterator at_{};
     };
 
-    Iterator begin() { return Iterator(*this); }
+    Iterator begin() { return Iterator(*this, nullptr); }
     std::default_sentinel_t end() const noexcept { return {}; }
 
     // Calls visit(row) for each row, until it returns Visit::stop; it may also return nothing. Returns errors.
     template <class Visitor>
     Result<void> for_each(Visitor&& visit) {
-        return ScanRange<Cursor, Bytes, Row>(std::move(cursor_)).for_each([&](Bytes, Row row) {
-            return visit(std::move(row));
-        });
+        return pairs_.for_each([&](Bytes, Row row) { return visit(std::move(row)); });
     }
 
 private:
-    void step() {
-        done_ = !cursor_.next();
-        if (done_) cursor_.status().value();
-    }
-
-    Cursor cursor_;
-    bool done_ = false;
+    Pairs pairs_;
 };
 
 } // namespace kvilt

@@ -65,7 +65,7 @@ private:
         auto& node = detail::NodeAccess::node(store);
         collections::RingCatalogue catalogue(node);
         KVILT_TRY_ASSIGN(opened, collections::open_collection<Row>(catalogue, entry, functions...));
-        return In<S>(node, collections::IndexSet<Row>(entry, std::move(opened.older)));
+        return In<S>(detail::NodeAccess::ref(store), collections::IndexSet<Row>(entry, std::move(opened.older)));
     }
 
     template <class S, class... Functions>
@@ -83,7 +83,7 @@ private:
                 KVILT_TRY(catalogue.complete_indexes(entry));
             }
         }
-        return In<S>(catalogue.node(), indexes, std::move(opened.use));
+        return In<S>(detail::NodeAccess::ref(store), indexes, std::move(opened.use));
     }
 
     // What the catalogue lists, without the numbers.
@@ -106,7 +106,7 @@ private:
 // Keys: calls take the members of the key in their order. An argument stands for the member with the same value,
 // whatever its type. No row has an integer that is out of the range of its member.
 // Limits are those of the store, but a key is at most 20 bytes shorter.
-// Lifetime: destroy tables and their queries before you close or destroy the store. You may move the store.
+// Lifetime: the store may be moved. Once it is closed or destroyed, tables and their queries fail with Errc::closed.
 // Threads and errors: as in the store. Every change is atomic. Copies of a table are cheap and share all rows.
 template <class S, class Row, auto partition, auto... sort, class... Indexes>
 class TableIn<S, Row, PrimaryKey<partition, sort...>, Indexes...> : collections::CanHoldTables<S>,
@@ -208,14 +208,15 @@ public:
     // several tables and maps, and of the store's own keys, happen together or not at all.
     void put_in(Batch& batch, const Row& row) const {
         CanBeInBatch();
-        batch.add_row({.key = key_of(row), .cell = {.kind = Kind::put, .value = ValueBytes<Row>(row)}}, node_, use_);
+        batch.add_row({.key = key_of(row), .cell = {.kind = Kind::put, .value = ValueBytes<Row>(row)}}, node_.get(),
+                      use_);
     }
     void erase_in(Batch& batch, Argument<partition> first, Argument<sort>... rest) const {
         CanBeInBatch();
         if (const std::optional<std::string> key = find_key(first, rest...))
-            batch.add_row({.key = *key, .cell = {.kind = Kind::tombstone}}, node_, use_);
+            batch.add_row({.key = *key, .cell = {.kind = Kind::tombstone}}, node_.get(), use_);
     }
-    void load_in(Batch& batch, const Row& row) const { indexes_.load_in(batch, row, key_of(row), node_, use_); }
+    void load_in(Batch& batch, const Row& row) const { indexes_.load_in(batch, row, key_of(row), node_.get(), use_); }
     const std::string& row_prefix() const noexcept { return indexes_.rows(); } // both for <kvilt/bulk_load.hpp>
 
     // Calls visit(std::tuple of the key, std::optional<Row>) for each change of a commit: see <kvilt/changes.hpp>.
@@ -256,11 +257,13 @@ public:
 
     // Returns the row, or an empty optional if it is absent.
     [[nodiscard]] Result<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
+        KVILT_TRY(node_.check());
         const std::optional<std::string> key = find_key(first, rest...);
         return key ? collections::read_row<Row>(*node_, *key, indexes_.older().get(), level_.mark())
                    : std::optional<Row>();
     }
     [[nodiscard]] Result<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
+        KVILT_TRY(node_.check());
         const std::optional<std::string> key = find_key(first, rest...);
         return key ? node_->view(*key, level_.mark(), [](Bytes) {}) : Result<bool>(false);
     }
@@ -269,8 +272,10 @@ public:
     [[nodiscard]] auto time_left(Argument<partition> first, Argument<sort>... rest) const
         requires(S::template has<Capability::expires>)
     {
+        using Left = decltype(node_->time_left(Bytes()));
+        if (!node_.is_open()) return Left(detail::handle_is_closed());
         const std::optional<std::string> key = find_key(first, rest...);
-        return key ? node_->time_left(*key) : decltype(node_->time_left(*key))();
+        return key ? node_->time_left(*key) : Left();
     }
 
     // Returns the rows whose first members are these. See Query for ranges of the next member, the order, and pages.
@@ -316,13 +321,17 @@ public:
         static_assert(collections::ordered<S>,
                       "kvilt: this store keeps its partitions in no order, so its tables have queries, but no scan. "
                       "Use memtable::Art, and for hashed shards partition::ScatterGather.");
-        auto rows = collections::scan_all(*node_, prefix(indexes_.rows()), level_.mark());
-        return RowRange<collections::PresentCursor<decltype(rows)>, Row>({std::move(rows), indexes_.older()});
+        detail::LeasedCursor rows(node_.lifetime(), [this] {
+            return collections::PresentCursor(collections::scan_all(*node_, prefix(indexes_.rows()), level_.mark()),
+                                              indexes_.older());
+        });
+        return RowRange<decltype(rows), Row>(std::move(rows));
     }
 
     // Reads the whole table, and checks that each row lies under its own key and has its entries in all indexes, and
     // that there are no other entries. Returns the number of rows. Errc::corruption: it is not so.
     [[nodiscard]] Result<std::uint64_t> verify() const {
+        KVILT_TRY(node_.check());
         NeedsOneStore();
         return indexes_.verify(*node_, [this](const Row& row) { return key_of(row); });
     }
@@ -331,8 +340,8 @@ public:
     template <class Transaction>
     [[nodiscard]] TableIn<Transaction, Row, PrimaryKey<partition, sort...>, Indexes...>
     in(Transaction& transaction) const {
-        transaction.check_store(node_).value();
-        return {detail::NodeAccess::node(transaction), indexes_};
+        transaction.check_store(node_.get()).value();
+        return {detail::NodeAccess::ref(transaction), indexes_};
     }
 
 private:
@@ -346,8 +355,8 @@ private:
                                 "entries a row had. Use kvilt::transact().");
     };
 
-    TableIn(Node& node, IndexSet indexes, collections::CollectionUse use = nullptr)
-        : node_(&node), indexes_(std::move(indexes)), use_(std::move(use)) {}
+    TableIn(detail::NodeRef<Node> node, IndexSet indexes, collections::CollectionUse use = nullptr)
+        : node_(std::move(node)), indexes_(std::move(indexes)), use_(std::move(use)) {}
 
     // The key of a row in the store, or nothing if no row can have these members.
     std::optional<std::string> find_key(const Argument<partition>& first, const Argument<sort>&... rest) const {
@@ -363,7 +372,9 @@ private:
         if (!key) return false;
         return change_row(*key, options, true, [&](std::optional<Row>& row) -> Result<bool> {
             const bool present = row.has_value();
-            if (!collections::run_change(change, row) || (!present && !row)) return false;
+            const bool writes = collections::run_change(change, row);
+            KVILT_TRY(node_.check()); // `change` may have closed the store
+            if (!writes || (!present && !row)) return false;
             if (!row || key_of(*row) == *key) return true;
             return failure(Errc::invalid_argument, "update",
                            "the function has changed the key of the row: erase the row, and put one with the new key");
@@ -385,7 +396,7 @@ private:
             collections::PresentSource<Source>{std::move(source), indexes_.older()}, prefix, named...);
     }
 
-    Node* node_;
+    detail::NodeRef<Node> node_;
     IndexSet indexes_;
     collections::CollectionUse use_; // nullptr in a transaction
     collections::WriteGuard<S> guard_{};

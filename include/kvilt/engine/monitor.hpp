@@ -96,7 +96,7 @@ public:
         }
     }
 
-    // Returns when the hook has ended. It is not called again.
+    // Returns when the hook has ended. It is not called again before resume_events().
     void stop_events() noexcept {
         for (std::unique_lock lock(mutex_);; lock.lock()) {
             stopped_ = true;
@@ -104,6 +104,11 @@ public:
             lock.unlock();
             ::sched_yield();
         }
+    }
+
+    void resume_events() noexcept {
+        const std::lock_guard lock(mutex_);
+        stopped_ = false;
     }
 
     // Whether this thread is inside the hook of this store.

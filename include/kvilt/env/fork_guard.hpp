@@ -31,29 +31,16 @@ private:
     std::uint32_t forks_ = forks.load(std::memory_order_relaxed);
 };
 
-template <class T>
-class DeleteInCreatorProcess {
-public:
-    Result<void> check_usable() const { return creator_.check_is_current(); }
-
-    void operator()(T* object) const noexcept {
-        if (creator_.is_current()) {
-            delete object;
-            return;
-        }
-        struct Leaked {
-            const void* object;
-            Leaked* next;
-        };
-        // Keeps the objects reachable, so that leak checkers do not report them.
-        static constinit std::atomic<Leaked*> all{nullptr};
-        auto* leaked = new (std::nothrow) Leaked{object, all.load()};
-        while (leaked != nullptr && !all.compare_exchange_weak(leaked->next, leaked)) {
-        }
+// Gives up an object that a forked child must not destroy. It stays reachable, so that leak checkers do not report it.
+[[gnu::cold, gnu::noinline]] inline void leak(const void* object) noexcept {
+    struct Leaked {
+        const void* object;
+        Leaked* next;
+    };
+    static constinit std::atomic<Leaked*> all{nullptr};
+    auto* leaked = new (std::nothrow) Leaked{object, all.load()};
+    while (leaked != nullptr && !all.compare_exchange_weak(leaked->next, leaked)) {
     }
-
-private:
-    CreatorProcess creator_{};
-};
+}
 
 } // namespace kvilt::detail

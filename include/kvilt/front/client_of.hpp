@@ -13,6 +13,7 @@ namespace kvilt::detail {
 template <class S>
     requires requires(const S& store) { store.via(NodeId{}); }
 auto client_of(const S& store) {
+    NodeAccess::check(store).value();
     return store.via(NodeAccess::node(store).front());
 }
 template <class Ring>

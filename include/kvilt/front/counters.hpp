@@ -10,8 +10,8 @@
 
 namespace kvilt {
 
-// All counters of a store, or those whose keys begin with `prefix`. A counter begins with 0. Copyable. Destroy it
-// before the store. As thread-safe as the store. An addition that fails with Errc::unknown may count or not. Do not
+// All counters of a store, or those whose keys begin with `prefix`. A counter begins with 0. Copyable. It may
+// outlive the store. As thread-safe as the store. An addition that fails with Errc::unknown may count or not. Do not
 // repeat it if it must not count twice; instead, put a name for each event into a set, where a second one changes
 // nothing: see Sets.
 template <class Ring>

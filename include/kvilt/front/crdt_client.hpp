@@ -32,6 +32,7 @@ public:
 
     template <class Key>
     Result<WriteSummary> write(const Key& key, Bytes operation, const RingWriteOptions& options) const {
+        KVILT_TRY(requests_.cluster.check());
         KVILT_TRY_ASSIGN(bytes, key_of(key));
         return requests_.cluster->write({bytes, Kind::put, operation, {}, options.level, options.sync}, requests_.via);
     }
@@ -54,7 +55,8 @@ public:
     }
 
     // The last fence that the coordinator knows of.
-    std::uint64_t fence_epoch() const {
+    Result<std::uint64_t> fence_epoch() const {
+        KVILT_TRY(requests_.cluster.check());
         auto& cluster = *requests_.cluster;
         const typename kvilt::cluster::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // no node joins now
         std::uint64_t last = cluster.front_coordinator().fence_epoch();

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/env/lifetime.hpp>
 
 namespace kvilt::detail {
 
@@ -14,6 +15,17 @@ struct NodeAccess {
     template <class S>
     static auto& node(S& store) {
         return *store.node_;
+    }
+    // For handles that may outlive the store. Not open if the store was closed or moved from.
+    template <class S>
+    static auto ref(S& store) noexcept {
+        return store.node_.ref();
+    }
+    // A second store object for the same node, for helpers that call the store later. It stays valid when `store` is
+    // moved, and the lease is empty once `store` is closed or destroyed.
+    template <class S>
+    static Lease<S> borrow(S& store) {
+        return {store.node_.lifetime(), [&] { return S(decltype(store.node_)(*store.node_)); }};
     }
 
     static const auto& requests(const auto& client) { return client.requests_; }

@@ -30,17 +30,20 @@ struct RingRequests {
     using PutOptions = RingPutOptions<typename Ring::Conflict>;
 
     Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options) const {
+        KVILT_TRY(cluster.check());
         return cluster->put(key, value, options, via);
     }
     Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options) const {
+        KVILT_TRY(cluster.check());
         return cluster->erase(key, options, via);
     }
     template <class Use>
     Result<void> read(Bytes key, Level level, Use use) const {
+        KVILT_TRY(cluster.check());
         return cluster->read(key, level, via, std::move(use));
     }
 
-    cluster::Cluster<Ring>* cluster;
+    NodeRef<cluster::Cluster<Ring>> cluster;
     NodeId via;
 };
 
@@ -108,7 +111,7 @@ public:
 
     // Returns all concurrent values, and the context for the write that replaces them.
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<Fetched<Value>> fetch(const Key& key, const RingReadOptions& options = {}) const {
+    [[nodiscard]] OwningResult<Fetched<Value>> fetch(const Key& key, const RingReadOptions& options = {}) const {
         Fetched<Value> fetched;
         Result<void> result;
         const auto add = [&](Bytes bytes) {
@@ -152,12 +155,12 @@ private:
 };
 
 // The client of a coordinator: either the store's own one, which reaches every node, or the node `via`, which reaches
-// those that it is not cut off from. Copyable. Destroy it before the store. As thread-safe as the store.
+// those that it is not cut off from. Copyable. As thread-safe as the store. Errc::closed: the store was closed.
 template <class Ring>
 class RingClient : public RingCalls<Ring, detail::RingRequests<Ring>> {
 public:
-    RingClient(cluster::Cluster<Ring>& cluster, NodeId via)
-        : RingCalls<Ring, detail::RingRequests<Ring>>({&cluster, via}) {}
+    RingClient(detail::NodeRef<cluster::Cluster<Ring>> cluster, NodeId via)
+        : RingCalls<Ring, detail::RingRequests<Ring>>({std::move(cluster), via}) {}
 };
 
 } // namespace kvilt

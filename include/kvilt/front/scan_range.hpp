@@ -3,9 +3,11 @@
 
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
+#include <kvilt/env/lifetime.hpp>
 
 #include <cstddef>
 #include <iterator>
+#include <memory>
 #include <optional>
 #include <utility>
 
@@ -32,9 +34,49 @@ Result<T> decode_value(Bytes bytes) {
         return static_cast<void>(NeedsValueCodec<T>()), ValueCodec<T>::decode(bytes);
 }
 
-// A move-only std::ranges::input_range of std::pair<Key, Value>, in key order, as of the moment when it was made. Bytes
-// in a pair are valid until the next step. If the store returns an error, the step throws kvilt::Exception, so a loop
-// never ends too early in silence. Single pass, for one thread at a time. Destroy it before the store.
+namespace detail {
+
+// The cursor of a scan that was handed to the user. When its store is closed, it ends with Errc::closed.
+template <class Cursor>
+class LeasedCursor {
+public:
+    // make() returns the cursor. It is not called if the lifetime has ended.
+    template <class Make>
+    LeasedCursor(const std::shared_ptr<Lifetime>& lifetime, Make make) : lease_(lifetime, std::move(make)) {}
+
+    bool is_open() const noexcept { return lease_.is_open(); }
+    void reverse() {
+        if (is_open()) lease_.unchecked().reverse();
+    }
+    [[gnu::always_inline]] bool next() { return is_open() && lease_.unchecked().next(); }
+    Result<void> status() const { return is_open() ? Result<void>(lease_.unchecked().status()) : lease_.check(); }
+
+    // Both require is_open().
+    Bytes key() const noexcept { return lease_.unchecked().key(); }
+    Bytes value() const noexcept { return lease_.unchecked().value(); }
+
+private:
+    Lease<Cursor> lease_;
+};
+
+template <class Make>
+LeasedCursor(const std::shared_ptr<Lifetime>&, Make make) -> LeasedCursor<decltype(make())>;
+
+[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> scan_has_begun() {
+    return failure(Errc::invalid_argument, "scan",
+                   "a scan can be read only once, and this one has already begun: call scan() again for each loop");
+}
+
+} // namespace detail
+
+/// A move-only std::ranges::input_range of std::pair<Key, Value>, in key order, as of the moment when it was made.
+///
+/// Bytes in a pair are valid until the next step or until the store is closed. For one thread at a time. The range may
+/// outlive its store. Iterators throw errors as kvilt::Exception, so a loop never ends early in silence; for_each()
+/// returns them.
+///
+/// @retval Errc::closed The store was closed or destroyed, or the transaction has ended.
+/// @retval Errc::invalid_argument begin(), for_each() or reverse() was called after reading had begun.
 template <class Cursor, class Key = Bytes, class Value = Bytes>
 class ScanRange {
 public:
@@ -44,6 +86,7 @@ public:
 
     // Returns the same pairs in descending order.
     ScanRange reverse() && {
+        if (begun_) Result<void>(detail::scan_has_begun()).value();
         cursor_.reverse();
         return std::move(*this);
     }
@@ -56,10 +99,10 @@ public:
 
         Iterator() = default;
         explicit Iterator(ScanRange& range) : range_(&range) { range_->step(); }
-        Iterator(Iterator&&) noexcept = default;
-        Iterator& operator=(Iterator&&) noexcept = default;
 
         value_type operator*() const {
+            if (!range_->cursor_.is_open()) [[unlikely]]
+                detail::throw_handle_is_closed();
             return {range_->template decoded<Key>(decode_key<Key>(range_->cursor_.key())),
                     range_->template decoded<Value>(decode_value<Value>(range_->cursor_.value()))};
         }
@@ -79,12 +122,16 @@ public:
     // The cursor below, for a range of other types.
     Cursor release() && { return std::move(cursor_); }
 
-    Iterator begin() { return Iterator(*this); }
+    Iterator begin() {
+        if (std::exchange(begun_, true)) Result<void>(detail::scan_has_begun()).value();
+        return Iterator(*this);
+    }
     std::default_sentinel_t end() const noexcept { return {}; }
 
     // Calls visit(key, value) for each pair, until it returns Visit::stop; it may also return nothing. Returns errors.
     template <class Visitor>
     Result<void> for_each(Visitor&& visit) {
+        if (std::exchange(begun_, true)) return detail::scan_has_begun();
         while (cursor_.next()) {
             KVILT_TRY_ASSIGN(key, decode_key<Key>(cursor_.key()));
             KVILT_TRY_ASSIGN(value, decode_value<Value>(cursor_.value()));
@@ -107,7 +154,19 @@ private:
     }
 
     Cursor cursor_;
+    bool begun_ = false;
     bool done_ = false;
 };
+
+namespace detail {
+
+// The range of the cursor that make() returns. If the lifetime has ended, reading the range fails with Errc::closed.
+template <class Key, class Value, class Make>
+auto make_scan_range(const std::shared_ptr<Lifetime>& lifetime, Make make) {
+    using Cursor = LeasedCursor<decltype(make())>;
+    return ScanRange<Cursor, Key, Value>(Cursor(lifetime, std::move(make)));
+}
+
+} // namespace detail
 
 } // namespace kvilt

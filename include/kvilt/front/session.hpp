@@ -34,6 +34,7 @@ public:
         : requests_(requests), memory_(std::make_unique<Memory>()), keys_max_(options.keys_max) {}
 
     Result<WriteSummary> put(Bytes key, Bytes value, const RingPutOptions<Conflict>& options) const {
+        KVILT_TRY(requests_.cluster.check());
         if constexpr (has_deadlines<Conflict>) {
             const Deadline now = requests_.cluster->front_coordinator().wall_us();
             const DeadlineStamp deadline(options.has_deadline() ? options.deadline(now) : no_deadline);
@@ -45,6 +46,7 @@ public:
 
     // If the policy keeps siblings, the erase covers what the session can see.
     Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options) const {
+        KVILT_TRY(requests_.cluster.check());
         std::string context = options.context;
         if constexpr (!Conflict::total_order)
             if (context.empty())
@@ -57,6 +59,7 @@ public:
 
     template <class Use>
     Result<void> read(Bytes key, Level level, Use use) const {
+        KVILT_TRY(requests_.cluster.check());
         const auto found = memory_->keys.find(std::string(key));
         const bool forgotten = found == memory_->keys.end() && memory_->is_full;
         std::optional<Level> asked = forgotten ? strongest : level;
@@ -162,7 +165,7 @@ private:
                            ": start the nodes that are down, or begin a new session");
     }
 
-    std::uint64_t fence_epoch() const noexcept { return requests_.cluster->front_coordinator().fence_epoch(); }
+    std::uint64_t fence_epoch() const { return requests_.cluster->front_coordinator().fence_epoch(); }
 
     RingRequests<Ring> requests_;
     std::unique_ptr<Memory> memory_;
@@ -174,7 +177,7 @@ private:
 // Has the calls of RingClient: put, erase, get and fetch. At every level, a read returns no older data of a key than
 // the session has written (read your writes) or read before (monotonic reads). If the replicas that answer are older,
 // it asks more of them, and if none has the data, it fails with Errc::unavailable. A write that failed does not count.
-// Movable, for one thread at a time. Destroy it before the store.
+// Movable, for one thread at a time. Errc::closed: the store was closed or destroyed.
 // Source: Terry et al. 1994.
 template <class Ring>
 class Session : public RingCalls<Ring, detail::SessionRequests<Ring>> {

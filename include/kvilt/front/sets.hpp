@@ -15,7 +15,7 @@
 namespace kvilt {
 
 // All sets of a store, or those whose keys begin with `prefix`. Items are strings, or of any type with a ValueCodec. A
-// set that has never been changed is empty. Copyable. Destroy it before the store. As thread-safe as the store.
+// set that has never been changed is empty. Copyable. As thread-safe as the store, which it may outlive.
 // All changes may be repeated: after Errc::unknown, do the same again.
 template <class Ring>
 class Sets {
@@ -36,7 +36,7 @@ public:
     Result<bool> remove(const Key& key, const Item& item, const RingWriteOptions& options = {}) {
         const ValueBytes<Item> bytes(item);
         for (int attempt = 1;; ++attempt) {
-            const std::uint64_t fence_epoch = client_.fence_epoch(); // before the read
+            KVILT_TRY_ASSIGN(fence_epoch, client_.fence_epoch()); // before the read
             std::string operation;
             KVILT_TRY(client_.read(key, options.level, [&](const Cell& cell) {
                 const std::vector<Bytes> items = Ring::Conflict::items(cell);
@@ -54,7 +54,7 @@ public:
 
     // All items, sorted. Errc::incompatible: the key has a counter.
     template <class Item = std::string, class Key>
-    [[nodiscard]] Result<std::vector<Item>> get(const Key& key, const RingReadOptions& options = {}) const {
+    [[nodiscard]] OwningResult<std::vector<Item>> get(const Key& key, const RingReadOptions& options = {}) const {
         std::vector<Item> items;
         KVILT_TRY(client_.read(key, options.level, [&](const Cell& cell) -> Result<void> {
             for (const Bytes bytes : Ring::Conflict::items(cell)) {

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/row_key.hpp>
 #include <kvilt/env/fork_guard.hpp>
+#include <kvilt/env/lifetime.hpp>
 #include <kvilt/front/scan_range.hpp>
 
 #include <concepts>
@@ -14,47 +15,65 @@
 
 namespace kvilt {
 
-// Reads see exactly the commits before the snapshot was taken, however long it lives. The store keeps what the snapshot
-// sees until it is destroyed. Movable. Several threads may read from it if the store allows several threads. Destroy it
-// before the store.
-template <class Node, bool ordered>
-class Snapshot {
+// Keeps a snapshot registered with a node, which must outlive it. For the library's own reads; users get a Snapshot.
+template <class Node>
+class ReadPoint {
 public:
-    explicit Snapshot(const Node& node) : node_(&node), at_(node.take_snapshot()) {}
-    Snapshot(Snapshot&& other) noexcept
+    explicit ReadPoint(const Node& node) : node_(&node), at_(node.take_snapshot()) {}
+    ReadPoint(ReadPoint&& other) noexcept
         : node_(std::exchange(other.node_, nullptr)), at_(std::move(other.at_)), creator_(other.creator_) {}
-    Snapshot& operator=(Snapshot&& other) noexcept {
+    ReadPoint& operator=(ReadPoint&& other) noexcept {
         std::swap(node_, other.node_);
         std::swap(at_, other.at_);
         std::swap(creator_, other.creator_);
         return *this;
     }
-    ~Snapshot() {
+    ~ReadPoint() {
         if (node_ != nullptr && creator_.is_current()) node_->release_snapshot(at_);
     }
 
-    // For collections.
     const typename Node::SnapshotMark& mark() const noexcept { return at_; }
+
+private:
+    const Node* node_;
+    typename Node::SnapshotMark at_;
+    detail::CreatorProcess creator_{};
+};
+
+/// A consistent read-only view (MVCC): reads see exactly the commits before the snapshot was taken.
+///
+/// The store keeps what the snapshot sees until the snapshot is destroyed or the store is closed. Movable. Several
+/// threads may read from it if the store allows several threads. It may outlive the store.
+///
+/// @retval Errc::closed The store was closed or destroyed, or the snapshot was moved from.
+template <class Node, bool ordered>
+class Snapshot {
+public:
+    explicit Snapshot(detail::NodeRef<Node> node)
+        : node_(std::move(node)), at_(node_.lifetime(), [this] { return ReadPoint<Node>(*node_); }) {}
 
     template <class Value = std::string, class Key>
     [[nodiscard]] Result<std::optional<Value>> get(const Key& key) const {
         const KeyBytes<Key> bytes(key);
+        KVILT_TRY(node_.check());
         KVILT_TRY(check_no_row_key(bytes));
-        return read_value<Value>(*node_, bytes, at_);
+        return read_value<Value>(*node_, bytes, at_->mark());
     }
 
     template <class Key, class Use>
     [[nodiscard]] Result<bool> view(const Key& key, Use&& use) const {
         const KeyBytes<Key> bytes(key);
+        KVILT_TRY(node_.check());
         KVILT_TRY(check_no_row_key(bytes));
-        return node_->view(bytes, at_, std::forward<Use>(use));
+        return node_->view(bytes, at_->mark(), std::forward<Use>(use));
     }
 
     template <class Key = Bytes, class Value = Bytes>
     [[nodiscard]] auto scan(Range range) const
         requires ordered
     {
-        return ScanRange<typename Node::ScanCursor, Key, Value>(node_->scan(std::move(range), at_, MapRows::hidden));
+        return detail::make_scan_range<Key, Value>(
+            node_.lifetime(), [&] { return node_->scan(std::move(range), at_->mark(), MapRows::hidden); });
     }
 
     template <class Key = Bytes, class Value = Bytes, class Visitor>
@@ -65,9 +84,8 @@ public:
     }
 
 private:
-    const Node* node_;
-    typename Node::SnapshotMark at_;
-    detail::CreatorProcess creator_{};
+    detail::NodeRef<Node> node_;
+    detail::Lease<ReadPoint<Node>> at_;
 };
 
 // Returns the value of `key` as a Value, or an empty optional.

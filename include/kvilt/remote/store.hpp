@@ -7,7 +7,7 @@
 #include <kvilt/core/range_batch.hpp>
 #include <kvilt/core/row_key.hpp>
 #include <kvilt/env/fork_counter.hpp>
-#include <kvilt/env/fork_guard.hpp>
+#include <kvilt/env/lifetime.hpp>
 #include <kvilt/front/node_access.hpp>
 #include <kvilt/front/scan_range.hpp>
 #include <kvilt/front/single_key_calls.hpp>
@@ -27,7 +27,8 @@ namespace kvilt {
 
 // Has the calls of kvilt::Store, and an existing distributed engine answers them: assemble<remote::Etcd>, for example.
 // Keys, values, types, maps and tables are those of a store on this machine. Move-only.
-// Lifetime: calls keep no references to their arguments. Destroy snapshots and scans before the store is closed.
+// Lifetime: calls keep no references to their arguments. Maps, tables, scans, snapshots and other handles stay valid
+// when the store is moved. They may outlive it: their calls then fail with Errc::closed.
 // Threads: any thread may call any member, except close(), moves and the destructor.
 // Errors: Errc::unavailable: no server could be reached in time, and nothing was written. Errc::unknown: a write may
 // have happened or may still happen. docs/errors.md has the others.
@@ -53,7 +54,7 @@ public:
     [[nodiscard]] static Result<RemoteStore> open(const Options& options = {}) {
         detail::count_forks();
         KVILT_TRY_ASSIGN(node, Node::open(options));
-        return RemoteStore(std::move(node));
+        return RemoteStore(Owner(std::move(node)));
     }
 
     // ---- writing
@@ -113,12 +114,12 @@ public:
 
     // Returns what get() returns for each key, in order, but faster.
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::vector<std::optional<Value>>> get_many(std::span<const Key> keys) const {
+    [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(std::span<const Key> keys) const {
         KVILT_TRY(check_usable());
         return read_values<Value>(*node_, keys);
     }
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::vector<std::optional<Value>>> get_many(std::initializer_list<Key> keys) const {
+    [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(std::initializer_list<Key> keys) const {
         return get_many<Value>(std::span<const Key>(keys.begin(), keys.size()));
     }
 
@@ -142,8 +143,8 @@ public:
                       "kvilt: this engine keeps its keys in no order, so it has no scans. Keep the list of keys that "
                       "belong together in a value of its own, or use remote::Etcd.");
         check_usable().value();
-        using Cursor = typename Self::Engine::Node::ScanCursor;
-        return ScanRange<Cursor, Key, Value>(node_->scan(std::move(range), std::nullopt, MapRows::hidden));
+        return detail::make_scan_range<Key, Value>(
+            node_.lifetime(), [&] { return node_->scan(std::move(range), std::nullopt, MapRows::hidden); });
     }
 
     // Calls visit(key, value) for each pair, until it returns Visit::stop; it may return nothing. Returns errors.
@@ -160,7 +161,7 @@ public:
                       "kvilt: this engine keeps no older versions of its values, so it has no snapshots. Read what "
                       "belongs together from one value, or use remote::Etcd.");
         check_usable().value();
-        return Snapshot<typename Self::Engine::Node, Self::template has<Capability::ordered_keys>>(*node_);
+        return Snapshot<typename Self::Engine::Node, Self::template has<Capability::ordered_keys>>(node_.ref());
     }
 
     // How long the value of `key` will still be there, or `forever`. Returns an empty optional if the key is absent.
@@ -184,14 +185,12 @@ public:
     }
 
     // What this client has done: requests, retries, errors, time.
-    [[nodiscard]] auto stats() const { return node_ ? node_->stats() : decltype(node_->stats())(); }
+    [[nodiscard]] auto stats() const { return node_.get() ? node_->stats() : decltype(node_->stats())(); }
 
     // Ends the connections. Every later call fails with Errc::closed.
     [[nodiscard]] Result<void> close() {
         KVILT_TRY(check_usable());
-        auto result = node_->close();
-        node_.reset();
-        return result;
+        return node_.close();
     }
 
 private:
@@ -208,17 +207,19 @@ private:
         Level level;
     };
 
-    explicit RemoteStore(std::unique_ptr<Node> node) : node_(node.release()) {}
+    using Owner = detail::NodeOwner<Node, true>;
+
+    explicit RemoteStore(Owner node) : node_(std::move(node)) {}
 
     Result<void> check_usable() const { return check_not_forked(); }
     Result<void> check_not_forked() const {
-        KVILT_TRY(node_.get_deleter().check_usable());
-        if (node_ != nullptr) [[likely]]
+        KVILT_TRY(node_.creator().check_is_current());
+        if (node_.get() != nullptr) [[likely]]
             return {};
         return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");
     }
 
-    std::unique_ptr<Node, detail::DeleteInCreatorProcess<Node>> node_;
+    Owner node_;
 };
 
 namespace compose {

@@ -6,10 +6,12 @@
 #include <kvilt/map.hpp>
 #include <kvilt/remote/store.hpp>
 #include <kvilt/ring.hpp>
+#include <kvilt/session.hpp>
 #include <kvilt/table.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../error_of.hpp"
 #include "../seed.hpp"
 #include <atomic>
 #include <functional>
@@ -326,4 +328,38 @@ TEST_CASE("a key that an exception has kept from the new store is not forgotten"
     both.copy().value();
     both.finish().value();
     CHECK(content(to) == content(from));
+}
+
+TEST_CASE("handles of a ring, a remote store and a DualStore survive a move, and fail once a store is gone") {
+    auto first = std::make_unique<Ring>(Ring::Options{.partition = {.nodes = 3}});
+    auto remote = Remote::open().value();
+    auto both = write_to_both(*first, remote).value();
+    auto ring = std::make_unique<Ring>(std::move(*first));
+    first.reset();
+    auto orders = Orders::open(both, "orders").value();
+    orders.put({"ann", 1, 5}).value();
+    both.put("k", "v").value();
+    auto client = ring->via(NodeId{0});
+    auto admin = ring->cluster();
+    Session session(*ring);
+    auto row = Orders::open(*ring, "orders").value().query("ann").begin();
+    for (const std::string& value : ring->fetch("k").value().values) CHECK(value == "v");
+
+    SUBCASE("the second store is closed") {
+        auto map = Map<int, int>::open(remote, "map").value();
+        remote.close().value();
+        CHECK(error_of(map.get(1)) == Errc::closed);
+        CHECK(client.get("k").value() == "v");
+    }
+    SUBCASE("the ring is destroyed") {
+        ring.reset();
+        for (const auto& error :
+             {error_of(client.get("k")), error_of(client.put("k", "v")), error_of(client.erase("k")),
+              error_of(session.get("k")), error_of(session.put("k", "v")), error_of(admin.stop(NodeId{0}))})
+            CHECK(error == Errc::closed);
+        CHECK(thrown_by([&] { (void)admin.nodes(); }) == Errc::closed);
+        CHECK(thrown_by([&] { ++row; }) == Errc::closed);
+    }
+    CHECK(error_of(both.put("k", "w")) == Errc::closed);
+    CHECK(error_of(orders.get("ann", 1)) == Errc::closed);
 }

@@ -8,6 +8,7 @@
 #include <kvilt/cluster/ring/maintain_options.hpp>
 #include <kvilt/cluster/ring/member_changes.hpp>
 #include <kvilt/cluster/ring/rebuild.hpp>
+#include <kvilt/env/lifetime.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -140,7 +141,8 @@ private:
         bool was_half_rebuilt = false;
         {
             const std::lock_guard lock(cluster_.operator_mutex());
-            started = RingHandle<Ring>(cluster_).start_unless_stopped(node);
+            started = RingHandle<Ring>(kvilt::detail::NodeRef<Cluster<Ring>>::during_call(cluster_))
+                          .start_unless_stopped(node);
             if (!started) was_half_rebuilt = is_half_rebuilt(node);
         }
         senders_ = 0; // there may be hints for it now

@@ -8,24 +8,26 @@
 #include <kvilt/cluster/ring/member_changes.hpp>
 #include <kvilt/cluster/ring/node_status.hpp>
 #include <kvilt/cluster/ring/rebuild.hpp>
+#include <kvilt/env/lifetime.hpp>
 
 #include <algorithm>
 #include <mutex>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace kvilt {
 
-// All functions may be called while the store is in use, with threads::Many by any thread. Do not use the handle after
-// the store was closed.
+// All functions may be called while the store is in use, with threads::Many by any thread. Once the store is closed or
+// destroyed they fail with Errc::closed, which those without a Result throw as kvilt::Exception.
 template <class Ring>
 class RingHandle {
 public:
     using Cluster = cluster::Cluster<Ring>;
     using Member = cluster::Member<Ring>;
 
-    explicit RingHandle(Cluster& cluster) : cluster_(&cluster) {}
+    explicit RingHandle(detail::NodeRef<Cluster> cluster) : cluster_(std::move(cluster)) {}
 
     std::vector<NodeStatus> nodes() const {
         const Pass pass(cluster_->nodes().gate());
@@ -56,6 +58,7 @@ public:
     // Stops a node orderly: everything that it has acknowledged is durable, as far as its log can sync. A node that is
     // down already stays down until you start it.
     Result<void> stop(NodeId node) {
+        KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(check(node));
         if (cluster_->node_slot(node).is_running())
@@ -67,6 +70,7 @@ public:
 
     // Stops a node as if its process had died: nothing is written or synced.
     Result<void> crash(NodeId node) {
+        KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(check(node));
         (void)cluster_->node_slot(node).detach();
@@ -77,6 +81,7 @@ public:
     // memory has no data any more: use rebuild(). Errc::not_found or corruption: the disk is lost or damaged: use
     // rebuild().
     Result<void> start(NodeId node) {
+        KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(check(node));
         cluster_->node_slot(node).change_record([](auto& record) { record.stopped = false; });
@@ -87,11 +92,11 @@ public:
     // engine to the other replicas; then it collects everything from them. The node answers when it is complete. Other
     // disks may be lost at the same time, if each key has a replica left; the report says where acknowledged writes may
     // be missing. Errc::unavailable: first start another node; the old files are still there.
-    Result<RebuildReport> rebuild(NodeId node) { return rebuild({node}, cluster::AcceptedLoss::some_writes); }
+    OwningResult<RebuildReport> rebuild(NodeId node) { return rebuild({node}, cluster::AcceptedLoss::some_writes); }
 
     // Rebuilds several nodes, even if keys are lost because no other node has them. The report says how many shards are
     // affected.
-    Result<RebuildReport> rebuild(const std::vector<NodeId>& nodes) {
+    OwningResult<RebuildReport> rebuild(const std::vector<NodeId>& nodes) {
         return rebuild(nodes, cluster::AcceptedLoss::everything);
     }
 
@@ -115,7 +120,8 @@ public:
     // with damaged files, and removes tombstones that all replicas have, if all nodes are running. Afterwards all
     // replicas are equal, except for writes that came in the meantime. The report names the skipped nodes.
     // Errc::unavailable: no node is running.
-    Result<RepairReport> repair() {
+    OwningResult<RepairReport> repair() {
+        KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
         RepairReport report;
         cluster::Doubts doubts(*cluster_);
@@ -155,6 +161,7 @@ public:
 
     // Reads and checks every byte of every running node, and rebuilds damaged nodes. Returns how many.
     Result<std::uint64_t> scrub() {
+        KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
         std::uint64_t rebuilt = 0;
         for (std::uint32_t node = 0; node < cluster_->placement().nodes(); ++node) {
@@ -166,6 +173,7 @@ public:
 
     // Counts for each two running nodes the keys that differ between them.
     Result<std::uint64_t> differences() {
+        KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
         std::uint64_t differing = 0;
         for (std::uint32_t a = 0; a < cluster_->placement().nodes(); ++a)
@@ -193,20 +201,29 @@ public:
     // Adds a node, and gives it its share of the shards. The report names it: its number may not be the next one,
     // because no number is used twice, and the store itself has the one after those of the first nodes.
     Result<MoveReport> join(const NodeSpec& spec = {}, const MoveProgress& progress = {}) {
+        KVILT_TRY(cluster_.check());
         return changes().join(spec, progress);
     }
     // Moves all shards of a running node to others, and then removes the node and its files.
-    Result<MoveReport> leave(NodeId node, const MoveProgress& progress = {}) { return changes().leave(node, progress); }
+    Result<MoveReport> leave(NodeId node, const MoveProgress& progress = {}) {
+        KVILT_TRY(cluster_.check());
+        return changes().leave(node, progress);
+    }
     // Removes a node that is down and will not come back. Its shards are copied from their other replicas.
     // Errc::unavailable: some keys have no other running replica.
     Result<MoveReport> remove(NodeId node, const MoveProgress& progress = {}) {
+        KVILT_TRY(cluster_.check());
         return changes().remove(node, progress);
     }
     // Replaces the disk of a node, which may be lost: the node gets the same shards again, in another directory. The
     // files in the former directory stay.
-    Result<RebuildReport> replace(NodeId node, const NodeSpec& spec) { return changes().replace(node, spec); }
+    OwningResult<RebuildReport> replace(NodeId node, const NodeSpec& spec) {
+        KVILT_TRY(cluster_.check());
+        return changes().replace(node, spec);
+    }
     // Gives a node more or fewer shards.
     Result<MoveReport> set_capacity(NodeId node, double capacity, const MoveProgress& progress = {}) {
+        KVILT_TRY(cluster_.check());
         return changes().set_capacity(node, capacity, progress);
     }
     // Splits a shard: its keys from `key` on become a shard of their own. This moves no data, but other nodes may then
@@ -216,11 +233,15 @@ public:
             cluster::shards_can_split<Ring>,
             "kvilt: only a ring with partition::Range splits shards, and only if its nodes can join and leave: choose "
             "that, or partition::Slots with more slots.");
+        KVILT_TRY(cluster_.check());
         KVILT_TRY(check_no_row_key(key));
         return changes().split({std::string(key)}, progress);
     }
     // Continues a change that was interrupted, and makes missing copies. Does nothing if nothing has to move.
-    Result<MoveReport> continue_moves(const MoveProgress& progress = {}) { return changes().go_on(progress); }
+    Result<MoveReport> continue_moves(const MoveProgress& progress = {}) {
+        KVILT_TRY(cluster_.check());
+        return changes().go_on(progress);
+    }
 
 private:
     friend class cluster::Maintenance<Ring>;
@@ -374,7 +395,8 @@ private:
     }
 
     // Rebuilds lost nodes first, because damaged ones may still have data for them.
-    Result<RebuildReport> rebuild(const std::vector<NodeId>& nodes, cluster::AcceptedLoss accepted) {
+    OwningResult<RebuildReport> rebuild(const std::vector<NodeId>& nodes, cluster::AcceptedLoss accepted) {
+        KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
         for (const NodeId node : nodes) KVILT_TRY(check(node));
         cluster::Rebuild<Ring> rebuild(*cluster_, accepted);
@@ -391,7 +413,7 @@ private:
         return rebuild.report();
     }
 
-    Cluster* cluster_;
+    detail::NodeRef<Cluster> cluster_;
 };
 
 } // namespace kvilt

@@ -6,7 +6,7 @@
 #include <kvilt/core/commit.hpp>
 #include <kvilt/engine/commit_reader.hpp>
 #include <kvilt/engine/engine.hpp>
-#include <kvilt/env/fork_guard.hpp>
+#include <kvilt/env/lifetime.hpp>
 
 #include <algorithm>
 #include <mutex>
@@ -52,8 +52,8 @@ inline Result<std::vector<engine::HistoryPosition>> decode_positions(Bytes text,
     return positions;
 }
 
-// Returned by follow(). Movable, for one thread at a time. Destroy it before you close or destroy the store; you may
-// move the store.
+// Returned by follow(). Movable, for one thread at a time. The store may be moved. Once it is closed or
+// destroyed, next() fails with Errc::closed, and position() still works.
 template <class Node>
 class ChangeFeed {
     using States = decltype(states_of(std::declval<Node&>()));
@@ -64,14 +64,16 @@ class ChangeFeed {
 public:
     using Positions = std::vector<engine::HistoryPosition>;
 
-    static Result<ChangeFeed> open(Node& node, const Positions& positions) {
-        ChangeFeed feed(node);
+    static Result<ChangeFeed> open(kvilt::detail::NodeRef<Node> node, const Positions& positions) {
+        KVILT_TRY(node.check());
+        ChangeFeed feed(std::move(node));
         for (std::size_t shard = 0; shard < feed.states_.size(); ++shard) {
             KVILT_TRY_ASSIGN(reader, engine::CommitReader<P>::open(*feed.states_[shard], positions[shard]));
             KVILT_TRY(reader.peek(feed.states_[shard]->published.load())); // finds a gap at once
-            feed.readers_.push_back(std::move(reader));
+            feed.readers_->push_back(std::move(reader));
             feed.durable_.push_back(positions[shard].seen);
         }
+        feed.note_position();
         return feed;
     }
 
@@ -79,14 +81,16 @@ public:
     // durable what it shows: after a power loss the store could otherwise lack what a follower has.
     // Errc::gap: the store no longer has the next changes.
     [[nodiscard]] Result<std::optional<Commit>> next() {
+        KVILT_TRY(node_.check());
         KVILT_TRY(creator_.check_is_current());
         if (!has_more()) KVILT_TRY(make_durable());
-        for (std::size_t count = 0; count < readers_.size(); ++count) {
-            next_shard_ = (next_shard_ + 1) % readers_.size(); // so that no shard waits for the others
-            if (readers_[next_shard_].seen() >= durable_[next_shard_]) continue;
+        for (std::size_t count = 0; count < states_.size(); ++count) {
+            next_shard_ = (next_shard_ + 1) % states_.size(); // so that no shard waits for the others
+            if ((*readers_)[next_shard_].seen() >= durable_[next_shard_]) continue;
             KVILT_TRY_ASSIGN(records, take_from(next_shard_));
             Commit commit(std::move(records));
-            commit.set_position(position());
+            note_position();
+            commit.set_position(position_);
             return std::optional(std::move(commit));
         }
         return std::optional<Commit>();
@@ -97,6 +101,7 @@ public:
         static_assert(P::Threads::many, "kvilt: only one thread may use this store, so no change can come while it "
                                         "waits. Call next() without a time, or use threads::Many.");
         constexpr std::uint64_t pause_us_max = 2'000;
+        KVILT_TRY(node_.check());
         Clock& clock = *states_.front()->disk.environment.clock;
         const std::uint64_t begin_us = clock.monotonic_us();
         for (std::uint64_t pause_us = 50;; pause_us = std::min(2 * pause_us, pause_us_max)) {
@@ -111,21 +116,27 @@ public:
 
     // Whether next() has more to return without looking for what is new. A busy program always has something new.
     [[nodiscard]] bool has_more() const noexcept {
-        for (std::size_t shard = 0; shard < readers_.size(); ++shard)
-            if (readers_[shard].seen() < durable_[shard]) return true;
+        if (!readers_.is_open()) return false;
+        for (std::size_t shard = 0; shard < states_.size(); ++shard)
+            if ((*readers_)[shard].seen() < durable_[shard]) return true;
         return false;
     }
 
     // Where follow() goes on after the last commit that next() has returned: a few bytes, for any follower of this
     // store.
-    [[nodiscard]] std::string position() const {
-        Positions positions;
-        for (const auto& reader : readers_) positions.push_back(reader.position());
-        return encode_positions(positions);
-    }
+    [[nodiscard]] std::string position() const { return position_; }
 
 private:
-    explicit ChangeFeed(Node& node) : node_(&node), states_(states_of(node)) {}
+    using Readers = std::vector<engine::CommitReader<P>>;
+
+    explicit ChangeFeed(kvilt::detail::NodeRef<Node> node)
+        : node_(std::move(node)), states_(states_of(*node_)), readers_(node_.lifetime(), [] { return Readers(); }) {}
+
+    void note_position() {
+        Positions positions;
+        for (const auto& reader : *readers_) positions.push_back(reader.position());
+        position_ = encode_positions(positions);
+    }
 
     // Notes what is published, at a moment when no batch is written to some shards only, and syncs it. Then no power
     // loss takes away a part of it, nor anything before.
@@ -146,7 +157,7 @@ private:
     // Returns the next commit of `shard`, or one that must come before it.
     Result<Batch> take_from(std::size_t shard) {
         for (;;) {
-            KVILT_TRY_ASSIGN(frame, readers_[shard].peek(durable_[shard]));
+            KVILT_TRY_ASSIGN(frame, (*readers_)[shard].peek(durable_[shard]));
             if (frame->kind != FrameKind::part) return take({&shard, 1}, false);
             const Bytes parts = descriptor_of(*frame);
             KVILT_TRY_ASSIGN(before, find_shard_to_read_first(parts));
@@ -163,11 +174,11 @@ private:
         std::optional<std::size_t> late;
         std::optional<Error> error;
         const auto descriptor = BatchParts::parse(parts);
-        if (!descriptor || !descriptor->shard_count_fits(readers_.size()))
+        if (!descriptor || !descriptor->shard_count_fits(states_.size()))
             return engine::history_gap("a batch over several shards is damaged");
         descriptor->all_of([&](std::size_t shard, Sequence needed) {
-            if (readers_[shard].seen() >= needed) return true;
-            const auto frame = readers_[shard].peek(needed);
+            if ((*readers_)[shard].seen() >= needed) return true;
+            const auto frame = (*readers_)[shard].peek(needed);
             if (!frame)
                 error = frame.error();
             else if ((*frame)->kind != FrameKind::part || descriptor_of(**frame) != parts)
@@ -183,7 +194,7 @@ private:
         const auto parts = BatchParts::parse(descriptor);
         std::vector<std::size_t> shards;
         parts->all_of([&](std::size_t shard, Sequence first) {
-            if (readers_[shard].seen() < first) shards.push_back(shard);
+            if ((*readers_)[shard].seen() < first) shards.push_back(shard);
             return true;
         });
         return take(shards, true);
@@ -193,14 +204,14 @@ private:
     Result<Batch> take(std::span<const std::size_t> shards, bool has_descriptors) {
         std::vector<Bytes> parts;
         for (const std::size_t shard : shards) {
-            KVILT_TRY_ASSIGN(frame, readers_[shard].peek(durable_[shard]));
+            KVILT_TRY_ASSIGN(frame, (*readers_)[shard].peek(durable_[shard]));
             parts.push_back(frame->records);
             if (has_descriptors) pass(parts.back());
         }
         Batch records;
         while (add_until_erased_range(parts, records)) {
         }
-        for (const std::size_t shard : shards) readers_[shard].advance();
+        for (const std::size_t shard : shards) (*readers_)[shard].advance();
         return records;
     }
 
@@ -225,9 +236,10 @@ private:
     }
     static void pass(Bytes& records) noexcept { records.remove_prefix(first(records).bytes()); }
 
-    Node* node_;
+    kvilt::detail::NodeRef<Node> node_;
     States states_;
-    std::vector<engine::CommitReader<P>> readers_{};
+    kvilt::detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
+    std::string position_{};
     std::vector<Sequence> durable_{}; // of each shard: up to here its commits may be shown
     std::size_t next_shard_ = 0;
     kvilt::detail::CreatorProcess creator_{};

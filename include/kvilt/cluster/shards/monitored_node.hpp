@@ -75,8 +75,10 @@ public:
         return node;
     }
 
+    // Returns when no thread runs the hook any more. The hook may use the store, and workers still run.
+    void stop_events() noexcept { monitor().stop_events(); }
     ~MonitoredNode() {
-        if (monitor_ != nullptr) monitor_->stop_events(); // the hook may use the store, and workers still run
+        if (monitor_ != nullptr) stop_events();
     }
 
     // ---- writing
@@ -149,7 +151,11 @@ public:
     {
         return after_maintenance(Base::checkpoint(directory));
     }
-    Result<void> close() { return after_maintenance(Base::close()); }
+    Result<void> close() {
+        Result<void> closed = Base::close();
+        monitor().resume_events(); // for the last events; by now the store refuses the hook's calls
+        return after_maintenance(std::move(closed));
+    }
 
     Metrics metrics() const {
         Metrics metrics = monitor().metrics();

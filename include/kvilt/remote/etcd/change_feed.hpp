@@ -4,6 +4,7 @@
 
 #include <kvilt/core/coding.hpp>
 #include <kvilt/core/commit.hpp>
+#include <kvilt/env/lifetime.hpp>
 #include <kvilt/remote/etcd/node.hpp>
 
 #include <deque>
@@ -14,12 +15,14 @@
 
 namespace kvilt::remote::etcd {
 
-// Returned by follow(). Movable, for one thread at a time. Destroy it before you close or destroy the store.
+// Returned by follow(). Movable, for one thread at a time. Once the store is closed or destroyed, next() fails
+// with Errc::closed, and position() still works.
 class ChangeFeed {
 public:
     // Shows what comes after `seen`.
-    static Result<ChangeFeed> open(const Node& node, const Header& seen) {
-        ChangeFeed feed(node.keys(), seen);
+    static Result<ChangeFeed> open(kvilt::detail::NodeRef<Node> node, const Header& seen) {
+        KVILT_TRY(node.check());
+        ChangeFeed feed(std::move(node), seen);
         KVILT_TRY(feed.check_history());
         return feed;
     }
@@ -28,6 +31,7 @@ public:
     // have used the cluster since then, this takes two small writes: the feed shows all changes before them.
     // Errc::gap: etcd has compacted the next changes.
     [[nodiscard]] Result<std::optional<Commit>> next() {
+        KVILT_TRY(node_.check());
         if (ready_.empty()) KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
         if (ready_.empty()) KVILT_TRY(catch_up());
         return take();
@@ -35,6 +39,7 @@ public:
 
     // The same, but waits for the next commit, at most so long. The thread sleeps meanwhile.
     [[nodiscard]] Result<std::optional<Commit>> next(std::chrono::microseconds wait_at_most) {
+        KVILT_TRY(node_.check());
         if (wait_at_most.count() <= 0) return next();
         const gpr_timespec wait = gpr_time_from_micros(wait_at_most.count(), GPR_TIMESPAN);
         const gpr_timespec end = gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), wait);
@@ -71,9 +76,10 @@ public:
 private:
     static constexpr char position_version = 1;
 
-    ChangeFeed(const KeySpace& keys, const Header& seen) : keys_(&keys), seen_(seen), shown_(seen) {
+    ChangeFeed(kvilt::detail::NodeRef<Node> node, const Header& seen)
+        : node_(std::move(node)), keys_(&node_->keys()), seen_(seen), shown_(seen) {
         marker_ = marker_prefix;
-        coding::append(marker_, keys.now());
+        coding::append(marker_, keys_->now());
     }
 
     std::optional<Commit> take() {
@@ -107,8 +113,8 @@ private:
 
     // Reads the changes that come until then, or those that are there already.
     Result<void> receive(gpr_timespec until) {
-        if (stream_ == nullptr) KVILT_TRY(open_stream());
-        while (auto message = stream_->next(until)) {
+        if (!stream_.is_open()) KVILT_TRY(open_stream());
+        while (auto message = (*stream_)->next(until)) {
             KVILT_TRY_ASSIGN(reply, read(message->bytes()));
             if (reply.canceled) {
                 if (reply.compacted != 0) return compacted();
@@ -118,7 +124,7 @@ private:
             }
             if (!ready_.empty()) until = gpr_time_0(GPR_CLOCK_MONOTONIC);
         }
-        return stream_->ended() ? end_stream() : Result<void>();
+        return (*stream_)->ended() ? end_stream() : Result<void>();
     }
 
     Result<void> open_stream() {
@@ -134,12 +140,12 @@ private:
             create.add_bool(4, true); // tells now and then how far it is, if nothing changes
         }
         KVILT_TRY_ASSIGN(stream, keys_->client().watch(bytes));
-        stream_ = std::move(stream);
+        stream_ = {node_.lifetime(), [&] { return std::move(stream); }};
         return {};
     }
     // The next call asks another server.
     Result<void> end_stream() {
-        stream_.reset();
+        stream_ = {};
         keys_->client().leave_server();
         gpr_sleep_until(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_millis(10, GPR_TIMESPAN)));
         return {};
@@ -156,7 +162,7 @@ private:
                 if (succeeded) return;
                 feed.seen_ = seen;
                 while (feed.ready_.size() > ready) feed.ready_.pop_back();
-                feed.stream_.reset();
+                feed.stream_ = {};
             }
         } attempt{*this};
         Batch records;
@@ -232,8 +238,9 @@ private:
     static constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
                                          "f"};
 
-    const KeySpace* keys_;
-    std::unique_ptr<WatchStream> stream_{};
+    kvilt::detail::NodeRef<Node> node_;
+    const KeySpace* keys_; // valid while node_ is open
+    kvilt::detail::Lease<std::unique_ptr<WatchStream>> stream_{};
     Header seen_;  // the last revision that was received
     Header shown_; // that next() has returned
     std::deque<Commit> ready_{};
