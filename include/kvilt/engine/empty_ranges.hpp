@@ -1,4 +1,4 @@
-// Key ranges in which scans have found nothing but erased keys. Later scans skip them.
+// Key ranges in which scans have found nothing but erased or expired keys. Later scans skip them.
 // docs/decisions/0025-scans-skip-empty-ranges.md
 #pragma once
 
@@ -16,13 +16,13 @@
 
 namespace kvilt::engine {
 
-// Each range has a sequence: a reader at this sequence or a later one finds no key in the range. A writer takes a key
-// out of the ranges before it publishes a put of this key, so a range never hides a key. Thread-safe under
-// threads::Many.
-template <ThreadsTag Threads>
+// Each range has a Moment: a reader that has reached both its sequence and its time finds no key in the range. A writer
+// takes a key out of the ranges before it publishes a put of this key, so a range never hides a key. `Readers` is the
+// registry of snapshots. Thread-safe under threads::Many.
+template <ThreadsTag Threads, class Readers = Snapshots<Threads>>
 class EmptyRanges {
 public:
-    explicit EmptyRanges(const Snapshots<Threads>& snapshots) : snapshots_(snapshots) {}
+    explicit EmptyRanges(const Readers& snapshots) : snapshots_(snapshots) {}
 
     // Whether writers must report their puts. Call it with the writer lock held: see Watch.
     bool any() const noexcept { return any_.load(std::memory_order_relaxed); }
@@ -62,11 +62,11 @@ public:
 
     // If `key` is in an empty range for readers at `at`: returns the end of the range, from which a scan can go on. In
     // reverse it returns the start: the scan goes on with keys below it.
-    std::optional<std::string> skip(Bytes key, Sequence at, bool reverse) {
+    std::optional<std::string> skip(Bytes key, const Moment& at, bool reverse) {
         const std::lock_guard lock(mutex_);
         std::optional<std::string> bound;
         auto range = containing(key);
-        while (range != ranges_.end() && range->second.since <= at) {
+        while (range != ranges_.end() && range->second.since.reached_by(at)) {
             bound = reverse ? range->first : range->second.to;
             range = next_touching(range, reverse);
         }
@@ -74,19 +74,23 @@ public:
         return bound;
     }
 
-    // A reader at `now`, the newest sequence, has found no key from `from` up to but not including `to`. The caller
-    // holds the writer lock.
-    void extend(const std::string& from, const std::string& to, Sequence now) {
+    // A reader at `now`, which has the newest sequence, has found no key from `from` up to but not including `to`. The
+    // caller holds the writer lock.
+    void extend(const std::string& from, const std::string& to, const Moment& now) {
         const std::lock_guard lock(mutex_);
         const Place first = first_ending_above(from);
         Place behind = first;
-        Sequence oldest = now;
-        for (; behind != ranges_.end() && behind->first < to; ++behind) oldest = std::min(oldest, behind->second.since);
-        if (first == behind || snapshots_.needed(oldest, now)) {
+        Moment oldest = now;
+        Moment newest = now; // another reader may have had a later time
+        for (; behind != ranges_.end() && behind->first < to; ++behind) {
+            oldest = oldest.earliest(behind->second.since);
+            newest = newest.latest(behind->second.since);
+        }
+        if (first == behind || snapshots_.any_between(oldest, newest)) {
             add(from, to, now);
         } else { // one range replaces all of these
             const Place last = std::prev(behind);
-            End end{std::max(last->second.to, to), now};
+            End end{std::max(last->second.to, to), newest};
             if (first->first > from) {
                 ranges_.erase(first, behind);
                 insert(from, std::move(end));
@@ -126,7 +130,7 @@ public:
 
         // A reader at `since` has found no key from the start of the range to `reached` or, in reverse, from its end
         // down to `reached`. Adds this as an empty range, without the part into which a key was put meanwhile.
-        void add_range(const std::string& reached, Sequence since) {
+        void add_range(const std::string& reached, const Moment& since) {
             const std::lock_guard lock(ranges_.mutex_);
             if (broken_) return;
             if (reverse_)
@@ -171,7 +175,7 @@ private:
 
     struct End {
         std::string to; // exclusive
-        Sequence since;
+        Moment since;
     };
     using Ranges = std::map<std::string, End, std::less<>>; // by first key; they do not overlap
     using Place = typename Ranges::iterator;
@@ -210,16 +214,16 @@ private:
         const Place lower = reverse ? std::prev(range) : range;
         const Place upper = std::next(lower);
         if (upper == ranges_.end() || lower->second.to != upper->first) return ranges_.end();
-        const Sequence older = std::min(lower->second.since, upper->second.since);
-        const Sequence newer = std::max(lower->second.since, upper->second.since);
-        if (snapshots_.needed(older, newer)) return reverse ? lower : upper;
+        const Moment older = lower->second.since.earliest(upper->second.since);
+        const Moment newer = lower->second.since.latest(upper->second.since);
+        if (snapshots_.any_between(older, newer)) return reverse ? lower : upper;
         lower->second = {std::move(upper->second.to), newer};
         ranges_.erase(upper);
         return lower;
     }
 
     // Ranges that exist already stay as they are: they may serve older readers.
-    void add(std::string from, const std::string& to, Sequence since) {
+    void add(std::string from, const std::string& to, const Moment& since) {
         if (ranges_.size() >= ranges_max) ranges_.clear();
         for (auto next = first_ending_above(from); from < to; ++next) {
             const bool last = next == ranges_.end() || next->first >= to;
@@ -231,7 +235,7 @@ private:
 
     void update_any() noexcept { any_.store(!ranges_.empty() || watches_ != nullptr, std::memory_order_relaxed); }
 
-    const Snapshots<Threads>& snapshots_;
+    const Readers& snapshots_;
     typename Threads::Mutex mutex_{};
     typename Threads::template Atomic<bool> any_{false};
     Ranges ranges_{};

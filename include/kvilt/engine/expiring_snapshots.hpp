@@ -31,6 +31,8 @@ public:
         operator Sequence() const noexcept { return sequence; } // NOLINT: most readers need only this
     };
 
+    static Moment moment_of(const Mark& at) noexcept { return {at.sequence, at.now}; }
+
     // Call it before all others.
     void use(std::shared_ptr<ExpiryClock<Threads>> clock) noexcept { clock_ = std::move(clock); }
     ExpiryClock<Threads>& clock() const noexcept { return *clock_; }
@@ -84,6 +86,14 @@ public:
         times_.erase(std::lower_bound(times_.begin(), times_.end(), mark.now));
         times_.insert(std::lower_bound(times_.begin(), times_.end(), now), now); // where there was room before
         mark.now = now;
+    }
+
+    // Whether a snapshot may have reached `older` but not `newer`.
+    bool any_between(const Moment& older, const Moment& newer) const {
+        if (Base::any_between(older, newer)) return true;
+        const std::lock_guard lock(times_mutex_);
+        const auto first = std::lower_bound(times_.begin(), times_.end(), older.time);
+        return first != times_.end() && *first < newer.time;
     }
 
     // What has expired at this time is absent for every reader, present or later.

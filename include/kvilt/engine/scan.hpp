@@ -57,20 +57,22 @@ public:
         return reverse_ ? next_backwards() : next_forwards();
     }
 
-    // Finds out how far erased keys reach from one end of `range`. Stops at the first key that is present, or after
-    // `keys_max` erased ones. Later scans skip what it has passed. `lock` says how to take the writer lock for a
+    // Finds out how far erased and expired keys reach from one end of `range`. Stops at the first key that is present,
+    // or after `keys_max` absent ones. Later scans skip what it has passed. TTLs are checked against `time`, which a
+    // registered snapshot must hold, or else against the current time. `lock` says how to take the writer lock for a
     // moment. Returns false if a writer held it.
     template <class... Lock>
-    static bool find_empty_range(State<P>& state, Range range, bool reverse, std::size_t keys_max, Lock... lock) {
+    static bool find_empty_range(State<P>& state, Range range, bool reverse, std::size_t keys_max,
+                                 [[maybe_unused]] std::optional<Deadline> time = std::nullopt, Lock... lock) {
         typename Ranges::Watch watch(state.empty_ranges, range, reverse);
         if (!std::unique_lock(state.writer, lock...)) return false;
         Scan ahead(state, std::move(range), std::nullopt);
-        if constexpr (P::expires) ahead.at_.now = 0; // readers at earlier times still see what has expired
+        if constexpr (P::expires) ahead.at_.now = time.value_or(ahead.at_.now);
         ahead.reverse_ = reverse;
         ahead.bound_ = reverse ? *ahead.range_.to : ahead.range_.from;
         ahead.keys_to_explore_ = keys_max;
         (void)ahead.next(); // a scan that reads here reports the error
-        watch.add_range(ahead.bound_, ahead.at_);
+        watch.add_range(ahead.bound_, ahead.moment());
         return true;
     }
 
@@ -80,8 +82,10 @@ public:
     Result<void> status() const { return merge_.status(); }
 
 private:
-    using Ranges = EmptyRanges<typename P::Threads>;
+    using Ranges = EmptyRanges<typename P::Threads, typename SnapshotsOf<P>::type>;
     using Source = typename ScanSourceOf<P>::type;
+
+    Moment moment() const noexcept { return SnapshotsOf<P>::type::moment_of(at_); }
 
     static unsigned first_byte(Bytes key) noexcept { return static_cast<unsigned char>(key.front()); }
 
@@ -214,18 +218,18 @@ private:
     [[gnu::noinline]] bool first_forwards() {
         open_sources();
         std::optional<std::string> bound;
-        if (state_->empty_ranges.any()) bound = state_->empty_ranges.skip(range_.from, at_, false);
+        if (state_->empty_ranges.any()) bound = state_->empty_ranges.skip(range_.from, moment(), false);
         merge_.seek(bound ? *bound : range_.from);
         return load() && (shows(record_->cell) || skip_erased_keys(true));
     }
 
-    // This scan has found that all keys before the present one are erased.
+    // This scan has found that all keys before the present one are erased or expired.
     void remember_empty_start() {
         if (rows_ == MapRows::hidden && first_byte(record_->key) >= first_byte(row_marker)) return; // or are hidden
         const std::unique_lock lock(state_->writer, std::try_to_lock);
         if (!lock || state_->published.load(std::memory_order_relaxed) != at_) return; // there may be a newer key
         if (state_->view.load(std::memory_order_relaxed) != view_) return; // or one that is not in this view
-        KVILT_TRY_BLOCK { state_->empty_ranges.extend(range_.from, std::string(record_->key), at_); }
+        KVILT_TRY_BLOCK { state_->empty_ranges.extend(range_.from, std::string(record_->key), moment()); }
         KVILT_CATCH(const std::bad_alloc&) {} // then the next scan passes these keys again
     }
 
@@ -259,7 +263,6 @@ private:
     [[gnu::noinline]] bool skip_erased_keys(bool at_start = false) {
         std::size_t erased = 0;
         do {
-            at_start &= record_->cell.kind == Kind::tombstone; // a reader at an earlier time still sees an expired key
             if (record_ != &hidden_ || erased != 0 || !skip_erased_range()) {
                 pass(record_->key);
                 count_erased(erased);
@@ -277,7 +280,7 @@ private:
 
     // Goes behind the range that was erased as a whole, unless a later key is in it.
     bool skip_erased_range() {
-        const auto bound = state_->empty_ranges.skip(record_->key, at_, false);
+        const auto bound = state_->empty_ranges.skip(record_->key, moment(), false);
         if (bound) merge_.seek(*bound);
         return bound.has_value();
     }
@@ -342,7 +345,7 @@ private:
         if (first) skipped_ = explored_ = false;
         if (!merge_.valid()) return;
         const std::string here(merge_.record().key);
-        auto bound = state_->empty_ranges.skip(here, at_, reverse_);
+        auto bound = state_->empty_ranges.skip(here, moment(), reverse_);
         if (keys_to_explore_ != 0) {
             bound_ = bound ? *bound : reverse_ ? Ranges::after(here) : here;
             keys_to_explore_ -= std::min<std::size_t>(keys_to_explore_, erased_max);
@@ -353,7 +356,7 @@ private:
         } else if ((!bound || skipped_) && !explored_) {
             if (!skipped_) bound_ = reverse_ ? Ranges::after(here) : here;
             explored_ = find_empty_range();
-            bound = state_->empty_ranges.skip(here, at_, reverse_);
+            bound = state_->empty_ranges.skip(here, moment(), reverse_);
         }
         if (!bound) return;
         reverse_ ? merge_.seek_before(*bound) : merge_.seek(*bound);
@@ -364,7 +367,8 @@ private:
     bool find_empty_range() {
         KVILT_TRY_BLOCK {
             Range range = reverse_ ? Range{range_.from, bound_} : Range{bound_, range_.to};
-            return find_empty_range(*state_, std::move(range), reverse_, ~std::size_t{0}, std::try_to_lock);
+            return find_empty_range(*state_, std::move(range), reverse_, ~std::size_t{0}, moment().time,
+                                    std::try_to_lock);
         }
         KVILT_CATCH(const std::bad_alloc&) { // then this scan walks over the keys
             return true;

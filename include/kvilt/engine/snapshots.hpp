@@ -1,6 +1,7 @@
 // The sequences at which snapshots and scans read. Flushes, compactions and the cleaner keep what these see.
 #pragma once
 
+#include <kvilt/core/deadline.hpp>
 #include <kvilt/core/record.hpp>
 #include <kvilt/core/threads.hpp>
 
@@ -9,11 +10,27 @@
 
 namespace kvilt::engine {
 
+// The two coordinates that decide what a reader sees: the last commit, and the time against which it checks TTLs.
+struct Moment {
+    Sequence sequence = 0;
+    Deadline time = 0; // always 0 in a store without TTLs
+
+    bool reached_by(const Moment& reader) const noexcept { return sequence <= reader.sequence && time <= reader.time; }
+    Moment earliest(const Moment& other) const noexcept {
+        return {std::min(sequence, other.sequence), std::min(time, other.time)};
+    }
+    Moment latest(const Moment& other) const noexcept {
+        return {std::max(sequence, other.sequence), std::max(time, other.time)};
+    }
+};
+
 // Thread-safe under threads::Many.
 template <ThreadsTag Threads>
 class Snapshots {
 public:
     using Mark = Sequence; // what a snapshot reads at
+
+    static Moment moment_of(Mark at) noexcept { return {at}; }
 
     // Whether a reader at the mark finds a value in the newest cell of a key.
     [[gnu::always_inline]] static bool shows(const Cell& cell, Mark) noexcept { return cell.kind == Kind::put; }
@@ -55,6 +72,9 @@ public:
         const auto first = std::lower_bound(live_.begin(), live_.end(), older);
         return first != live_.end() && *first < newer;
     }
+
+    // Whether a snapshot may have reached `older` but not `newer`.
+    bool any_between(const Moment& older, const Moment& newer) const { return needed(older.sequence, newer.sequence); }
 
     // The lowest registered sequence, or the highest possible number if there is none.
     Sequence oldest() const {

@@ -33,7 +33,7 @@ public:
         *tombstones_of(*next_) = std::move(set);
         if constexpr (P::ordered)
             if (!added.to.empty()) {
-                KVILT_TRY_BLOCK { state_.empty_ranges.extend(added.from, added.to, added.sequence); }
+                KVILT_TRY_BLOCK { state_.empty_ranges.extend(added.from, added.to, {added.sequence}); }
                 KVILT_CATCH(const std::bad_alloc&) {} // then a scan has to find out
             }
     }

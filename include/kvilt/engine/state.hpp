@@ -153,7 +153,7 @@ struct State {
     Health<Threads> health{};
     [[no_unique_address]] mutable typename MonitorOf<P>::type monitor{};
     typename MonitoredSnapshotsOf<P, typename SnapshotsOf<P>::type>::type snapshots{};
-    EmptyRanges<Threads> empty_ranges{snapshots};
+    EmptyRanges<Threads, typename SnapshotsOf<P>::type> empty_ranges{snapshots};
     Counters<Threads> counters{};
 
     std::unique_ptr<typename P::Log> log{};

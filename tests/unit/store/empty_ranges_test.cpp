@@ -24,6 +24,7 @@ using namespace kvilt;
 
 namespace {
 
+using Expiring = assemble<conflict::Expiring, memtable::Art<>, log::Mapped, table::Lsm<reads::Cached>>;
 using Model = std::map<std::string, std::string>;
 
 std::string key_of(std::uint64_t number) { return std::to_string(1'000'000 + number); }
@@ -158,7 +159,6 @@ TEST_CASE("a scan of the store's own keys that passes erased ones hides no rows 
 }
 
 TEST_CASE("a scan that passes expired keys does not hide them from an older snapshot") {
-    using Expiring = assemble<conflict::Expiring, memtable::Art<>, log::Mapped, table::Lsm<>>;
     MemoryWorld world;
     auto store = Expiring::open("store", {}, world.environment()).value();
     store.put("a", "", {.expires_in = std::chrono::seconds(1)}).value();
@@ -174,8 +174,8 @@ namespace {
 using Cached = Store<memtable::Art<>, log::Mapped, table::Lsm<reads::Cached>>;
 
 // The number of table blocks that `act` reads.
-template <class Act>
-std::uint64_t blocks_read(const Cached& store, Act act) {
+template <class S, class Act>
+std::uint64_t blocks_read(const S& store, Act act) {
     const auto now = [&] { return store.stats().cache_hits + store.stats().cache_misses; };
     const std::uint64_t before = now();
     act();
@@ -242,4 +242,66 @@ TEST_CASE("taking the first entry of a queue has constant cost, however many wer
     const std::uint64_t early = blocks_read(store, take_many);
     for (int n = 0; n < 10; ++n) take_many();
     CHECK(blocks_read(store, take_many) < 2 * early);
+}
+
+TEST_CASE("only the first scan walks over expired keys") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    auto store = Expiring::open("store", {}, world.environment()).value();
+    for (std::uint64_t key = 0; key < 10'000; ++key)
+        store.put(key_of(key), std::string(100, 'v'), {.expires_in = std::chrono::seconds(1)}).value();
+    bool any_left = true;
+    SUBCASE("up to a key that is left") { store.put(key_of(5'000), "stays").value(); }
+    SUBCASE("if no key is left") { any_left = false; }
+    store.flush().value();
+    const auto before = store.snapshot();
+    world.clock().advance_us(1'000'000);
+    for (const bool reverse : {false, true}) {
+        const auto first = [&] {
+            auto scan = reverse ? store.scan(all()).reverse() : store.scan(all());
+            CHECK((scan.begin() != scan.end()) == any_left);
+        };
+        if (any_left || !reverse) CHECK(blocks_read(store, first) > 100);
+        world.clock().advance_us(1'000);
+        CHECK(blocks_read(store, first) < 10);
+    }
+    CHECK(some_of(before.scan(from(key_of(100)))).front().first == key_of(100));
+}
+
+TEST_CASE("scans and snapshots are correct while runs of keys expire, are erased and come back") {
+    constexpr std::uint64_t keys = 1000;
+    const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device{}());
+    INFO("KVILT_SEED=", seed);
+    std::mt19937_64 random(seed);
+    const auto below = [&](std::uint64_t end) { return random() % end; };
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    auto store = Expiring::open("store", {}, world.environment()).value();
+    Model model; // each value is the second in which it expires
+    std::uint64_t second = 0;
+    std::optional<decltype(store.snapshot())> snapshot;
+    Model then;
+    for (std::uint64_t step = from_environment("KVILT_STEPS", 2'000); step > 0; --step) {
+        const std::uint64_t at = below(keys), action = below(100);
+        if (action < 8) {
+            const std::uint64_t ttl = 1 + below(5);
+            for (std::uint64_t key = at, end = at + (action < 4 ? 100 : 1); key < end; ++key) {
+                const std::string& value = model[key_of(key)] = std::to_string(second + ttl);
+                store.put(key_of(key), value, {.expires_in = std::chrono::seconds(ttl)}).value();
+            }
+        } else if (action < 9) {
+            for (std::uint64_t key = at; key < at + 50; ++key)
+                store.erase(key_of(key)).value(), model.erase(key_of(key));
+        } else if (action < 17) {
+            world.clock().advance_us(1'000'000);
+            std::erase_if(model, [now = std::to_string(++second)](const auto& entry) { return entry.second == now; });
+        } else if (action < 18) {
+            store.flush().value();
+        } else if (action < 21) {
+            snapshot.emplace(store.snapshot());
+            then = model;
+        } else if (action < 45 && snapshot) {
+            compare(*snapshot, then, at, at + below(keys));
+        } else {
+            compare(store, model, at, at + below(keys));
+        }
+    }
 }
