@@ -33,9 +33,14 @@ public:
             KVILT_TRY_ASSIGN(few, find_few(shard.engine));
             if (!few) return false;
         }
-        if (!keys_.empty()) return commit(options);
+        // Each scan had its own snapshot. Even if all were empty, a key may have moved from a range or shard that was
+        // not yet scanned to one that already was. Only the commit detects that.
+        if (!keys_.empty() || shards_.size() * ranges_.size() > 1) {
+            KVILT_TRY_ASSIGN(committed, commit(options));
+            if (!committed) return false;
+        }
         if constexpr (P::durable)
-            if (options.sync) KVILT_TRY(node_.sync()); // who has erased the keys may not have done that
+            if (options.sync && keys_.empty()) KVILT_TRY(node_.sync()); // the earlier erases may not be durable
         return true;
     }
 
@@ -71,7 +76,7 @@ private:
         for (const RangeTombstone& one : ranges_) {
             auto scan = engine.scan({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}, std::nullopt);
             while (scan.next()) {
-                if (keys_.count() == keys_max) return false;
+                if (keys_.count() >= keys_max) return false;
                 keys_.add({.key = scan.key(), .cell = {.kind = Kind::tombstone}});
             }
             KVILT_TRY(scan.status());
