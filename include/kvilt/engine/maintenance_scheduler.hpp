@@ -80,6 +80,7 @@ public:
     Result<void> wait_for_room()
         requires P::tables
     {
+        if (state_.gate.wait_if_turned_away()) return {};
         note_stall();
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::memtables_full);
         std::unique_lock lock(state_.maintainer, std::defer_lock);
@@ -98,6 +99,7 @@ public:
     [[gnu::noinline, gnu::cold]] Result<void> wait_for_room()
         requires(!P::tables)
     {
+        if (state_.gate.wait_if_turned_away()) return {};
         if constexpr (P::durable) {
             note_stall();
             [[maybe_unused]] const Stall<P> stall(state_, StallCause::device_full);

@@ -14,6 +14,7 @@
 #include <kvilt/engine/store_directory.hpp>
 #include <kvilt/engine/version_copies.hpp>
 #include <kvilt/engine/waiter_counting_mutex.hpp>
+#include <kvilt/engine/write_gate.hpp>
 #include <kvilt/env/fork_guard.hpp>
 
 #include <memory>
@@ -169,6 +170,7 @@ struct State {
     [[no_unique_address]] WaiterCountingMutex<Threads> maintainer{};
     [[no_unique_address]] GroupCommitLock<Threads> syncer{};
     [[no_unique_address]] Mutex writer{};
+    WriteGate<Threads> gate{};
 
     Atomic<bool> work_pending{false};     // a memtable is frozen, or segments wait to be freed
     Atomic<std::size_t> retired_bytes{0}; // of segments that are cleaned but not free yet; changed with `writer` held

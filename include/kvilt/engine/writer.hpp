@@ -26,8 +26,9 @@ public:
 
     // Makes room for a frame of `body_bytes`. If it holds a put it `grows` the data, and must fit the memory budget.
     // Returns false if the caller must call MaintenanceScheduler::wait_for_room() first, without the writer lock, and
-    // then try again.
+    // then try again. That also happens while a transaction of another thread has closed the WriteGate.
     [[gnu::always_inline]] Result<bool> prepare(std::size_t body_bytes, [[maybe_unused]] bool grows = true) {
+        if (!state_.gate.admits()) return false;
         if constexpr (P::tables) {
             if (state_.health.healthy() && state_.log->room() >= body_bytes && !too_many_entries()) [[likely]]
                 return true;

@@ -30,13 +30,15 @@ public:
     template <class Condition>
     Result<bool> apply(const std::vector<Part>& parts, const std::vector<std::size_t>& read, Condition&& holds,
                        const WriteOptions& options) {
-        const std::lock_guard writing(mutex_);
+        std::unique_lock writing(mutex_);
         for (;;) {
             bool applied = false;
             KVILT_TRY_ASSIGN(blocked, try_apply(parts, read, holds, applied));
             if (blocked == nullptr && !applied) return false;
             if (blocked == nullptr) break;
+            writing.unlock(); // this thread may wait for a transaction, whose commit needs the mutex
             KVILT_TRY(blocked->maintenance().wait_for_room());
+            writing.lock();
         }
         for (const Part& part : parts) {
             Engine& shard = *shards_[part.shard];

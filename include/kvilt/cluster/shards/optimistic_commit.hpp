@@ -1,16 +1,19 @@
 // Optimistic concurrency control: commits a batch if nothing was changed that it depends on. The node may be an engine
 // or a router over shards.
-// docs/decisions/0029-the-log-tells-of-conflicts.md
+// docs/decisions/0029-the-log-tells-of-conflicts.md, docs/decisions/0051-a-starving-transaction-holds-back-writers.md
 #pragma once
 
+#include <kvilt/cluster/shards/erase_ranges.hpp>
 #include <kvilt/cluster/shards/router.hpp>
 #include <kvilt/core/deadline.hpp>
 #include <kvilt/engine/commits_since.hpp>
 #include <kvilt/engine/conditional_batch.hpp>
 #include <kvilt/engine/read_set.hpp>
+#include <kvilt/engine/write_gate.hpp>
 #include <kvilt/env/fork_guard.hpp>
 
 #include <algorithm>
+#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -38,7 +41,7 @@ std::vector<std::size_t> shards_of(const engine::Engine<P>&, const engine::ReadS
 // may return Changes::more instead of keeping other writers waiting for long.
 template <class P>
 Changes changes_since(engine::Engine<P>& engine, CommitCursor& cursor, Sequence at, const engine::ReadSet& reads,
-                      std::size_t steps_max = 1'000) {
+                      std::size_t steps_max) {
     cursor.seen = std::max(cursor.seen, at);
     return engine::commits_since(engine.state(), cursor, steps_max,
                                  [&](const LogRecord& record) { return reads.affected_by(record); });
@@ -122,6 +125,12 @@ template <class Node>
 inline constexpr bool sharded = !std::convertible_to<typename Node::SnapshotMark, Sequence>;
 
 // The snapshot that a transaction reads from, and its commit. For one thread; destroy it before the node.
+//
+// The commit validates the read set against the log, under the writer locks. It finishes in a bounded number of steps:
+// 1. If the log has many new records, it catches up without the locks, at most `catch_ups_max` times. After that it
+//    reads the rest under the locks.
+// 2. If the log no longer has all of them, it revalidates: it reads everything again at a new snapshot. If the log is
+//    lost again meanwhile, it revalidates once more while other writers wait. A third loss counts as a conflict.
 template <class Node>
 class OptimisticCommit {
 public:
@@ -131,7 +140,9 @@ public:
     OptimisticCommit(const OptimisticCommit&) = delete;
     OptimisticCommit& operator=(const OptimisticCommit&) = delete;
     ~OptimisticCommit() {
-        if (start_ && creator_.is_current()) node_.release_snapshot(start_->at);
+        if (!creator_.is_current()) return;
+        admit_writers();
+        if (start_) node_.release_snapshot(start_->at);
     }
 
     Node& node() const noexcept { return node_; }
@@ -145,42 +156,99 @@ public:
         return start_->at;
     }
 
+    // Makes the writes of other threads wait until the commit or the destruction of this object. `expected` is how long
+    // the work until then should take. If it takes much longer, the writers continue.
+    void hold_back_writers([[maybe_unused]] engine::LeaseClock::duration expected) {
+        held_since_snapshot_ = !start_;
+        if constexpr (has_threads) {
+            admit_writers();
+            engines_ = engines_of(node_);
+            turns_.reserve(engines_.size());
+            for (auto* const shard : engines_) {
+                turns_.push_back(shard->state().gate.close(lease_factor * expected + lease_min));
+                const std::lock_guard passed(shard->state().writer); // waits for a writer that is past the gate
+            }
+        }
+    }
+
     // Applies the batch unless `reads` has changed since the snapshot. Returns whether it did. If values may expire,
     // the first one that was read does so at `read_until`.
     Result<bool> commit(const Batch& batch, engine::ReadSet& reads, const WriteOptions& options,
-                        [[maybe_unused]] Deadline read_until = no_deadline) {
+                        Deadline read_until = no_deadline) {
         if (!start_) {
             KVILT_TRY(node_.apply(batch, options));
             return true;
         }
         reads.sort();
         const std::vector<std::size_t> shards = shards_of(node_, reads);
+        std::size_t catch_ups = 0;
+        std::size_t revalidations = 0;
+        engine::LeaseClock::duration revalidation_took{};
         for (;;) {
+            const std::size_t steps_max = catch_ups < catch_ups_max ? steps_under_lock : ~std::size_t{0};
             Changes changes = Changes::none;
             const auto unchanged = [&]() -> Result<bool> {
-                changes = look(shards, [&](auto&... one) { return changes_since(one..., reads); });
-                if constexpr (requires { node_.now(); })
-                    if (changes == Changes::none && read_until <= node_.now()) changes = Changes::some;
-                if (changes == Changes::none) forget_snapshots();
-                return changes == Changes::none;
+                changes = look(shards, [&](auto&... one) { return changes_since(one..., reads, steps_max); });
+                if (changes == Changes::none && conflicts_by_expiry(read_until)) changes = Changes::some;
+                if (changes != Changes::none) return false;
+                forget_snapshots();
+                admit_writers(); // the writer locks protect the rest, and others need not wait for a sync
+                return true;
             };
             KVILT_TRY(apply_if(node_, shards, unchanged, batch, options));
             if (changes == Changes::none) return true;
-            if (changes == Changes::more)
+            if (changes == Changes::more) {
+                ++catch_ups;
                 changes = look(shards, [&](auto&... one) { return changes_so_far(one..., reads); });
-            if (changes == Changes::some) return false;
-            if (changes == Changes::unknown) {
-                KVILT_TRY_ASSIGN(same, move_snapshot(reads));
-                if (!same) return false;
             }
+            if (changes == Changes::some) return false;
+            if (changes != Changes::unknown) continue;
+            if (++revalidations > 2) return false;
+            if (revalidations == 2) hold_back_writers(revalidation_took);
+            const auto begin = engine::LeaseClock::now();
+            KVILT_TRY_ASSIGN(same, move_snapshot(reads));
+            if (!same) return false;
+            revalidation_took = engine::LeaseClock::now() - begin;
         }
     }
 
 private:
+    using Engines = decltype(engines_of(std::declval<Node&>()));
+
+    template <class P>
+    static consteval bool is_threaded(const std::vector<engine::Engine<P>*>*) {
+        return P::Threads::many;
+    }
+    static constexpr bool has_threads = is_threaded(static_cast<const Engines*>(nullptr));
+
+    static constexpr std::size_t steps_under_lock = 1'000; // log records: some tens of microseconds
+    static constexpr std::size_t catch_ups_max = 3;
+    // The lease is generous, because it only ends early for a function that waits for another writer.
+    static constexpr int lease_factor = 4;
+    static constexpr std::chrono::milliseconds lease_min{100};
+
     struct Start {
         decltype(commit_cursor(std::declval<Node&>())) cursor;
         SnapshotMark at;
     };
+
+    // Whether the expiry of a value that was read is a conflict. It is not if all other writers have waited since the
+    // snapshot: no write can depend on the expiry then, so the transaction takes effect at the time of its snapshot.
+    bool conflicts_by_expiry([[maybe_unused]] Deadline read_until) const {
+        if constexpr (requires { node_.now(); }) {
+            if (read_until > node_.now()) return false;
+            for (std::size_t shard = 0; shard < turns_.size(); ++shard)
+                if (!engines_[shard]->state().gate.is_closed_for(turns_[shard])) return true;
+            return !held_since_snapshot_;
+        } else {
+            return false;
+        }
+    }
+
+    void admit_writers() noexcept {
+        if constexpr (has_threads)
+            for (; !turns_.empty(); turns_.pop_back()) engines_[turns_.size() - 1]->state().gate.open(turns_.back());
+    }
 
     // Calls look(engine, cursor, at) for the engine, or for each of these shards until one has changes.
     template <class Look>
@@ -270,6 +338,9 @@ private:
 
     Node& node_;
     std::optional<Start> start_{};
+    Engines engines_{};
+    std::vector<std::uint64_t> turns_{}; // at the gates of engines_, while writers are held back
+    bool held_since_snapshot_ = false;
     kvilt::detail::CreatorProcess creator_{};
 };
 

@@ -41,6 +41,9 @@ public:
         return mark_;
     }
 
+    // etcd cannot make other clients wait, so every attempt is optimistic.
+    void hold_back_writers(auto /*expected*/) const noexcept {}
+
     // Applies the batch unless `reads`, an engine::ReadSet, has changed since the snapshot. Returns whether it did. The
     // first value that was read expires at `read_until`.
     template <class ReadSet>

@@ -1,0 +1,110 @@
+// Lets a transaction that keeps losing conflicts hold back the other writers of an engine for a limited time.
+// docs/decisions/0051-a-starving-transaction-holds-back-writers.md
+#pragma once
+
+#include <kvilt/core/threads.hpp>
+
+#include <atomic>
+#include <condition_variable> // has the clocks, and takes less time to compile than <chrono>
+#include <cstdint>
+#include <mutex>
+#include <utility>
+
+namespace kvilt::engine {
+
+using LeaseClock = std::chrono::steady_clock;
+
+// The gate only provides progress. Commits validate their reads whether or not it was closed.
+//
+// 1. Writers ask admits() with the writer lock held. After a thread has closed the gate and has then taken the writer
+//    lock once, no other thread commits until the gate opens.
+// 2. The thread that has closed the gate passes it, so a transaction's function may write to the store directly.
+// 3. A writer waits without holding any lock of the store, so reads, snapshots and maintenance continue.
+// 4. The gate is closed under a lease, and any waiting thread opens it when the lease has run out. So a function that
+//    waits for another writer causes a delay, but no deadlock.
+// 5. Threads that want to close the gate get their turns in the order of arrival.
+//
+// The mutex of the gate is a leaf in the lock order. With threads::One the gate is never used.
+template <ThreadsTag Threads>
+class WriteGate {
+public:
+    using Turn = std::uint64_t;
+
+    // Whether this thread may write now. If not, it must release its locks and call wait_if_turned_away().
+    [[gnu::always_inline]] bool admits() {
+        if constexpr (Threads::many)
+            if (closed_.load(std::memory_order_relaxed)) [[unlikely]]
+                return admits_while_closed();
+        return true;
+    }
+
+    // If admits() has just returned false in this thread: waits until the gate is open, and returns true.
+    bool wait_if_turned_away() {
+        if constexpr (Threads::many)
+            if (std::exchange(turned_away_, false)) {
+                std::unique_lock lock(mutex_);
+                while (closed_.load()) wait_for_change(lock);
+                return true;
+            }
+        return false;
+    }
+
+    // Waits for this thread's turn, then closes the gate until open() is called or the lease has run out.
+    Turn close(LeaseClock::duration lease) {
+        std::unique_lock lock(mutex_);
+        const Turn turn = next_turn_++;
+        while (turn_ != turn) wait_for_change(lock);
+        owner_ = &turned_away_;
+        lease_end_ = LeaseClock::now() + lease;
+        closed_.store(true);
+        changed_.notify_all(); // those in the queue begin to watch the lease
+        return turn;
+    }
+
+    // Does nothing if another thread has already ended this turn.
+    void open(Turn turn) noexcept {
+        const std::lock_guard lock(mutex_);
+        if (turn_ == turn) end_turn();
+    }
+
+    // Whether the gate has been closed without interruption since close() returned `turn`.
+    bool is_closed_for(Turn turn) {
+        const std::lock_guard lock(mutex_);
+        return turn_ == turn;
+    }
+
+private:
+    [[gnu::cold, gnu::noinline]] bool admits_while_closed() {
+        const std::lock_guard lock(mutex_);
+        turned_away_ = closed_.load() && owner_ != &turned_away_;
+        return !turned_away_;
+    }
+
+    void wait_for_change(std::unique_lock<std::mutex>& lock) {
+        const LeaseClock::time_point end = lease_end_;
+        if (!closed_.load())
+            changed_.wait(lock);
+        else if (LeaseClock::now() < end)
+            changed_.wait_until(lock, end);
+        else
+            end_turn();
+    }
+
+    void end_turn() noexcept {
+        ++turn_;
+        closed_.store(false);
+        changed_.notify_all();
+    }
+
+    static inline constinit thread_local bool turned_away_ = false; // its address identifies the thread
+
+    std::atomic<bool> closed_{false}; // changed with mutex_ held
+    std::mutex mutex_{};              // guards the members below
+    std::condition_variable changed_{};
+    Turn turn_ = 0; // of the thread that has closed the gate, or will close it next
+    Turn next_turn_ = 0;
+    const void* owner_ = nullptr;
+    LeaseClock::time_point lease_end_{};
+};
+
+} // namespace kvilt::engine
