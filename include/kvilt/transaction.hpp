@@ -10,7 +10,10 @@
 #include <kvilt/front/scan_range.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/front/transaction_node.hpp>
+#include <kvilt/front/transaction_outcome.hpp>
 
+#include <algorithm>
+#include <bit>
 #include <concepts>
 #include <optional>
 #include <string>
@@ -19,9 +22,13 @@
 
 namespace kvilt {
 
+/// Options of transact().
 struct TransactionOptions {
-    std::size_t attempts_max = 10'000; // how often the function may run; then Errc::conflict
-    bool sync = false;                 // what was written survives power loss when transact() returns
+    /// How often the function may run before transact() returns Errc::conflict; at least once. With 1, the transaction
+    /// never makes other writers wait while its function runs.
+    std::size_t attempts_max = 10'000;
+    /// Whether the writes survive power loss when transact() returns. Costs a sync of the write-ahead log.
+    bool sync = false;
 };
 
 // Checked before all else, so that the compiler begins with the sentence.
@@ -160,14 +167,13 @@ private:
 
 namespace detail {
 
-template <class T>
-struct ResultOf {
-    using type = Result<T>;
-};
-template <class T>
-struct ResultOf<Result<T>> {
-    using type = Result<T>;
-};
+// Whether this attempt, counted from 1, runs while other writers wait. One such attempt normally succeeds. If it does
+// not, the function waits for another writer or conflicts with itself, so further ones become exponentially rarer.
+constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions& options) noexcept {
+    constexpr std::size_t optimistic_attempts = 3;
+    if (attempt == options.attempts_max) return attempt > 1;
+    return attempt > optimistic_attempts && std::has_single_bit(attempt);
+}
 
 [[gnu::cold, gnu::noinline]] inline std::unexpected<Error> too_many_conflicts(std::size_t attempts) {
     return failure(Errc::conflict, "transact",
@@ -178,40 +184,71 @@ struct ResultOf<Result<T>> {
 
 } // namespace detail
 
-// Runs function(t), with a Transaction `t`, and then writes what it has put and erased: all of it at one moment, at
-// which everything that it has read is still the same, or nothing. If another write has changed something meanwhile,
-// the function runs again, so it should have no other effects. No lock is held while it runs.
-//     const auto left = kvilt::transact(bank, [&](auto& t) { ... return sum; });
-// What the function does without `t` is not part of the transaction. So these fail with Errc::invalid_argument while it
-// runs: writes by a map or table of the store itself, opening one, closing the store, and another transact() on it.
-// The store's own put() and its like are not refused: they take effect at once.
-// The function may return nothing, a T or a Result<T>; transact() returns the Result. If the function returns an error
-// or throws, nothing is written. Errc::conflict: the function has run .attempts_max times in vain. As with put(), an
-// error of the device can come after the write: then the store is read-only, and others may have seen the changes.
+/// Runs `function(t)` with a Transaction `t`, then commits its writes atomically. Transactions are serializable.
+///
+///     const auto left = kvilt::transact(bank, [&](auto& t) { ... return sum; });
+///
+/// If another write has changed something that the function has read, the function runs again, so it should have no
+/// other effects. If it returns an error or throws, nothing is written.
+///
+/// | the function returns                   | transact() returns            | it commits              |
+/// | -------------------------------------- | ----------------------------- | ----------------------- |
+/// | nothing                                | `Result<void>`                | always                  |
+/// | a `T`, also `bool` or `std::optional`  | `Result<T>`                   | always, even on `false` |
+/// | `Result<T>`                            | `Result<T>`                   | unless it is an error   |
+/// | `std::expected<T, E>` with your own E  | `Result<std::expected<T, E>>` | unless it is an error   |
+/// | `Result<std::expected<T, E>>`          | the same                      | unless either is one    |
+///
+/// So the outer result has the errors of the store, and the inner one has yours. Types that may or may not be meant as
+/// an error, such as `std::error_code` or `std::optional<kvilt::Error>`, do not compile.
+///
+/// Progress: the first three attempts are optimistic and block nobody. The fourth, or the last if there are fewer, runs
+/// while the writes of other threads wait, so neither they nor an expiring TTL can make it fail. Reads never wait. The
+/// writers wait at most 100 ms plus four times the longest optimistic attempt, so a function that itself waits for
+/// another writer does not deadlock. Bulk loads do not wait. On etcd every attempt is optimistic.
+///
+/// What the function does without `t` is not part of the transaction. The store's own put() and its like take effect at
+/// once. These fail with Errc::invalid_argument while it runs: writes by a map or table of the store itself, opening
+/// one, closing the store, and another transact() on it.
+///
+/// As with put(), an error of the device can come after the write: then the store is read-only, and others may have
+/// seen the changes.
+///
+/// @retval Errc::conflict The function has run `options.attempts_max` times in vain. Nothing is written.
+/// @retval Errc::invalid_argument A key or value exceeds the size limits, or all writes together exceed 2 GiB. Nothing
+///         is written.
 template <class S, class Function>
 [[nodiscard]] auto transact(S& store, Function&& function, const TransactionOptions& options = {}) ->
-    typename detail::ResultOf<std::invoke_result_t<Function&, Transaction<S>&>>::type {
-    using Returned = std::invoke_result_t<Function&, Transaction<S>&>;
-    using Outcome = typename detail::ResultOf<Returned>::type;
+    typename detail::OutcomeOf<std::invoke_result_t<Function&, Transaction<S>&>>::type {
+    using Returned = std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>;
+    using Outcome = typename detail::OutcomeOf<Returned>::type;
+    static_cast<void>(detail::HasClearOutcome<Returned>());
+    engine::LeaseClock::duration longest{}; // of the optimistic attempts
     for (std::size_t attempt = 1;; ++attempt) {
         KVILT_TRY(detail::NodeAccess::check(store)); // each time: the function may have moved it
         const void* const node = &detail::NodeAccess::node(store);
         KVILT_TRY(RunningTransaction::check_none(node, "transact", "use the argument of the function that runs"));
+        const auto begin = engine::LeaseClock::now();
         Transaction<S> transaction(store);
+        const bool alone = detail::holds_back_writers(attempt, options);
+        if (alone) detail::NodeAccess::node(transaction).hold_back_writers(longest);
         const auto run = [&]() -> Outcome {
             const RunningTransaction running(node);
             if constexpr (std::is_void_v<Returned>) {
                 function(transaction);
                 return {};
-            } else {
+            } else if constexpr (std::is_same_v<Returned, Outcome> || detail::is_unexpected<Returned>) {
                 return function(transaction);
+            } else {
+                return Outcome(std::in_place, function(transaction));
             }
         };
         Outcome outcome = run();
-        if (!outcome) return outcome;
+        if (detail::holds_error(outcome)) return outcome;
         KVILT_TRY_ASSIGN(committed, transaction.commit(options));
         if (committed) return outcome;
         if (attempt >= options.attempts_max) return detail::too_many_conflicts(attempt);
+        if (!alone) longest = std::max(longest, engine::LeaseClock::now() - begin);
     }
 }
 

@@ -6,21 +6,20 @@
 #include <kvilt/front/transaction_node.hpp>
 
 #include <algorithm>
-#include <functional>
-#include <map>
 #include <optional>
 #include <span>
-#include <string>
 #include <utility>
 
 namespace kvilt {
 
-// As TransactionNode. What the transaction reads is there as of the time of its snapshot. If a value that it has read
-// expires before the commit, the transaction runs again, as if somebody had erased the value.
+// As TransactionNode. Time stands still within the transaction: a value that it has read or written stays visible to it
+// until the end, so a row and its index entries never disagree. If a value that it has read expires before the commit,
+// the transaction runs again, as if somebody had erased the value.
 template <class Node>
 class ExpiringTransactionNode : public TransactionNode<Node> {
     using Base = TransactionNode<Node>;
     using Base::commit_;
+    using Base::read_until_;
     using Base::reads_;
     using Base::writes_;
 
@@ -32,49 +31,21 @@ public:
 
     using Base::Base;
 
-    Result<bool> commit(const WriteOptions& options) {
-        if (writes_.empty()) return true;
-        Batch batch;
-        for (const auto& [key, write] : writes_.writes()) {
-            const DeadlineStamp stamp(own_deadline(key));
-            if (write->value)
-                batch.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = *write->value}});
-            else
-                batch.add({.key = key, .cell = {.kind = Kind::tombstone}});
-        }
-        return commit_.commit(batch, reads_, options, read_until_);
-    }
-
     Result<void> put(Bytes key, Bytes value, const PutOptions& options) {
-        KVILT_TRY_ASSIGN(deadline, commit_.node().deadline_of(options));
-        write(key, value, deadline);
+        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
+        writes_.write(key, value, deadline);
         return {};
     }
-    Result<void> put(Bytes key, Bytes value, const WriteOptions& = {}) {
-        write(key, value, no_deadline);
-        return {};
-    }
-    Result<void> erase(Bytes key, const WriteOptions& = {}) {
-        write(key, std::nullopt, no_deadline);
-        return {};
-    }
-    Result<void> apply(const Batch& batch, const WriteOptions& = {}) {
-        KVILT_TRY(batch.check());
-        batch.for_each([this](const LogRecord& record) {
-            write(record.key(), record.kind() == Kind::put ? std::optional(record.value()) : std::nullopt,
-                  DeadlineStamp::read(record.cell()));
-        });
-        return {};
-    }
+    Result<void> put(Bytes key, Bytes value, const WriteOptions& = {}) { return Base::put(key, value); }
     Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
                                  const PutOptions& options) {
         bool same = !expected;
-        KVILT_TRY_ASSIGN(deadline, commit_.node().deadline_of(options));
+        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
         KVILT_TRY(view_until(key, std::nullopt, [&](Bytes value, Deadline present) {
             same = expected && *expected == value;
             if (!options.has_deadline()) deadline = present;
         }));
-        if (same) write(key, desired, deadline);
+        if (same) writes_.write(key, desired, deadline);
         return same;
     }
     Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
@@ -83,35 +54,37 @@ public:
     }
 
     template <class Use>
-    Result<bool> view(Bytes key, std::optional<SnapshotMark> at, Use&& use) const {
+    Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
         return view_until(key, at, [&](Bytes value, Deadline) { use(value); });
     }
 
     // For rows that have entries in indexes: see collections/row_commit.hpp.
     template <class Use>
-    Result<bool> view_record(Bytes key, std::optional<SnapshotMark> at, Use&& use) const {
+    Result<bool> view_record(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
         return view_until(key, at, [&](Bytes value, Deadline deadline) {
             const DeadlineStamp stamp(deadline);
             use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = value}});
         });
     }
-    Result<Deadline> deadline_of(const PutOptions& options) { return commit_.node().deadline_of(options); }
+    // Decides once, for a row and all its index entries, whether the TTL has already run out.
+    Result<Deadline> deadline_of(const PutOptions& options) {
+        KVILT_TRY_ASSIGN(deadline, commit_.node().deadline_of(options));
+        return deadline != no_deadline && deadline <= commit_.node().now() ? WriteSet::expired : deadline;
+    }
     Result<bool> apply_if(std::span<const engine::ExpectedValue> expected, Deadline, const Batch& batch,
                           const WriteOptions& options) {
         KVILT_TRY_ASSIGN(same, engine::all_present(*this, expected)); // the deadline was read in this transaction
-        if (same) KVILT_TRY(apply(batch, options));
+        if (same) KVILT_TRY(Base::apply(batch, options));
         return same;
     }
 
-    ScanCursor scan(Range range, std::optional<SnapshotMark>, MapRows rows = MapRows::shown) const {
-        auto stored = commit_.node().scan(range, noting_snapshot(), rows);
-        return ScanCursor(std::move(stored), reads_, writes_, {.rows = rows}, std::move(range));
+    ScanCursor scan(Range range, const std::optional<SnapshotMark>& at, MapRows rows = MapRows::shown) const {
+        return Base::template open_scan<ScanCursor>(noting_snapshot(), at, {.rows = rows}, std::move(range));
     }
-    auto scan_shard(std::size_t shard, Range range, std::optional<SnapshotMark>) const
+    auto scan_shard(std::size_t shard, Range range, const std::optional<SnapshotMark>& at) const
         requires cluster::sharded<Node>
     {
-        auto stored = commit_.node().scan_shard(shard, range, noting_snapshot());
-        return TransactionScan(std::move(stored), reads_, writes_, {.shard = shard}, std::move(range));
+        return Base::open_shard_scan(noting_snapshot(), at, shard, std::move(range));
     }
 
     Result<std::optional<TimeLeft>> time_left(Bytes key) const {
@@ -132,24 +105,11 @@ private:
         return at;
     }
 
-    Deadline own_deadline(Bytes key) const {
-        const auto own = deadlines_.find(key);
-        return own == deadlines_.end() ? no_deadline : own->second;
-    }
-
-    void write(Bytes key, std::optional<Bytes> value, Deadline deadline) {
-        if (deadline <= commit_.node().now()) value.reset();
-        writes_.write(key, value);
-        deadlines_.insert_or_assign(std::string(key), deadline);
-    }
-
     // Calls use(Bytes value, Deadline).
     template <class Use>
-    Result<bool> view_until(Bytes key, std::optional<SnapshotMark> at, Use&& use) const {
-        const WriteSet::Write* own = writes_.find(key);
-        if (at) own = WriteSet::visible(own, at->scan);
-        if (own != nullptr) {
-            if (own->value) use(Bytes(*own->value), own_deadline(key));
+    Result<bool> view_until(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+        if (const WriteSet::Write* const own = Base::own_write(key, at)) {
+            if (own->value) use(Bytes(*own->value), own->deadline);
             return own->value.has_value();
         }
         reads_.add(key);
@@ -159,9 +119,6 @@ private:
             use(record.cell.value, deadline);
         });
     }
-
-    std::map<std::string, Deadline, std::less<>> deadlines_{}; // of the last write of each key
-    mutable Deadline read_until_ = no_deadline;                // when the first value that was read expires
 };
 
 } // namespace kvilt

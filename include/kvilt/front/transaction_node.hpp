@@ -17,11 +17,9 @@ namespace kvilt {
 template <class Node>
 class TransactionNode {
 public:
-    // The one snapshot of the transaction, with what it had written before the scan with this number began.
-    struct SnapshotMark {
-        std::uint64_t scan = 0;
-    };
-    using ScanCursor = TransactionScan<typename Node::ScanCursor>;
+    // The one snapshot of the transaction, with the writes that it had made when the mark was taken.
+    using SnapshotMark = WriteSet::Reader;
+    using ScanCursor = TransactionScan<Node, typename Node::ScanCursor, false>;
 
     explicit TransactionNode(Node& node) : commit_(node) {}
 
@@ -31,8 +29,12 @@ public:
     // call if it returns true or an error.
     Result<bool> commit(const WriteOptions& options) {
         if (writes_.empty()) return true; // what was read was there at the moment of the snapshot
-        return commit_.commit(writes_.batch(), reads_, options);
+        KVILT_TRY_ASSIGN(batch, writes_.batch());
+        return commit_.commit(batch, reads_, options, read_until_);
     }
+
+    // See OptimisticCommit. Call it before the first read.
+    void hold_back_writers(engine::LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
 
     // ---- calls of a node
 
@@ -44,13 +46,7 @@ public:
         writes_.write(key, std::nullopt);
         return {};
     }
-    Result<void> apply(const Batch& batch, const WriteOptions& = {}) {
-        KVILT_TRY(batch.check());
-        batch.for_each([this](const LogRecord& record) {
-            writes_.write(record.key(), record.kind() == Kind::put ? std::optional(record.value()) : std::nullopt);
-        });
-        return {};
-    }
+    Result<void> apply(const Batch& batch, const WriteOptions& = {}) { return writes_.apply(batch); }
     Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
                                  const WriteOptions& = {}) {
         const engine::ExpectedValue one{key, expected};
@@ -59,15 +55,13 @@ public:
         return same;
     }
 
-    SnapshotMark take_snapshot() const noexcept { return {writes_.begin_scan()}; }
+    SnapshotMark take_snapshot() const { return SnapshotMark(writes_); }
     void release_snapshot(const SnapshotMark&) const noexcept {}
 
     // The bytes are valid until `use` returns, which must not write the same key.
     template <class Use>
-    Result<bool> view(Bytes key, std::optional<SnapshotMark> at, Use&& use) const {
-        const WriteSet::Write* own = writes_.find(key);
-        if (at) own = WriteSet::visible(own, at->scan);
-        if (own != nullptr) {
+    Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+        if (const WriteSet::Write* const own = own_write(key, at)) {
             if (own->value) use(Bytes(*own->value));
             return own->value.has_value();
         }
@@ -75,10 +69,8 @@ public:
         return commit_.node().view(key, commit_.snapshot(), std::forward<Use>(use));
     }
 
-    // Scans show what was written before this call, so a mark must come from just before.
-    ScanCursor scan(Range range, std::optional<SnapshotMark>, MapRows rows = MapRows::shown) const {
-        auto stored = commit_.node().scan(range, commit_.snapshot(), rows);
-        return ScanCursor(std::move(stored), reads_, writes_, {.rows = rows}, std::move(range));
+    ScanCursor scan(Range range, const std::optional<SnapshotMark>& at, MapRows rows = MapRows::shown) const {
+        return open_scan<ScanCursor>(commit_.snapshot(), at, {.rows = rows}, std::move(range));
     }
 
     // For tables, whose queries ask one shard.
@@ -92,17 +84,32 @@ public:
     {
         return commit_.node().shard_index(key);
     }
-    auto scan_shard(std::size_t shard, Range range, std::optional<SnapshotMark>) const
+    auto scan_shard(std::size_t shard, Range range, const std::optional<SnapshotMark>& at) const
         requires cluster::sharded<Node>
     {
-        auto stored = commit_.node().shards()[shard]->scan(range, commit_.snapshot()[shard]);
-        return TransactionScan(std::move(stored), reads_, writes_, {.shard = shard}, std::move(range));
+        return open_shard_scan(commit_.snapshot(), at, shard, std::move(range));
     }
 
 protected:
-    mutable cluster::OptimisticCommit<Node> commit_; // changed by reads, as the next two are
+    const WriteSet::Write* own_write(Bytes key, const std::optional<SnapshotMark>& at) const {
+        return writes_.find(key, at ? at->at() : writes_.last());
+    }
+
+    template <class Scan>
+    Scan open_scan(const typename Node::SnapshotMark& stored, const std::optional<SnapshotMark>& own,
+                   const engine::ReadSet::Place& place, Range range) const {
+        return Scan({&commit_.node(), stored, &writes_, own ? *own : take_snapshot()}, reads_, place, std::move(range));
+    }
+    auto open_shard_scan(const typename Node::SnapshotMark& stored, const std::optional<SnapshotMark>& own,
+                         std::size_t shard, Range range) const {
+        using Scan = TransactionScan<Node, decltype(commit_.node().scan_shard(shard, range, stored)), true>;
+        return open_scan<Scan>(stored, own, {.shard = shard}, std::move(range));
+    }
+
+    mutable cluster::OptimisticCommit<Node> commit_; // changed by reads, as the other members are
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
+    mutable Deadline read_until_ = no_deadline; // when the first value that was read expires
 };
 
 // What a transaction has. If values may expire, <kvilt/expiry.hpp> chooses another one.

@@ -1,6 +1,8 @@
 // Transactions: what they read, what they write, and when they run again.
+#include <kvilt/env/manual_clock.hpp>
 #include <kvilt/env/memory.hpp>
 #include <kvilt/env/thread_executor.hpp>
+#include <kvilt/expiry.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/memtable/hash.hpp>
@@ -14,11 +16,14 @@
 
 #include <doctest/doctest.h>
 
+#include "../../from_environment.hpp"
 #include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <map>
 #include <stdexcept>
 #include <thread>
+#include <variant>
 
 using namespace kvilt;
 
@@ -372,6 +377,321 @@ TEST_CASE("random reads, scans and writes in transactions are those of a std::ma
             for (const auto& pair : store.template scan<int, int>(all())) now.emplace(pair);
             REQUIRE(now == stored);
         }
+    };
+    check(InMemory());
+    check(Shards({.partition = {.shards = 3}}));
+}
+
+TEST_CASE("a function aborts with an error of its own, and the caller gets it back") {
+    enum class Refusal { no_funds };
+    InMemory store;
+    const auto pay = [&](bool covered) {
+        return transact(store, [&](auto& t) -> std::expected<bool, Refusal> {
+            t.put("paid", 1);
+            if (!covered) return std::unexpected(Refusal::no_funds);
+            return false;
+        });
+    };
+    CHECK(pay(false).value().error() == Refusal::no_funds);
+
+    using MoveOnly = std::expected<void, std::unique_ptr<int>>;
+    const Result<MoveOnly> nested = transact(store, [](auto& t) -> Result<MoveOnly> {
+        t.put("paid", 1);
+        return MoveOnly(std::unexpect, std::make_unique<int>(7));
+    });
+    CHECK(*nested->error() == 7);
+    CHECK(!store.get("paid").value());
+
+    CHECK(pay(true).value().value() == false); // a bool is a value, and not a request to abort
+    CHECK(store.get("paid").value());
+
+    struct Status {
+        bool ok() const;
+    };
+    struct Report {
+        std::error_code warning;
+    };
+    const auto hide = []<class... T>(std::type_identity<std::tuple<T...>>) {
+        return (std::size_t{detail::HidesError<T>::value} + ...);
+    };
+    using Ambiguous =
+        std::tuple<std::error_code, std::error_condition, std::errc, Error, Errc, std::unexpected<Refusal>,
+                   std::optional<Error>, std::variant<int, std::error_code>, std::pair<int, std::errc>,
+                   Result<std::error_code>, std::optional<Result<int>>, std::exception_ptr, std::runtime_error, Status>;
+    using Clear = std::tuple<void, bool, int, std::string, std::optional<int>, Refusal, Report, std::vector<Error>,
+                             std::expected<int, std::error_code>, Result<std::optional<Account>>, std::unique_ptr<int>>;
+    CHECK(hide(std::type_identity<Ambiguous>()) == std::tuple_size_v<Ambiguous>);
+    CHECK(hide(std::type_identity<Clear>()) == 0);
+}
+
+// ---- progress
+
+namespace {
+
+// Calls `write` in a loop on a thread of its own.
+class BusyWriter {
+public:
+    template <class Write>
+    explicit BusyWriter(Write write)
+        : thread_([this, write] {
+              for (; !stop_; ++writes_) write();
+          }) {}
+    ~BusyWriter() {
+        stop_ = true;
+        thread_.join();
+    }
+
+    int writes() const { return writes_; }
+
+    // Waits for a whole further write, but not for long: the writer may be held back.
+    void await_write() const {
+        const int end = writes_ + 2;
+        for (int naps = 0; naps < 30 && writes_ < end; ++naps)
+            std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    }
+
+private:
+    std::atomic<bool> stop_ = false;
+    std::atomic<int> writes_ = 0;
+    std::thread thread_;
+};
+
+using Expiring = assemble<conflict::Expiring>;
+
+struct Session {
+    int id = 0;
+    int user = 0;
+    int hits = 0;
+};
+using Sessions = Table<Session, PrimaryKey<&Session::id>, kvilt::Index<&Session::user>>;
+
+} // namespace
+
+TEST_CASE("a transaction commits although another thread keeps changing what it reads") {
+    Shards store({.partition = {.shards = 4}});
+    Batch batch;
+    for (int key = 0; key < 8; ++key) batch.put(key, 0);
+    store.apply(batch).value();
+    bool batches = false;
+    SUBCASE("by puts") {}
+    SUBCASE("by batches over shards") { batches = true; }
+    const BusyWriter writer([&] { (batches ? store.apply(batch) : store.put(3, 0)).value(); });
+    const auto add_up = [&](auto& t) {
+        int count = 0;
+        for (const auto& [key, value] : t.template scan<int, int>(range(0, 8))) count += 1 + value;
+        store.put("direct", count).value(); // the thread of the transaction is never held back
+        writer.await_write();
+        t.put("count", count);
+    };
+    CHECK(transact(store, add_up, {.attempts_max = 16}));
+    CHECK(store.get<int>("count").value() == 8);
+    for (const int end = writer.writes() + 2; writer.writes() < end;) std::this_thread::yield(); // it continues
+}
+
+TEST_CASE("a function that waits for another writer neither deadlocks nor overwrites it") {
+    Shards store({.partition = {.shards = 2}});
+    store.put("count", 0).value();
+    int runs = 0;
+    const auto raise = [&](auto& t) {
+        const int count = t.template get<int>("count").value().value();
+        if (++runs <= 4) std::thread([&] { store.put("count", count + 1).value(); }).join();
+        t.put("count", count + 10);
+    };
+    CHECK(transact(store, raise));
+    CHECK(runs == 5);
+    CHECK(store.get<int>("count").value() == 14);
+}
+
+TEST_CASE("a commit finishes although flushes keep freeing the log that it validates against") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    ThreadExecutor threads;
+    Environment environment = world.environment();
+    environment.executor = &threads;
+    auto store = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>::open("store", {}, environment).value();
+    for (int key = 0; key < 10'000; ++key) store.put(key, 1).value();
+    constexpr int flushes_max = 20'000; // only so that the test ends if the commit does not
+    std::atomic<int> flushes = 0;
+    const BusyWriter writer([&] {
+        if (flushes >= flushes_max) return;
+        store.put("other", "").value();
+        store.flush().value();
+        store.put("other", "").value();
+        ++flushes;
+    });
+    const auto add_up = [&](auto& t) {
+        int sum = 0;
+        for (const auto& [key, value] : t.template scan<int, int>(range(0, 10'000))) sum += value;
+        writer.await_write();
+        t.put("sum", sum);
+    };
+    CHECK(transact(store, add_up, {.attempts_max = 16}));
+    CHECK(flushes < flushes_max);
+}
+
+TEST_CASE("a transaction commits although one of the rows that it scans expires during every attempt") {
+    ManualClock clock;
+    Expiring store({.conflict = {.clock = &clock}});
+    for (int key = 1; key <= 100; ++key) store.put(key, 1, {.expires_in = std::chrono::seconds(key)}).value();
+    const auto count = transact(store, [&](auto& t) {
+        int sum = 0;
+        for (const auto& [key, value] : t.template scan<int, int>(range(0, 101))) sum += value;
+        clock.advance_us(1'000'000);
+        t.put("sum", sum);
+        return sum;
+    });
+    CHECK(count.value() == 97); // at the snapshot of the fourth attempt
+}
+
+// ---- tables
+
+TEST_CASE("a row that expires during a transaction keeps its index entries until the end") {
+    ManualClock clock;
+    Expiring store({.conflict = {.clock = &clock}});
+    auto sessions = Sessions::open(store, "sessions").value();
+    sessions.put({1, 7}, {.expires_in = std::chrono::seconds(1)}).value();
+    std::vector<std::size_t> found;
+    transact(store, [&](Transaction<Expiring>& t) {
+        auto own = t.in(sessions);
+        own.put({2, 7}, {.expires_in = std::chrono::seconds(1)}).value();
+        own.put({3, 7}, {.expires_in = std::chrono::seconds(0)}).value();
+        clock.advance_us(2'000'000);
+        for (const int id : {1, 2}) own.update(id, [](Session& session) { ++session.hits; }).value();
+        found.push_back(own.by<&Session::user>(7).count().value());
+        CHECK(own.verify().value() == found.back());
+    }).value();
+    CHECK(found == std::vector<std::size_t>{2, 1});
+    CHECK(sessions.verify().value() == 0);
+}
+
+TEST_CASE("verify() within a transaction over shards counts each written row once") {
+    Shards store({.partition = {.shards = 4}});
+    auto sessions = Sessions::open(store, "sessions").value();
+    for (int id = 0; id < 10; ++id) sessions.put({id, id % 3}).value();
+    transact(store, [&](auto& t) {
+        for (int id = 5; id < 20; ++id) t.put(sessions, {id, id % 4});
+        t.erase(sessions, 0);
+        CHECK(t.in(sessions).verify().value() == 19);
+        t.in(sessions).clear().value();
+        CHECK(t.in(sessions).verify().value() == 0);
+    }).value();
+    CHECK(sessions.verify().value() == 0);
+}
+
+TEST_CASE("clear() over shards finds an entry that moves between them") {
+    Shards store({.partition = {.shards = 16}});
+    auto jobs = Map<int, int>::open(store, "jobs").value();
+    for (std::uint64_t round = from_environment("KVILT_STEPS", 100); round > 0; --round) {
+        jobs.put(0, 1).value();
+        std::atomic<int> key = 0;
+        {
+            const auto move = [&](auto& t) {
+                const bool present = t.in(jobs).take(key.load()).value().has_value();
+                if (present) t.put(jobs, key + 1, 1);
+                return present;
+            };
+            const BusyWriter mover([&] { key += transact(store, move).value() ? 1 : 0; });
+            while (key < 2) std::this_thread::yield();
+            jobs.clear().value();
+        }
+        REQUIRE(!jobs.contains(key.load()).value());
+    }
+}
+
+// ---- large transactions
+
+TEST_CASE("a write set keeps only the versions that an open scan sees") {
+    WriteSet writes;
+    const auto versions = [&] { return std::ranges::distance(writes.writes().begin()->second); };
+    writes.write("key", "first");
+    const WriteSet::Reader outer(writes);
+    std::optional<WriteSet::Reader> previous;
+    for (int n = 0; n < 1'000; ++n) {
+        const WriteSet::Reader inner(writes);
+        writes.write("key", std::to_string(n));
+        previous = inner; // scans that overlap
+    }
+    CHECK(versions() == 4);
+    CHECK(writes.find("key", outer.at())->value == "first");
+    previous.reset();
+    writes.write("key", "last");
+    CHECK(versions() == 2);
+}
+
+namespace {
+
+// The node of a store, which counts the steps of its scans.
+struct CountingNode {
+    using Node = collections::NodeOf<InMemory>;
+    using SnapshotMark = Node::SnapshotMark;
+    struct Cursor : Node::ScanCursor {
+        std::size_t* steps;
+        bool next() { return ++*steps, Node::ScanCursor::next(); }
+    };
+    Cursor scan(Range range, std::optional<SnapshotMark> at, MapRows rows) const {
+        return {node->scan(std::move(range), at, rows), &steps};
+    }
+
+    const Node* node;
+    mutable std::size_t steps = 0;
+};
+
+} // namespace
+
+TEST_CASE("taking the entries of a queue within a transaction has constant cost for each") {
+    constexpr std::size_t entries = 1'000;
+    InMemory store;
+    for (std::size_t n = 0; n < entries; ++n) store.put(n, "").value();
+    for (const bool reverse : {false, true})
+        for (const std::size_t kept : {std::size_t{0}, std::size_t{1}}) { // at the front, where the scans begin
+            const CountingNode node{&detail::NodeAccess::node(store)};
+            WriteSet writes;
+            engine::ReadSet reads;
+            std::size_t taken = 0;
+            for (;; ++taken) {
+                TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
+                    {&node, std::nullopt, &writes, WriteSet::Reader(writes)}, reads, {},
+                    range(std::size_t{0}, entries));
+                if (reverse) scan.reverse();
+                if ((kept == 1 && !scan.next()) || !scan.next()) break;
+                writes.write(scan.key(), std::nullopt);
+            }
+            CHECK(taken == entries - kept);
+            CHECK(node.steps < 8 * entries);
+        }
+}
+
+TEST_CASE("scans that skip what a transaction has erased are those of a std::map") {
+    const std::uint64_t seed = from_environment("KVILT_SEED", 1);
+    INFO("KVILT_SEED=", seed);
+    const auto check = [&](auto store) {
+        constexpr int keys = 300;
+        sim::DeterministicRandom random(seed);
+        const auto below = [&](int end) { return static_cast<int>(random.below(static_cast<std::uint64_t>(end))); };
+        std::map<int, int> model;
+        for (int key = 0; key < keys; key += 1 + below(2)) store.put(key, model[key] = -1).value();
+        transact(store, [&](auto& t) {
+            const auto change = [&](int value) {
+                const int key = below(keys);
+                if (below(5) != 0) return t.put(key, model[key] = value);
+                for (int erased = key; erased < key + 40; ++erased) t.erase(erased), model.erase(erased);
+            };
+            for (int step = static_cast<int>(from_environment("KVILT_STEPS", 1'000)); step > 0; --step) {
+                if (below(2) == 0) change(step);
+                const int from = below(4) == 0 ? 0 : below(keys);
+                const int to = below(4) == 0 ? keys : from + below(keys);
+                std::vector<std::pair<int, int>> expected(model.lower_bound(from), model.lower_bound(to));
+                std::vector<std::pair<int, int>> found;
+                auto scan = t.template scan<int, int>(range(from, to));
+                const bool reverse = below(2) == 0;
+                if (reverse) std::ranges::reverse(expected);
+                if (below(8) == 0) change(step); // the scan does not see it
+                for (const auto& entry : reverse ? std::move(scan).reverse() : std::move(scan)) {
+                    found.emplace_back(entry);
+                    if (below(50) == 0) change(step);
+                }
+                REQUIRE(found == expected);
+            }
+        }).value();
     };
     check(InMemory());
     check(Shards({.partition = {.shards = 3}}));
