@@ -20,6 +20,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <functional>
 #include <map>
 #include <stdexcept>
 #include <thread>
@@ -502,30 +503,62 @@ TEST_CASE("a function that waits for another writer neither deadlocks nor overwr
     CHECK(store.get<int>("count").value() == 14);
 }
 
+namespace {
+
+using Tree = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+using TreePolicies =
+    engine::EnginePolicies<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, conflict::Overwrite>;
+
+// An engine in which something happens before each lookup of a revalidation.
+struct InterruptedEngine : engine::Engine<TreePolicies> {
+    using Engine::Engine;
+
+    template <class Use>
+    Result<bool> view(Bytes key, std::optional<SnapshotMark> at, Use use) const {
+        interrupt();
+        return Engine::view(key, at, use);
+    }
+
+    void write_and_free_log() {
+        put("other", "1", {}).value();
+        flush().value();
+        put("other", "2", {}).value();
+    }
+
+    std::function<void()> interrupt{};
+};
+
+} // namespace
+
 TEST_CASE("a commit finishes although flushes keep freeing the log that it validates against") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    ThreadExecutor threads;
-    Environment environment = world.environment();
-    environment.executor = &threads;
-    auto store = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>::open("store", {}, environment).value();
-    for (int key = 0; key < 10'000; ++key) store.put(key, 1).value();
-    constexpr int flushes_max = 20'000; // only so that the test ends if the commit does not
-    std::atomic<int> flushes = 0;
-    const BusyWriter writer([&] {
-        if (flushes >= flushes_max) return;
-        store.put("other", "").value();
-        store.flush().value();
-        store.put("other", "").value();
-        ++flushes;
-    });
-    const auto add_up = [&](auto& t) {
-        int sum = 0;
-        for (const auto& [key, value] : t.template scan<int, int>(range(0, 10'000))) sum += value;
-        writer.await_write();
-        t.put("sum", sum);
+    const auto options = detail::engine_options<Tree::Composition, TreePolicies>({});
+    const auto node = InterruptedEngine::open<InterruptedEngine>(options, "store", world.environment()).value();
+    const auto commit = [&] {
+        cluster::OptimisticCommit<InterruptedEngine> attempt(*node);
+        attempt.snapshot();
+        engine::ReadSet reads;
+        reads.add("read");
+        Batch batch;
+        batch.put("written", "");
+        node->write_and_free_log();
+        return attempt.commit(batch, reads, {}).value();
     };
-    CHECK(transact(store, add_up, {.attempts_max = 16}));
-    CHECK(flushes < flushes_max);
+    int lookups = 0;
+    SUBCASE("it succeeds by holding back the other thread that flushes") {
+        const BusyWriter writer([&] { node->write_and_free_log(); });
+        node->interrupt = [&] { writer.await_write(); };
+        bool committed = false;
+        for (int attempt = 0; attempt < 5 && !committed; ++attempt) committed = commit(); // a lease may run out
+        CHECK(committed);
+    }
+    SUBCASE("it reports a conflict if that does not help") {
+        node->interrupt = [&] {
+            if (++lookups < 100) node->write_and_free_log();
+        };
+        CHECK(!commit());
+        CHECK(lookups == 4); // two revalidations, each at the old and the new snapshot
+    }
 }
 
 TEST_CASE("a transaction commits although one of the rows that it scans expires during every attempt") {
