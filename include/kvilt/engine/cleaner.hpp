@@ -127,6 +127,24 @@ public:
         return {};
     }
 
+    // Whether a log that was just recovered is mostly garbage. The slack is far below that of a running store, because
+    // every opening reads the whole log.
+    bool overdue() {
+        sweep_ranges(~std::size_t{0});
+        return sizes_.log_bytes() > 2 * state_.live_bytes + 4 * sizes_.first_segment_bytes();
+    }
+
+    // Cleans segments before `fresh` until the log is well below that limit. Returns true if it has paused, so that the
+    // caller can release() the cleaned segments before the copies take more space.
+    Result<bool> clean_overdue(SegmentNumber fresh) {
+        while (cursor_.number != 0 || sizes_.log_bytes() > state_.live_bytes + state_.live_bytes / 2) {
+            if ((cursor_.number == 0 && !choose_victim()) || cursor_.number >= fresh) break;
+            KVILT_TRY(step(1));
+            if (has_scanned() && state_.retired_bytes.load() >= sizes_.segment_bytes()) return true;
+        }
+        return false;
+    }
+
     // See RangeSweeper::sweep().
     bool sweep_ranges(std::size_t records) { return sweeper_.sweep(records); }
 
@@ -159,7 +177,20 @@ private:
             KVILT_TRY(evict(body_bytes));
         else if (grows)
             KVILT_TRY(sizes_.check_budget());
+        if constexpr (P::durable)
+            if (last_begun_ == 0 && continue_reopened(body_bytes)) return {};
         return rotate(body_bytes, grows ? BallastUse::puts : BallastUse::erases);
+    }
+
+    // Lets the first write continue the segment that recovery has reopened. Like a new one it needs the whole ballast.
+    bool continue_reopened(std::size_t body_bytes) {
+        if (state_.log->room() < body_bytes || body_bytes > sizes_.small_bytes_max()) return false;
+        const std::size_t whole = sizes_.ballast_bytes();
+        if (!state_.ballast.reserve(whole, state_.disk, *state_.log)) return false;
+        ballast_bytes_ = whole;
+        frame_bytes_max_ = sizes_.small_bytes_max();
+        last_begun_ = state_.log->active();
+        return true;
     }
 
     static constexpr std::size_t slice_records = 64;

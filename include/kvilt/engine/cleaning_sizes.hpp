@@ -33,6 +33,10 @@ public:
         const std::size_t bytes = state_.log->memory_bytes() + state_.active->index.bytes_used();
         return P::evicting ? bytes : bytes - state_.retired_bytes.load(std::memory_order_relaxed);
     }
+    // The size of the log, without the room in the active segment and without segments that will be freed soon.
+    std::size_t log_bytes() const {
+        return state_.log->memory_bytes() - state_.log->room() - state_.retired_bytes.load(std::memory_order_relaxed);
+    }
     bool over(std::size_t bytes) const { return used_bytes() > bytes; }
 
     // Cleaning starts above this size. It is below twice the live bytes, to leave room for the segments that are in

@@ -38,6 +38,9 @@ public:
         const auto& history = state.log->history();
         if (!history.contains(position.timeline, position.seen) || position.seen > state.published.load())
             return history_gap("the position is not in the history of this store, which may be a restored copy");
+        // A crash may have cut frames without commits before the position, and the segment may have been reopened
+        // since. Then the offset is no longer the beginning of a frame.
+        if (position.timeline != history.timeline().id) position.log.offset = 0;
         position.timeline = history.timeline().id;
         return CommitReader(state, position);
     }

@@ -20,8 +20,11 @@ class ExpiringMaintenance {
 
 public:
     explicit ExpiringMaintenance(Engine<P>& engine) : engine_(engine) {
-        if constexpr (has_timer) {
+        if constexpr (P::on_disk) {
             if (state().options.read_only) return;
+            if (make_room()) engine_.maintenance().catch_up(); // recovery has counted expired records as live
+        }
+        if constexpr (has_timer) {
             timer_ = state().disk.environment.executor->start([this] { tick(); });
             timer_->tick_every(tick_us);
         }

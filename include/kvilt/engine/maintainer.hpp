@@ -13,6 +13,23 @@
 
 namespace kvilt::engine {
 
+inline std::size_t most_runs_in_a_level(const std::vector<TableFile>& files) {
+    std::vector<const TableFile*> runs; // one file of each
+    std::size_t most = 0;
+    for (const TableFile& file : files) {
+        std::size_t others = 0;
+        bool known = false;
+        for (const TableFile* run : runs) {
+            others += run->level == file.level;
+            known = known || (run->level == file.level && run->run == file.run);
+        }
+        if (known) continue;
+        runs.push_back(&file);
+        most = std::max(most, others + 1);
+    }
+    return most;
+}
+
 // The caller holds the maintainer lock but not the writer lock. A failed call changes nothing and may be repeated; only
 // a failed manifest edit makes the store read-only.
 template <class P>
@@ -105,6 +122,21 @@ public:
         return {};
     }
 
+    // Compacts while the store is being opened, because a short-lived process abandons every job that it begins. Small
+    // tables are brought into shape completely. Large ones wait until a level is far over its limit, so that a
+    // long-lived process rarely waits here. A job that is unfinished afterwards continues as usual.
+    Result<void> compact_overdue() {
+        constexpr std::size_t small_bytes = 32 << 20;
+        if (table_bytes() > small_bytes && !compaction_overdue()) return {};
+        std::size_t slices = 256; // for jobs that only free space; enough for a few files
+        for (bool more = true; more && slices > 0;) {
+            slices = compaction_overdue() ? slices + 2 : slices - 1;
+            KVILT_TRY_ASSIGN(worked, compact_slice(slice_bytes));
+            more = worked;
+        }
+        return {};
+    }
+
     // When nothing else is due: begins to merge runs if enough reads had to search more than one. Not while there is
     // more than one write to eight reads: writers need the processor, and will change the runs themselves. Returns
     // whether it began.
@@ -156,6 +188,10 @@ private:
     static constexpr std::size_t spare_bytes_least = 1 << 20;
 
     using Tables = typename TablesOf<P>::type;
+
+    bool compaction_overdue() const {
+        return most_runs_in_a_level(state_.disk.manifest->state().tables) > 12; // where LevelDB stops writes
+    }
 
     // The runs have changed: reads of the former ones no longer count.
     void restart_read_count() noexcept {

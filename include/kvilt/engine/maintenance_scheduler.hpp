@@ -41,6 +41,7 @@ public:
     ~MaintenanceScheduler() { stop(); }
 
     void start() {
+        catch_up();
         if constexpr (has_worker) {
             worker_ = state_.disk.environment.executor->start([this] {
                 work();
@@ -63,6 +64,16 @@ public:
         if constexpr (P::tables) {
             const std::lock_guard lock(state_.maintainer);
             maintainer_.abandon();
+        }
+    }
+
+    // Does the maintenance that earlier processes have left undone, while the store is being opened. Otherwise writes
+    // pay for it in slices, which a short-lived process never completes. An error is reported like that of a slice.
+    // docs/decisions/0053-short-runs-continue-the-wal.md
+    [[gnu::cold]] void catch_up() {
+        if constexpr (P::on_disk) {
+            const std::lock_guard lock(state_.maintainer);
+            if (auto done = run_overdue_work(); !done) record_result(std::unexpected(std::move(done).error()));
         }
     }
 
@@ -223,6 +234,37 @@ private:
         note_stall();
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::compaction_behind);
         state_.disk.environment.clock->sleep_us(std::min(us, us_most));
+    }
+
+    Result<void> run_overdue_work()
+        requires P::tables
+    {
+        if constexpr (P::durable) {
+            if (writer_.memtable_full() || state_.log->fragmented()) { // no other thread has the engine yet
+                KVILT_TRY(writer_.freeze());
+                KVILT_TRY(maintainer_.flush_all());
+                maintainer_.release_spare_segments();
+            }
+        }
+        return maintainer_.compact_overdue();
+    }
+
+    Result<void> run_overdue_work()
+        requires(!P::tables)
+    {
+        std::unique_lock lock(state_.writer);
+        Cleaner<P>& cleaner = writer_.cleaner();
+        if (!cleaner.overdue()) return {};
+        const SegmentNumber fresh = state_.log->next_number();
+        for (bool more = true; more;) {
+            KVILT_TRY_ASSIGN(unfinished, cleaner.clean_overdue(fresh));
+            more = unfinished;
+            lock.unlock();
+            KVILT_TRY(release_cleaned());
+            lock.lock();
+            state_.free_ready();
+        }
+        return {};
     }
 
     // Does one bounded piece of the work that is due. Returns whether there is more.

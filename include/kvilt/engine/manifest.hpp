@@ -124,6 +124,8 @@ private:
     // cannot be removed does no harm, since CURRENT decides.
     void remove_old_manifests() noexcept {
         KVILT_TRY_BLOCK {
+            // A process that was killed during a rewrite has left its predecessor.
+            while (oldest_ > 1 && files_->exists(path_of(oldest_ - 1)).value_or(false)) --oldest_;
             for (; oldest_ < number_; ++oldest_) (void)files_->remove(path_of(oldest_));
         }
         KVILT_CATCH(const std::bad_alloc&) {}
@@ -181,6 +183,7 @@ private:
                                std::to_string(version));
         if (header->number != number_) return damaged(0, "its header names another file");
         state_.identity = header->identity;
+        state_.log.reopened = header->synced;
         has_duplicate_frames_ = header->previous_end == duplicate_frames;
         return replay(bytes);
     }
@@ -241,6 +244,7 @@ private:
         FileHeader{.version = version_of(state.formats),
                    .number = number,
                    .identity = state.identity,
+                   .synced = state.log.reopened,
                    .previous_end = duplicate_frames}
             .write(header, "man");
         has_duplicate_frames_ = true;

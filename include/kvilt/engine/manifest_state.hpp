@@ -216,7 +216,7 @@ struct ManifestState {
             remove_range_tombstone(one.sequence);
             range_tombstones.push_back(one);
         }
-        if (edit.unlisted_from) log = LogState{.unlisted_from = *edit.unlisted_from};
+        if (edit.unlisted_from) log = LogState{.unlisted_from = *edit.unlisted_from, .reopened = log.reopened};
         for (SealedSegment& segment : edit.sealed) log.sealed.push_back(std::move(segment));
         for (const SegmentNumber number : edit.freed) {
             const auto gone = [&](const SealedSegment& segment) { return segment.number == number; };

@@ -212,6 +212,11 @@ private:
             KVILT_TRY_ASSIGN(sealed, state_->log->finish_recovery(scan_));
             next.log.sealed = std::move(sealed);
             next.log.unlisted_from = state_->log->next_number();
+            next.log.reopened = state_->log->reopen_last();
+            if (next.log.reopened.number != 0) {
+                next.log.sealed.pop_back();
+                next.log.unlisted_from = next.log.reopened.number;
+            }
         }
         auto written = disk().manifest->rewrite(next);
         if constexpr (requires { state_->log->drop_history(); })
@@ -220,6 +225,7 @@ private:
         KVILT_TRY(written);
         if constexpr (requires { state_->log->history(); })
             KVILT_TRY(state_->log->begin_timeline(state_->published.load()));
+        if constexpr (P::durable) state_->log->remove_leftovers();
         if constexpr (P::tables) state_->tables->remove_leftovers();
         return {};
     }

@@ -179,6 +179,11 @@ public:
 
     bool may_freeze() const { return state_.current_view().frozen < frozen_max; }
 
+    bool memtable_full() const {
+        const MemTableInstance<P>& active = *state_.active;
+        return active.log_bytes + active.index.bytes_used() >= state_.options.memtable.bytes_max || too_many_entries();
+    }
+
     // Appends nothing more to the present segment.
     Result<void> begin_segment() {
         if constexpr (P::tables) {
@@ -192,11 +197,6 @@ private:
     bool too_many_entries() const {
         const std::size_t max = state_.options.memtable.entries_max;
         return max != 0 && state_.active->index.count() >= max;
-    }
-
-    bool memtable_full() const {
-        const MemTableInstance<P>& active = *state_.active;
-        return active.log_bytes + active.index.bytes_used() >= state_.options.memtable.bytes_max || too_many_entries();
     }
 
     Result<bool> freeze_or_rotate(std::size_t body_bytes) {

@@ -71,6 +71,8 @@ public:
         static_cast<void>(offset);
         static_cast<void>(count);
     }
+    /// A hint to evict the file's clean, unmapped pages from `offset` on from the page cache. Never fails.
+    virtual void drop_cache(std::uint64_t offset) const noexcept { static_cast<void>(offset); }
     // A hint for skipping holes: returns the first offset at or after `offset` where a byte may be non-zero, or at
     // least the file's length if there is none. Returns `offset` if nothing is known.
     virtual std::uint64_t seek_data(std::uint64_t offset) const noexcept { return offset; }

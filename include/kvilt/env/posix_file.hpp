@@ -126,6 +126,12 @@ public:
 #endif
     }
 
+    void drop_cache([[maybe_unused]] std::uint64_t offset) const noexcept override {
+#ifdef POSIX_FADV_DONTNEED
+        (void)::posix_fadvise(fd(), static_cast<off_t>(offset), 0, POSIX_FADV_DONTNEED);
+#endif
+    }
+
     // Reserved space that was never written counts as a hole too. lseek is safe here, because no call uses the
     // descriptor's own offset.
     std::uint64_t seek_data([[maybe_unused]] std::uint64_t offset) const noexcept override {

@@ -24,6 +24,8 @@ public:
         return {};
     }
 
+    void use_small_pages(File& file, std::size_t end) const noexcept { file.drop_cache(folio_begin(end)); }
+
     char* data() const noexcept { return pages_.data(); }
 
     Result<StoredBytes> stored(File& file, std::size_t end) const {

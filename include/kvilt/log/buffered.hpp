@@ -21,7 +21,7 @@ public:
 
     Result<void> append(File& file, std::size_t from, std::size_t count) {
         const std::lock_guard lock(mutex_);
-        if (from == 0) start();
+        if (from == 0) start(0);
         if (count > block_bytes) { // no need to copy it first
             KVILT_TRY(write(file));
             KVILT_TRY(file.write_at(written_, {data() + from, count}));
@@ -35,6 +35,11 @@ public:
     Result<void> flush(File& file) {
         const std::lock_guard lock(mutex_);
         return write(file);
+    }
+
+    void reopen(std::size_t end) {
+        const std::lock_guard lock(mutex_);
+        start(end);
     }
 
     void will_sync(std::size_t, std::size_t) const noexcept {}
@@ -51,10 +56,10 @@ public:
     }
 
 private:
-    void start() {
+    void start(std::size_t at) {
         block_.clear();
         block_.reserve(2 * block_bytes); // so that no commit allocates
-        written_ = 0;
+        written_ = at;
         loaded_ = false;
     }
 
@@ -69,7 +74,7 @@ private:
     mutable typename Threads::Mutex mutex_;
     std::string block_;       // appended but not written yet
     std::size_t written_ = 0; // its place in the file
-    bool loaded_ = true;      // read from a file: nothing is ever appended
+    bool loaded_ = true;      // read from a file, and not reopened
 };
 
 } // namespace detail

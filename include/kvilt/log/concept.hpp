@@ -46,6 +46,7 @@ struct LogState {
     std::vector<SealedSegment> sealed{}; // durable up to their ends
     SegmentNumber unlisted_from = 1;
     std::vector<SegmentNumber> freed{}; // sorted; only numbers at or above unlisted_from
+    LogPosition reopened{};             // if this unlisted segment counts, it is durable at least up to here
 
     bool counts(SegmentNumber number) const noexcept {
         return find_sealed(number) != nullptr || (number >= unlisted_from && !is_freed(number));
@@ -97,6 +98,15 @@ struct LogCursor {
 // Result<std::vector<SealedSegment>> finish_recovery(const LogScan&)
 //     Makes durable what was recovered. Before the first rotate(), the caller stores the result in the manifest, with
 //     unlisted_from = next_number(). From then on the recovered frames count as synced.
+// LogPosition reopen_last()
+//     Optional step after finish_recovery(): makes the last recovered segment active again if that is safe, so that a
+//     short-lived process needs no new file. Returns its end, or a zero position if no segment is active. The caller
+//     leaves this segment out of the manifest's list, and stores the position as `reopened` and its number as
+//     `unlisted_from`.
+// void remove_leftovers()
+//     Deletes the files that do not count, once the manifest has been stored. rotate() does so too.
+// bool fragmented() const
+//     Whether the log has clearly more segments than one process would have needed for the same bytes.
 //
 // Writing:
 // std::size_t room() const

@@ -109,6 +109,12 @@ public:
         trim(bytes_max_);
     }
 
+    // Releases the unused end of a kept segment's file. Returns whether there was one.
+    bool truncate(const SealedSegment& segment) const {
+        auto file = files().open(path_of(segment), OpenMode::write);
+        return file && (*file)->size().value_or(0) > segment.end && (*file)->resize(segment.end);
+    }
+
     // Removes the older half of the history, at least one segment. Returns false if there is none.
     bool drop_half() {
         const std::lock_guard lock(mutex_);
@@ -168,12 +174,7 @@ private:
 
     // A process that was killed may have left the unused ends of the last segments.
     void truncate_last() {
-        for (auto one = kept_.rbegin(); one != kept_.rend(); ++one) {
-            auto file = files().open(path_of(*one), OpenMode::write);
-            if (!file) return;
-            const auto size = (*file)->size();
-            if (!size || *size <= one->end || !(*file)->resize(one->end)) return;
-        }
+        for (auto one = kept_.rbegin(); one != kept_.rend() && truncate(*one);) ++one;
     }
 
     // For file systems without links.

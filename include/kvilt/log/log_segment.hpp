@@ -16,6 +16,8 @@ namespace kvilt::log::detail {
 //   static constexpr bool appends;              whether a commit must call append()
 //   Result<void> create(File&, capacity)        for a new file of this length
 //   Result<void> load(File&, bytes, bool read_only)   for an existing file
+//   void reopen(end)                            after load(): appends will continue at `end`
+//   void use_small_pages(File&, end) const      evicts the large folios around and behind `end`, and gets no new ones
 //   char* data() const
 //   Result<void> append(File&, from, count)     data()[from, from + count) is complete
 //   Result<void> flush(File&)                   writes everything appended to the file; may run beside append()
@@ -29,11 +31,12 @@ namespace kvilt::log::detail {
 template <ThreadsTag Threads, class Memory>
 struct LogSegment {
     std::string path{};
-    std::unique_ptr<File> file{};
+    std::unique_ptr<File> file{}; // null for a listed segment, so that a log of many files needs few descriptors
     std::size_t capacity = 0;
     Memory memory{};
-    Result<void> written{};     // after the error of a write or sync, the content of the file is unknown
-    bool file_replaced = false; // `memory` belongs to an earlier file, or followers still read it
+    Result<void> written{};   // after the error of a write or sync, the content of the file is unknown
+    bool recyclable = true;   // not if the file was closed or replaced, or if subscribers may still read it
+    bool small_pages = false; // see SegmentLog::adapt_to_syncs(); for the writer only
 
     SegmentNumber number = 0;                                // 0 if the file has no segment
     typename Threads::template Atomic<std::uint32_t> end{0}; // end of the last frame
@@ -52,6 +55,30 @@ struct LogSegment {
         listed = false;
         its_header.write(memory.data(), "log");
         return memory.append(*file, 0, FileHeader::bytes);
+    }
+
+    // Prepares a recovered, durable segment for more frames. Returns false if it must stay as it is.
+    //
+    // Everything behind the last frame must be zero. The remains of a torn tail carry this segment's number, so they
+    // would become valid again as soon as new frames had filled the gap before them.
+    bool reopen(FileSystem& files) {
+        constexpr std::size_t room_min = 256; // less is used up by the first commits
+        const std::uint32_t at = end.load(std::memory_order_relaxed);
+        if (capacity - at < room_min) return false;
+        if (file == nullptr) file = files.open(path, OpenMode::write).value_or(nullptr);
+        if (file == nullptr || !is_zero_from(span(), *file, at)) return false;
+        if (!file->reserve(capacity)) return false; // a copy of the file may be sparse
+        memory.reopen(at);
+        listed = false;
+        return true;
+    }
+
+    // Reads the part of the segment that has reached its file.
+    Result<StoredBytes> stored(FileSystem& files) const {
+        const std::uint32_t at = end.load(std::memory_order_acquire);
+        if (file != nullptr) return memory.stored(*file, at);
+        KVILT_TRY_ASSIGN(opened, files.open(path, OpenMode::read));
+        return memory.stored(*opened, at);
     }
 
     // Stores no text, because that would need memory.
@@ -110,7 +137,7 @@ struct LogSegment {
         KVILT_TRY(files.rename(fresh_path, path));
         file = std::move(fresh);
         memory.file_replaced(to);
-        file_replaced = true;
+        recyclable = false;
         return {};
     }
 };

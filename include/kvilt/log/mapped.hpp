@@ -21,7 +21,18 @@ public:
 
     Result<void> append(File&, std::size_t, std::size_t) noexcept { return {}; }
     Result<void> flush(File&) noexcept { return {}; }
+    void reopen(std::size_t) noexcept {}
     void file_replaced(std::size_t) noexcept {}
+
+    // Only readahead creates large folios for a mapping, and only unmapped pages can be evicted. The records before
+    // `end` that are evicted along with them are read again in the background.
+    void use_small_pages(File& file, std::size_t end) const noexcept {
+        const std::size_t begin = folio_begin(end);
+        mapping_->advise(Mapping::Advice::random, begin, mapping_->bytes() - begin);
+        mapping_->advise(Mapping::Advice::dont_need, begin, mapping_->bytes() - begin);
+        file.drop_cache(begin);
+        mapping_->advise(Mapping::Advice::will_need, begin, end - begin);
+    }
 
     // To write back a page, the kernel first makes it read-only for every thread, one page at a time, and interrupts
     // the threads each time. In a virtual machine that took a quarter of the time of overwriting with threads::Many. So

@@ -77,6 +77,8 @@ public:
 
     Result<LogScan> run() {
         for (const SealedSegment& sealed : state_.sealed) KVILT_TRY(check_sealed(sealed));
+        if (const LogPosition at = state_.reopened; at.number >= state_.unlisted_from && state_.counts(at.number))
+            KVILT_TRY(check_sealed({at.number, at.offset}));
         walk();
         search_headerless();
         for (const SealedSegment& segment : scan_.segments)
@@ -138,14 +140,14 @@ private:
     }
 
     // If there is a next segment, its header says where this one ends. Otherwise it ends after the last frame, unless
-    // there are more frames after a gap.
+    // there are more frames after a gap. That includes a gap after a seal, because the segment may have been reopened.
     FrameRun check_unlisted(const Segment& segment, const Segment* next) {
         const SegmentNumber number = segment.number;
         const bool bounded = next != nullptr;
         const Bytes bytes = segment.span().substr(0, bounded ? next->header.previous_end : Bytes::npos);
         const FrameRun run = frames_from_start(bytes, context_.identity, number);
         synced_ = std::max(synced_, run.synced);
-        if (bounded ? run.end == next->header.previous_end : run.sealed) return run;
+        if (bounded && run.end == next->header.previous_end) return run;
         const FrameRun later = frames_anywhere(bytes, *segment.file, context_.identity, number, run.end);
         synced_ = std::max(synced_, later.synced);
         if (bounded)

@@ -6,6 +6,7 @@
 #include <kvilt/core/pages.hpp>
 #include <kvilt/log/concept.hpp>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <optional>
@@ -47,6 +48,21 @@ Result<void> without_throwing(Write write) noexcept {
 
 // Suffix of the new file while it is written to replace the file of a segment.
 inline constexpr const char* new_file_suffix = ".new";
+
+// The lowest offset that can share a folio of the page cache with `offset`. Folios are aligned, and at most 2 MiB.
+inline std::size_t folio_begin(std::size_t offset) noexcept { return offset & ~std::size_t{2_MiB - 1}; }
+
+// Whether `bytes`, the content of `file`, are all zero from `at` on. Skips holes.
+inline bool is_zero_from(Bytes bytes, const File& file, std::size_t at) noexcept {
+    static constexpr char zeros[4_KiB] = {};
+    while ((at = static_cast<std::size_t>(std::min<std::uint64_t>(file.seek_data(at), bytes.size()))) < bytes.size())
+        for (const std::size_t end = std::min<std::size_t>(at + 64_KiB, bytes.size()); at < end;) {
+            const std::size_t count = std::min(sizeof zeros, end - at);
+            if (bytes.substr(at, count) != Bytes(zeros, count)) return false;
+            at += count;
+        }
+    return true;
+}
 
 // The bytes of a file, which may be a copy.
 struct StoredBytes {

@@ -30,6 +30,14 @@ public:
         const std::lock_guard lock(mutex_);
         sizes_.grow(used, capacity);
     }
+    void continue_after(std::size_t bytes) noexcept {
+        const std::lock_guard lock(mutex_);
+        sizes_.continue_after(bytes);
+    }
+    bool too_many(std::size_t count, std::size_t bytes) const noexcept {
+        const std::lock_guard lock(mutex_);
+        return sizes_.too_many(count, bytes);
+    }
     ~SegmentFilePool() { remove_freed(); }
     SegmentFilePool(const SegmentFilePool&) = delete;
     SegmentFilePool& operator=(const SegmentFilePool&) = delete;
@@ -120,7 +128,7 @@ public:
     void recycle(SegmentPtr segment) {
         const auto reusable = [this](std::size_t capacity) { return sizes_.reusable(capacity); };
         RemoveUnlessDone unfinished(*this, *segment);
-        if ((segment->written && !segment->file_replaced && keep(segment, reusable)) || defer_removal(segment))
+        if ((segment->written && segment->recyclable && keep(segment, reusable)) || defer_removal(segment))
             unfinished.done();
     }
 
@@ -204,6 +212,9 @@ private:
         segment->number = header->number;
         segment->header = *header;
         segment->listed = state.find_sealed(header->number) != nullptr;
+        segment->recyclable = !segment->listed;
+        if (segment->listed) segment->file.reset();
+        if (header->number == state.reopened.number) segment->rewritten_end = state.reopened.offset;
         add_newer(segments, std::move(segment));
         return {};
     }

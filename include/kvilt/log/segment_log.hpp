@@ -60,7 +60,24 @@ public:
             end_.store(LogPosition{sealed.back().number, sealed.back().end}.packed());
             synced_.store(end_.load());
         }
+        store_.continue_after(used_bytes());
         return sealed;
+    }
+
+    // Only the segment with the highest number ever used can continue: recovery expects the numbers of unlisted
+    // segments to be consecutive.
+    LogPosition reopen_last() {
+        Segment* const last = find(next_ - 1);
+        if (last == nullptr || !last->reopen(*context().environment.files)) return {};
+        const std::lock_guard lock(mutex_);
+        active_ = last;
+        return reopened_at_ = end();
+    }
+    void remove_leftovers() { store_.remove_leftovers(); }
+
+    bool fragmented() const noexcept {
+        const std::size_t bytes = used_bytes();
+        return store_.too_many(segments_.size(), bytes);
     }
 
     [[gnu::always_inline]] std::size_t room() const noexcept {
@@ -147,9 +164,13 @@ public:
     Result<void> sync(SegmentNumber from = 0, SegmentNumber to = ~SegmentNumber{0}) {
         const std::lock_guard syncing(syncing_);
         const SegmentNumber last = std::min(to, end().number); // later ones were begun after the call
-        for (;;) {
+        for (std::size_t bytes = 0;;) {
             const SegmentRange one = next_unsynced(from);
-            if (one.segment == nullptr || one.number > last) return {};
+            if (one.segment == nullptr || one.number > last) {
+                if (bytes != 0) note_sync(bytes);
+                return {};
+            }
+            bytes += one.end - one.begin;
             from = one.number + 1;
             Result<void> done = one.written;
             if (done) {
@@ -173,6 +194,7 @@ public:
             last = segments_.last();
             if (last == nullptr || last->listed || !last->written) return;
         }
+        if (last.get() == active_ && !adapt_to_syncs(*last)) return;
         last->write_synced_mark(context().identity, synced());
     }
 
@@ -201,7 +223,7 @@ public:
 
     Result<void> seal() {
         KVILT_TRY(sync());
-        if (active_ == nullptr) return {};
+        if (active_ == nullptr || end() == reopened_at_) return {}; // a run without writes leaves the log as it was
         if (!active_->written) return active_->written;
         KVILT_TRY(commit(FrameKind::seal, 0));
         return sync();
@@ -284,8 +306,7 @@ public:
     Result<std::uint64_t> verify() const {
         std::uint64_t bytes = 0;
         for (const Segment* segment = find_from(0); segment != nullptr; segment = find_from(segment->number + 1)) {
-            const std::uint32_t end = segment->end.load(std::memory_order_acquire);
-            KVILT_TRY_ASSIGN(stored, segment->memory.stored(*segment->file, end));
+            KVILT_TRY_ASSIGN(stored, segment->stored(*context().environment.files));
             if (stored.bytes.empty()) continue; // nothing was written to it yet
             const FrameRun run = frames_from_start(stored.bytes, context().identity, segment->number);
             if (!FileHeader::read(stored.bytes, "log") || run.end != stored.bytes.size())
@@ -322,6 +343,34 @@ protected: // for WithHistory
         const std::lock_guard lock(mutex_);
         segment.fail(error);
         return std::unexpected(std::move(error));
+    }
+
+    // The caller holds syncing_.
+    void note_sync(std::size_t bytes) noexcept {
+        const unsigned before = large_syncs_.load(std::memory_order_relaxed);
+        large_syncs_.store(bytes < 256_KiB ? 0 : std::min(before + 1, 2U), std::memory_order_relaxed);
+    }
+
+    // The kernel caches a file that is accessed sequentially in folios of up to 2 MiB, and writes back a whole folio if
+    // one byte of it was changed through a mapping. Large folios make unsynced commits two to three times as fast, and
+    // make each small sync write hundreds of KiB. So a segment begins with them, and changes to small pages at its
+    // first sync, unless the last two syncs were large. Only clean pages can be evicted, so commits that arrived during
+    // that sync are synced too. Returns false if that fails. The caller holds the writer lock.
+    bool adapt_to_syncs(Segment& active) {
+        constexpr std::size_t small_file_bytes = 64_KiB; // readahead creates no large folios in such a file
+        if (active.small_pages || active.capacity <= small_file_bytes) return true;
+        if (large_syncs_.load(std::memory_order_relaxed) >= 2) return true;
+        if (!sync(active.number)) return false; // the segment keeps the error for the next sync
+        active.memory.use_small_pages(*active.file, active.end.load(std::memory_order_relaxed));
+        active.small_pages = true;
+        return true;
+    }
+
+    std::size_t used_bytes() const noexcept {
+        const std::lock_guard lock(mutex_);
+        std::size_t bytes = 0;
+        for (const auto& segment : segments_) bytes += segment->end.load(std::memory_order_relaxed);
+        return bytes;
     }
 
     Segment* find(SegmentNumber number) const noexcept {
@@ -369,7 +418,7 @@ protected: // for WithHistory
         const std::lock_guard lock(mutex_);
         for (const auto& segment : segments_) {
             const std::uint32_t end = segment->end.load(std::memory_order_acquire);
-            if (segment->number >= from && segment->synced_end < end)
+            if (segment->number >= from && segment->synced_end < end && !segment->listed)
                 return {segment->number, segment->synced_end, end, segment, segment->written};
         }
         return {};
@@ -392,7 +441,9 @@ protected: // for WithHistory
     Segment* active_ = nullptr;                       // for the writer only, as the next one
     bool ended_ = false;                              // active_ was ended, and store_ already knows how full it was
     SegmentNumber next_ = 1;
-    Prefault prefault_; // for prepare_ahead()
+    LogPosition reopened_at_{};
+    Prefault prefault_;                                          // for prepare_ahead()
+    typename Threads::template Atomic<unsigned> large_syncs_{0}; // in a row, up to two
     typename Threads::template Atomic<std::uint64_t> end_{0};
     typename Threads::template Atomic<std::uint64_t> synced_{0};
 };

@@ -5,6 +5,7 @@
 #include <kvilt/log/concept.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <memory>
 #include <vector>
 
@@ -17,7 +18,8 @@ inline constexpr std::size_t segment_bytes_least = 4_KiB;
 // The size of segments doubles from `least` to `most`, so that an empty store is small and a busy one rarely rotates.
 class SegmentSizes {
 public:
-    SegmentSizes(std::size_t least, std::size_t most, std::size_t cap) noexcept : most_(most), next_(least) {
+    SegmentSizes(std::size_t least, std::size_t most, std::size_t cap) noexcept
+        : least_(least), most_(most), next_(least) {
         limit(cap);
     }
 
@@ -31,6 +33,16 @@ public:
     // enough.
     void grow(std::size_t used, std::size_t capacity) noexcept {
         if (2 * used >= capacity) next_ = std::min(most_, next_ * 2);
+    }
+
+    // Call it after recovery has found `bytes` in the log. Segments then keep growing with the log, even if no process
+    // lives long enough to fill two.
+    void continue_after(std::size_t bytes) noexcept { next_ = std::clamp(bytes / 4, least_, most_); }
+
+    // Whether `count` segments are clearly more than one process begins while it writes `bytes`.
+    bool too_many(std::size_t count, std::size_t bytes) const noexcept {
+        const auto doublings = static_cast<std::size_t>(std::bit_width(bytes / least_));
+        return count > std::max<std::size_t>(4, 2 + doublings + bytes / std::min(most_, cap_));
     }
 
     // Whether a free segment of that size is good enough for the next one, although the wanted size may have changed a
@@ -49,6 +61,7 @@ public:
     }
 
 private:
+    std::size_t least_;
     std::size_t most_;
     std::size_t next_;
     std::size_t cap_ = 0;
@@ -105,6 +118,7 @@ public:
 
     auto begin() const noexcept { return segments_.begin(); }
     auto end() const noexcept { return segments_.end(); }
+    std::size_t size() const noexcept { return segments_.size(); }
     bool empty() const noexcept { return segments_.empty(); }
     Pointer last() const noexcept { return empty() ? nullptr : segments_.back(); }
 

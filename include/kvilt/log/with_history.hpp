@@ -79,7 +79,7 @@ public:
     // No later segment gets the file, because it belongs to the history, and because a follower may still read it.
     void free(SegmentNumber number) {
         if (auto segment = shared(number); segment != nullptr && segment->number == number) {
-            segment->file_replaced = true;
+            segment->recyclable = false;
             const std::lock_guard lock(freed_mutex_);
             freed_.push_back(std::move(segment));
         }
@@ -93,7 +93,7 @@ public:
             const std::lock_guard lock(freed_mutex_);
             freed.swap(freed_);
         }
-        for (const auto& segment : freed) static_cast<void>(segment->file->resize(segment->end.load()));
+        for (const auto& segment : freed) history_.truncate({segment->number, segment->end.load()});
         freed.clear();
         Base::remove_freed();
     }

@@ -17,6 +17,7 @@ public:
         return file.write_at(from, {data() + from, count});
     }
     Result<void> flush(File&) noexcept { return {}; }
+    void reopen(std::size_t) noexcept {}
     void file_replaced(std::size_t) noexcept {}
     void will_sync(std::size_t, std::size_t) const noexcept {}
     void will_append(std::size_t, std::size_t) const noexcept {}

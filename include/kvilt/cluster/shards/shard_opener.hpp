@@ -42,11 +42,14 @@ public:
             shards_.push_back(Shard{std::move(*opening), {}, 0, {}});
         }
         if constexpr (P::durable) KVILT_TRY(drop_incomplete_batches());
-        std::vector<std::unique_ptr<Engine>> engines;
+        // An engine may flush or clean when it starts, so all parts of its batches must be durable by then.
+        std::vector<std::unique_ptr<engine::State<P>>> states;
         for (Shard& shard : shards_) {
             KVILT_TRY_ASSIGN(state, shard.opening.finish());
-            engines.push_back(std::make_unique<Engine>(std::move(state)));
+            states.push_back(std::move(state));
         }
+        std::vector<std::unique_ptr<Engine>> engines;
+        for (auto& state : states) engines.push_back(std::make_unique<Engine>(std::move(state)));
         if (!known) KVILT_TRY(create_manifest());
         return engines;
     }

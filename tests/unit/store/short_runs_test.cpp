@@ -1,0 +1,285 @@
+// Stores of short-lived processes, which open, write a little, and close or die.
+#include <kvilt/changes.hpp>
+#include <kvilt/env/memory.hpp>
+#include <kvilt/expiry.hpp>
+#include <kvilt/kvilt.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../from_environment.hpp"
+#include "../env/temporary_directory.hpp"
+#include <fstream>
+#include <sys/resource.h>
+
+using namespace kvilt;
+using namespace std::chrono_literals;
+
+namespace {
+
+using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+using Unlogged = Store<memtable::Art<>, log::None, table::Lsm<>>;
+using Cleaned = Store<memtable::Art<>, log::Buffered>;
+using CleanedWithTtl = assemble<conflict::Expiring, memtable::Art<>, log::Mapped>;
+using Followed = assemble<memtable::Art<>, log::WithHistory<log::Written>, table::Lsm<>>;
+
+struct Footprint {
+    std::size_t files = 0;
+    std::size_t bytes = 0;
+
+    // Keeps the maximum.
+    void measure(MemoryWorld& world) {
+        files = std::max(files, world.files().list("store").value().size());
+        bytes = std::max<std::size_t>(bytes, world.used_bytes());
+    }
+};
+
+// The smallest segments, so that a few hundred runs go through many flushes.
+template <class S>
+typename S::Options small_segments() {
+    typename S::Options options;
+    options.log.segment_bytes_min = 4_KiB;
+    return options;
+}
+
+template <class S>
+S open(MemoryWorld& world, const typename S::Options& options = {}) {
+    return S::open("store", options, world.environment()).value();
+}
+
+// Writes one segment for each key, as version 0.6.0 did for each run.
+void write_one_segment_per_key(const std::string& directory, int keys) {
+    const Environment environment = Environment::system();
+    auto manifest = engine::Manifest::read(environment, directory).value();
+    const LogContext context{.environment = environment, .directory = directory, .identity = manifest.identity()};
+    const auto wal = log::Written::Log<threads::One>::open(context, {.segment_bytes_min = 4_KiB}).value();
+    wal->limit_segment_bytes(4_KiB);
+    engine::ManifestState state = manifest.state();
+    for (int key = 1; key <= keys; ++key) {
+        const std::string name = std::to_string(key);
+        const Record record{.key = name, .sequence = static_cast<Sequence>(key), .cell = {.value = name}};
+        const std::size_t bytes = LogRecord::bytes_for(record);
+        wal->rotate(bytes).value();
+        LogRecord::write(wal->begin(bytes), record);
+        const LogPosition end = wal->commit(FrameKind::records, bytes).value();
+        state.log.sealed.push_back({end.number, end.offset});
+    }
+    state.log.unlisted_from = wal->next_number();
+    manifest.rewrite(state).value();
+}
+
+// What this process has sent to block devices; 0 where the system does not say.
+std::uint64_t bytes_written_to_devices() {
+    std::ifstream counters("/proc/self/io");
+    std::uint64_t bytes = 0;
+    for (std::string name; counters >> name >> bytes;)
+        if (name == "write_bytes:") return bytes;
+    return 0;
+}
+
+} // namespace
+
+TEST_CASE_TEMPLATE("short runs leave a small store small, whether they close it or are killed", S, Tree, Cleaned,
+                   CleanedWithTtl) {
+    const std::uint64_t runs = from_environment("KVILT_SHORT_RUNS", 300);
+    const auto options = runs > 300 ? typename S::Options{} : small_segments<S>();
+    for (const bool closes : {true, false}) {
+        CAPTURE(closes);
+        auto world = std::make_unique<MemoryWorld>();
+        Footprint most;
+        const auto value = [](std::uint64_t run) { return std::to_string(run) + std::string(200, 'v'); };
+        for (std::uint64_t run = 0; run < runs; ++run) {
+            std::unique_ptr<MemoryWorld> next;
+            {
+                S store = open<S>(*world, options);
+                if (run != 0) REQUIRE(store.get(std::to_string((run - 1) % 5)).value() == value(run - 1));
+                store.put(std::to_string(run % 5), value(run), {.sync = !closes}).value();
+                if (closes) store.close().value();
+                next = world->kill();
+            }
+            world = std::move(next);
+            most.measure(*world);
+        }
+        CHECK(most.files <= 16);
+        CHECK(most.bytes <= 16 * options.log.segment_bytes_min + (runs > 300 ? 0 : 16_KiB));
+    }
+}
+
+TEST_CASE("a run without writes leaves the WAL as it was") {
+    MemoryWorld world;
+    Tree first = open<Tree>(world);
+    first.put("key", "value").value();
+    first.close().value();
+    const std::string before = world.contents("store/log-000001").value();
+    open<Tree>(world).close().value();
+    CHECK(world.contents("store/log-000001").value() == before);
+}
+
+TEST_CASE("flushes and compactions complete although no run is long enough for one") {
+    MemoryWorld world;
+    Footprint most;
+    for (int run = 0; run < 60; ++run) {
+        Tree store = open<Tree>(world, {.memtable = {.bytes_max = 1_MiB}});
+        store.put("object", std::string(512_KiB, 'x')).value();
+        store.close().value();
+        most.measure(world);
+    }
+    CHECK(most.files <= 16);
+    CHECK(most.bytes <= 6_MiB);
+}
+
+TEST_CASE("the SSTables that each close of a store without a WAL writes are compacted") {
+    MemoryWorld world;
+    Footprint most;
+    for (int run = 0; run < 40; ++run) {
+        Unlogged store = open<Unlogged>(world);
+        store.put("key", std::to_string(run)).value();
+        store.close().value();
+        most.measure(world);
+    }
+    CHECK(most.files <= 16);
+}
+
+TEST_CASE("short runs reclaim the space of expired values") {
+    MemoryWorld world;
+    Footprint most;
+    for (int run = 0; run < 100; ++run) {
+        CleanedWithTtl store = open<CleanedWithTtl>(world, small_segments<CleanedWithTtl>());
+        store.put(std::to_string(run), std::string(1'500, 'v'), {.expires_in = 1s}).value();
+        store.close().value();
+        world.clock().sleep_us(2'000'000);
+        most.measure(world);
+    }
+    CHECK(most.files <= 16);
+}
+
+TEST_CASE("short runs share history files, and a subscriber misses none of their commits") {
+    MemoryWorld world;
+    const auto options = small_segments<Followed>();
+    std::string position;
+    for (int run = 0; run < 200; ++run) {
+        Followed store = open<Followed>(world, options);
+        {
+            auto feed = (run == 0 ? follow(store) : follow(store, position)).value();
+            if (run != 0) REQUIRE((*feed.next().value()->begin()).key == std::to_string(run - 1));
+            REQUIRE_FALSE(feed.next().value());
+            position = feed.position();
+        }
+        store.put(std::to_string(run), std::string(100, 'v')).value();
+        store.close().value();
+    }
+    CHECK(world.files().list("store").value().size() <= 20);
+}
+
+TEST_CASE_TEMPLATE("a power loss at any call of a short run loses no earlier run and revives no torn commit", S, Tree,
+                   Cleaned) {
+    const auto options = small_segments<S>();
+    const auto value = [](std::uint64_t run) { return std::string(700, static_cast<char>('a' + run % 26)); };
+    auto world = std::make_unique<MemoryWorld>();
+    SeededRandom random(from_environment("KVILT_SEED", 1));
+    std::vector<std::optional<std::string>> settled(3); // as the last opening has found them
+    std::vector<bool> may_be_new(3);
+    bool synced = false;
+    for (std::uint64_t run = 1; run <= from_environment("KVILT_SHORT_RUNS", 300); ++run) {
+        CAPTURE(run);
+        {
+            const auto copy = world->kill();
+            S store = open<S>(*copy, options);
+            bool lost = false;
+            for (std::size_t key = 0; key < 3; ++key) {
+                const auto found = store.get(std::to_string(key)).value();
+                const bool is_new = may_be_new[key] && found == value(run - 1);
+                REQUIRE((is_new ? !lost || found == settled[key] : found == settled[key] && !synced));
+                lost = lost || !is_new;
+                settled[key] = found;
+            }
+        }
+        std::unique_ptr<MemoryWorld> next;
+        const std::uint64_t fatal_call = 1 + random.next() % 100;
+        const auto crash = [&] { next = world->crash(CrashChoice::seeded(random.next(), 70)); };
+        world->on_call([&](const Call& call) {
+            if (call.number == fatal_call && !next) crash();
+        });
+        {
+            S store = open<S>(*world, options);
+            for (std::size_t key = 0; key < 3; ++key) {
+                may_be_new[key] = !next;
+                store.put(std::to_string(key), value(run)).value();
+            }
+            if (run % 2 == 0) store.close().value();
+            synced = run % 2 == 0 && !next;
+            if (!next) crash();
+        }
+        world = std::move(next);
+    }
+}
+
+TEST_CASE("damage to a reopened segment is not mistaken for a torn tail or a clean close") {
+    MemoryWorld world;
+    Tree first = open<Tree>(world);
+    first.put("first", "1").value();
+    first.close().value();
+    Tree second = open<Tree>(world);
+    const auto refuses = [](MemoryWorld& damaged) {
+        const auto opened = Tree::open("store", {}, damaged.environment());
+        return !opened && opened.error() == Errc::corruption;
+    };
+    const auto damage = [&](const char* key) {
+        auto killed = world.kill();
+        killed->flip("store/log-000001", killed->contents("store/log-000001").value().find(key), 1).value();
+        return killed;
+    };
+    const auto removed = world.kill();
+    removed->files().remove("store/log-000001").value();
+    CHECK(refuses(*removed));
+    CHECK(refuses(*damage("first")));
+    second.put("second", "2", {.sync = true}).value();
+    CHECK(refuses(*damage("second")));
+}
+
+TEST_CASE("a manifest that a killed process has left behind is removed") {
+    MemoryWorld world;
+    open<Tree>(world).close().value();
+    world.inject({.kind = CallKind::remove, .path = "manifest-000002"});
+    open<Tree>(world).close().value();
+    REQUIRE(world.files().exists("store/manifest-000002").value());
+    open<Tree>(world).close().value();
+    CHECK_FALSE(world.files().exists("store/manifest-000002").value());
+}
+
+TEST_CASE_TEMPLATE("a store with more WAL files than the process may open is opened and shrinks", S, Tree, Cleaned) {
+    const TemporaryDirectory directory;
+    const std::string path = directory / "store";
+    const auto options = small_segments<S>();
+    S::open(path, options).value().close().value();
+    write_one_segment_per_key(path, 100);
+    rlimit before{};
+    REQUIRE(::getrlimit(RLIMIT_NOFILE, &before) == 0);
+    const rlimit few{64, before.rlim_max};
+    REQUIRE(::setrlimit(RLIMIT_NOFILE, &few) == 0);
+    auto store = S::open(path, options);
+    REQUIRE(::setrlimit(RLIMIT_NOFILE, &before) == 0);
+    REQUIRE(store);
+    for (int key = 1; key <= 100; ++key) REQUIRE(store->get(std::to_string(key)).value() == std::to_string(key));
+    store->close().value();
+    CHECK(PosixFileSystem().list(path).value().size() <= 16);
+}
+
+// Cannot fail on file systems without large folios, or without a device.
+TEST_CASE_TEMPLATE("a small synced put sends at most 8 KiB to the device, also after reopening", S, Tree, Followed) {
+    const TemporaryDirectory directory;
+    const auto bytes_per_sync = [](S& store) {
+        constexpr std::uint64_t puts = 40;
+        store.sync().value();
+        const std::uint64_t before = bytes_written_to_devices();
+        for (std::uint64_t n = 0; n < puts; ++n) store.put("small", std::string(100, 'v'), {.sync = true}).value();
+        return (bytes_written_to_devices() - before) / puts;
+    };
+    typename S::Options options;
+    options.log.segment_bytes_min = 16_MiB;
+    S store = S::open(directory / "store", options).value();
+    for (int n = 0; n < 2'000; ++n) store.put(std::to_string(n % 500), std::string(3'000, 'v')).value();
+    CHECK(bytes_per_sync(store) <= 8_KiB);
+    store.close().value();
+    S reopened = S::open(directory / "store", options).value();
+    CHECK(bytes_per_sync(reopened) <= 8_KiB);
+}
