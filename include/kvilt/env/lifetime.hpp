@@ -19,6 +19,7 @@
 #include <cstdlib>
 #include <memory>
 #include <mutex>
+#include <sched.h>
 #include <utility>
 
 namespace kvilt::detail {
@@ -48,7 +49,7 @@ public:
 
     static void add(const std::shared_ptr<Lifetime>& lifetime, Link& link) noexcept {
         link.lifetime = lifetime;
-        const std::lock_guard lock(lifetime->mutex_);
+        const std::lock_guard lock(lifetime->list_lock_);
         link.older = std::exchange(lifetime->newest_, &link);
         if (link.older != nullptr) link.older->newer = &link;
     }
@@ -58,7 +59,7 @@ public:
         const std::shared_ptr<Lifetime> lifetime = std::move(link.lifetime);
         if (lifetime == nullptr) return;
         {
-            const std::lock_guard lock(lifetime->mutex_);
+            const std::lock_guard lock(lifetime->list_lock_);
             (link.newer != nullptr ? link.newer->older : lifetime->newest_) = link.older;
             if (link.older != nullptr) link.older->newer = link.newer;
         }
@@ -74,8 +75,18 @@ public:
     void abandon() noexcept { open_.store(false, std::memory_order_relaxed); }
 
 private:
+    // Held for three stores at most. Not a std::mutex, which a store with threads::One must not depend on.
+    struct SpinLock {
+        void lock() noexcept {
+            while (held.exchange(true, std::memory_order_acquire)) ::sched_yield();
+        }
+        void unlock() noexcept { held.store(false, std::memory_order_release); }
+
+        std::atomic<bool> held{false};
+    };
+
     std::atomic<bool> open_{true};
-    std::mutex mutex_{}; // guards the list
+    SpinLock list_lock_{};
     Link* newest_ = nullptr;
 };
 
