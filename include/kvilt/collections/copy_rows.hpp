@@ -7,6 +7,7 @@
 #include <kvilt/collections/node_access.hpp>
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/deadline.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/core/row_key.hpp>
 #include <kvilt/front/erase_range.hpp>
 #include <kvilt/front/snapshot.hpp>
@@ -80,10 +81,7 @@ struct StoreKeys {
 };
 
 inline DeadlineStamp deadline_after(std::chrono::microseconds left) {
-    if (left == std::chrono::microseconds::max()) return DeadlineStamp(no_deadline);
-    const auto at = std::chrono::system_clock::now() + left;
-    return DeadlineStamp(
-        static_cast<Deadline>(std::chrono::floor<std::chrono::microseconds>(at.time_since_epoch()).count()));
+    return DeadlineStamp(kvilt::deadline_after(left, system_time()));
 }
 
 // Adds the pair at which a scan is, with its deadline.

@@ -4,6 +4,7 @@
 
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/core/deadline.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/env/posix_clock.hpp>
 
 #include <algorithm>
@@ -15,25 +16,23 @@ namespace kvilt {
 // As .expires_in: the value does not expire. As a result of time_left(): it has no deadline.
 inline constexpr std::chrono::microseconds forever = std::chrono::microseconds::max();
 
-// Options of each write of a value that may expire: {.expires_in = 30min}, or {.expires_at = time}. With both, the
-// earlier one counts. A time that has passed makes the key absent at once.
+/// Options of a write with a TTL: {.expires_in = 30min}, or {.expires_at = time}. With both, the earlier one counts.
+///
+/// Both take any unit of std::chrono. A time that has passed makes the key absent at once. One that is too far away to
+/// count in microseconds, such as seconds::max(), means that the value does not expire.
 struct ExpiringWriteOptions {
-    std::optional<std::chrono::microseconds> expires_in{};
-    std::optional<std::chrono::system_clock::time_point> expires_at{};
+    std::optional<Ttl> expires_in{};
+    std::optional<ExpiryTime> expires_at{};
     bool sync = false; // as in WriteOptions
 
     bool has_deadline() const noexcept { return expires_in || expires_at; }
 
     // `now` is the time of the store.
     Deadline deadline(Deadline now) const noexcept {
-        using std::chrono::microseconds;
-        Deadline earliest = no_deadline;
-        if (expires_in && *expires_in != forever)
-            earliest = now + static_cast<Deadline>(std::max(*expires_in, microseconds(0)).count());
-        if (expires_at) {
-            const auto at = std::chrono::floor<microseconds>(expires_at->time_since_epoch());
-            earliest = std::min(earliest, static_cast<Deadline>(std::max(at, microseconds(1)).count()));
-        }
+        Deadline earliest = expires_in ? deadline_after(*expires_in, now) : no_deadline;
+        // 0 means "none" in FileDeadlines, so the earliest deadline is 1.
+        if (expires_at)
+            earliest = std::min(earliest, std::max<Deadline>(deadline_after(expires_at->time_since_epoch(), 0), 1));
         return earliest;
     }
 };

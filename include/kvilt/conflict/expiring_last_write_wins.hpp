@@ -5,6 +5,7 @@
 
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/core/level.hpp>
 
 #include <chrono>
@@ -16,8 +17,8 @@ namespace kvilt {
 // Options of each write of a value that may expire on a ring: {.expires_in = 30min}, or {.expires_at = time}. With
 // both, the earlier one counts. `level` and `sync` are those of RingWriteOptions.
 struct ExpiringRingWriteOptions {
-    std::optional<std::chrono::microseconds> expires_in{};
-    std::optional<std::chrono::system_clock::time_point> expires_at{};
+    std::optional<Ttl> expires_in{};
+    std::optional<ExpiryTime> expires_at{};
     Level level = Level::standard;
     bool sync = false;
 

@@ -22,7 +22,7 @@ struct Change {
     // After erase_range(), unless there were few keys: all keys from `key` on were erased, up to but not including this
     // one. Empty bytes: up to the last key.
     std::optional<Bytes> erased_up_to{};
-    std::optional<std::chrono::system_clock::time_point> expires_at{};
+    std::optional<std::chrono::system_clock::time_point> expires_at{}; // time_point::max() if it is later than that
 };
 
 // A put, an erase, a batch or a transaction. Changes of one key are in the order in which they were made. Movable.
@@ -51,12 +51,19 @@ public:
     bool has_deadlines() const noexcept { return has_deadlines_; }
 
 private:
+    static std::chrono::system_clock::time_point time_of(Deadline deadline) noexcept {
+        using Time = std::chrono::system_clock::time_point;
+        constexpr auto last = std::chrono::floor<std::chrono::microseconds>(Time::duration::max());
+        if (deadline > static_cast<Deadline>(last.count())) return Time::max();
+        return Time(std::chrono::microseconds(static_cast<std::int64_t>(deadline)));
+    }
+
     static Change change_of(const LogRecord& record) {
         Change change{.key = record.key()};
         if (record.kind() == Kind::put) change.value = record.value();
         if (record.kind() == Kind::range_tombstone) change.erased_up_to = record.value();
         if (const Deadline deadline = DeadlineStamp::read(record.cell()); deadline != no_deadline)
-            change.expires_at.emplace(std::chrono::microseconds(static_cast<std::int64_t>(deadline)));
+            change.expires_at = time_of(deadline);
         return change;
     }
 

@@ -5,6 +5,7 @@
 #include <kvilt/core/exceptions.hpp>
 #include <kvilt/env/executor.hpp>
 
+#include <algorithm>
 #include <condition_variable>
 #include <csignal>
 #include <mutex>
@@ -38,7 +39,8 @@ public:
     void tick_every(std::uint64_t interval_us) override {
         {
             const std::lock_guard lock(mutex_);
-            interval_ = std::chrono::microseconds(interval_us);
+            constexpr std::uint64_t century_us = std::uint64_t{100} * 365 * 24 * 3600 * 1'000'000;
+            interval_ = std::chrono::microseconds(std::min(interval_us, century_us)); // the clock counts nanoseconds
             ticks_changed_ = true;
         }
         changed_.notify_one();

@@ -1,4 +1,5 @@
 // Values with deadlines: their options, their space, and the format of a store that has one.
+#include <kvilt/core/commit.hpp>
 #include <kvilt/env/memory.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
@@ -8,6 +9,8 @@
 
 #include <doctest/doctest.h>
 
+#include <chrono>
+#include <limits>
 #include <thread>
 
 using namespace kvilt;
@@ -418,4 +421,36 @@ TEST_CASE("threads write and read values that expire beside maintenance") {
     world.clock().advance_us(60'000'000);
     CHECK(store.scan(all()).begin() == std::default_sentinel);
     CHECK(store.stats().last_error == "");
+}
+
+TEST_CASE("a TTL or an expiry time of any unit saturates instead of overflowing") {
+    using namespace std::chrono;
+    using Options = ExpiringWriteOptions;
+    using Real = duration<double>;
+    constexpr Deadline now = 1'800'000'000'000'000;
+    for (const Options& options :
+         {Options{.expires_in = seconds::max()}, Options{.expires_in = hours::max() - 1h},
+          Options{.expires_in = microseconds::max() - 1us}, Options{.expires_in = duration<std::uint64_t>::max()},
+          Options{.expires_in = Real::max()}, Options{.expires_in = Real(std::numeric_limits<double>::quiet_NaN())},
+          Options{.expires_in = std::optional(minutes::max())}, Options{.expires_at = sys_seconds::max()},
+          Options{.expires_at = sys_days::max()}, Options{.expires_at = sys_time<Real>::max()}})
+        CHECK(options.deadline(now) == no_deadline);
+    for (const Options& options : {Options{.expires_in = seconds::min()}, Options{.expires_in = Real::min()},
+                                   Options{.expires_in = -1ns}, Options{.expires_at = sys_seconds::min()}})
+        CHECK(options.deadline(now) <= now);
+    CHECK(Options{.expires_in = Real(0.3)}.deadline(now) == now + 300'000);
+    CHECK(Options{.expires_in = 2'000ns}.deadline(now) == now + 2);
+    CHECK(ExpiringRingWriteOptions{.expires_in = seconds::max()}.deadline(now) == no_deadline);
+    CHECK(Timeout(seconds::max()) == 100 * 365 * 24h);
+
+    ManualClock clock;
+    Expires<> store({.conflict = {.clock = &clock}});
+    const sys_days far = year(2500) / 1 / 1;
+    store.put("far", "v", {.expires_at = far}).value();
+    CHECK(store.time_left("far").value() == far.time_since_epoch() - microseconds(clock.wall_us()));
+    Batch batch;
+    store.put_in(batch, "batch", "v", {.expires_at = far}).value();
+    CHECK(Commit(batch).begin()->expires_at == system_clock::time_point::max());
+    transact(store, [](auto& t) { t.put("long", "v", {.expires_in = seconds::max()}); }).value();
+    CHECK(store.time_left("long").value() == forever);
 }

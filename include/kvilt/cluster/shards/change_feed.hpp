@@ -4,6 +4,7 @@
 
 #include <kvilt/cluster/shards/batch_parts.hpp>
 #include <kvilt/core/commit.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/engine/commit_reader.hpp>
 #include <kvilt/engine/engine.hpp>
 #include <kvilt/env/lifetime.hpp>
@@ -97,7 +98,7 @@ public:
     }
 
     // The same, but waits for the next commit, at most so long. The thread sleeps meanwhile.
-    [[nodiscard]] Result<std::optional<Commit>> next(std::chrono::microseconds wait_at_most) {
+    [[nodiscard]] Result<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
         static_assert(P::Threads::many, "kvilt: only one thread may use this store, so no change can come while it "
                                         "waits. Call next() without a time, or use threads::Many.");
         constexpr std::uint64_t pause_us_max = 2'000;

@@ -4,6 +4,7 @@
 
 #include <kvilt/core/coding.hpp>
 #include <kvilt/core/commit.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/env/lifetime.hpp>
 #include <kvilt/remote/etcd/node.hpp>
 
@@ -38,7 +39,7 @@ public:
     }
 
     // The same, but waits for the next commit, at most so long. The thread sleeps meanwhile.
-    [[nodiscard]] Result<std::optional<Commit>> next(std::chrono::microseconds wait_at_most) {
+    [[nodiscard]] Result<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
         KVILT_TRY(node_.check());
         if (wait_at_most.count() <= 0) return next();
         const gpr_timespec wait = gpr_time_from_micros(wait_at_most.count(), GPR_TIMESPAN);

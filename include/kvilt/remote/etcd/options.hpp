@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/env/clock.hpp>
 #include <kvilt/remote/options.hpp>
 
@@ -17,7 +18,7 @@ struct Options {
     std::string prefix{};                                 // of all keys of this store in etcd
     Credentials credentials{};
     Tls tls{};
-    std::chrono::milliseconds call_time_max{5'000}; // a call returns by then, with all that it tries again
+    Timeout call_time_max{5'000}; // a call returns by then, with all that it tries again
     std::size_t connections = 1;  // to one server. One serves many threads; more may help with large values
     const Clock* clock = nullptr; // for values that expire; null: that of the system
 };

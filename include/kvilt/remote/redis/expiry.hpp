@@ -13,21 +13,15 @@ class Expiry {
 public:
     Expiry() = default;
     explicit Expiry(const ExpiringWriteOptions& options) : given_(options.has_deadline()) {
-        using namespace std::chrono;
-        const bool lasts = options.expires_in && *options.expires_in != forever;
+        const Deadline now = system_time();
+        const Deadline deadline = options.deadline(now);
+        if (deadline == no_deadline) return;
         // The server counts from its own clock, so a duration does not depend on that of this machine.
-        const auto until =
-            options.expires_at ? floor<microseconds>(*options.expires_at - system_clock::now()) : forever;
-        if (options.expires_at && (!lasts || until < *options.expires_in)) {
-            name_ = "PXAT";
-            count_ = ceil<milliseconds>(options.expires_at->time_since_epoch()).count();
-            passed_ = until <= microseconds(0);
-        } else if (lasts) {
-            name_ = "PX";
-            count_ = ceil<milliseconds>(*options.expires_in).count();
-            passed_ = count_ <= 0;
-        }
-        if (!name_.empty()) count_text_ = std::to_string(count_);
+        const bool relative = options.expires_in && deadline == deadline_after(*options.expires_in, now);
+        name_ = relative ? "PX" : "PXAT";
+        count_ = static_cast<std::int64_t>(((relative ? deadline - now : deadline) + 999) / 1000);
+        passed_ = deadline <= now;
+        count_text_ = std::to_string(count_);
     }
 
     bool given() const noexcept { return given_; } // `forever` too

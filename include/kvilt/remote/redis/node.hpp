@@ -217,12 +217,10 @@ private:
     // What PTTL answers.
     static std::optional<std::chrono::microseconds> time_of(std::int64_t milliseconds) noexcept {
         if (milliseconds == -2) return std::nullopt; // absent
-        return milliseconds == -1 ? forever : std::chrono::milliseconds(milliseconds);
+        return milliseconds == -1 ? Ttl(forever) : Ttl(std::chrono::milliseconds(milliseconds));
     }
     static Deadline deadline_after(std::chrono::microseconds left) {
-        if (left == forever) return no_deadline;
-        const auto at = std::chrono::system_clock::now() + left;
-        return static_cast<Deadline>(std::chrono::floor<std::chrono::microseconds>(at.time_since_epoch()).count());
+        return kvilt::deadline_after(left, system_time());
     }
     static PutOptions options_of(const LogRecord& record) {
         PutOptions options;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/remote/endpoint.hpp>
 #include <kvilt/remote/options.hpp>
 
@@ -16,12 +17,12 @@ struct Options {
     std::string prefix{}; // of all keys of this store; without braces
     Credentials credentials{};
     Tls tls{};
-    std::chrono::milliseconds call_time_max{5'000}; // a call returns by then, with all that it tries again
+    Timeout call_time_max{5'000}; // a call returns by then, with all that it tries again
 
     // A write succeeds only once so many replicas have it, as by Redis' WAIT. A failover can still lose it, if it
     // chooses another replica. 0: the primary alone, so that a failover may lose the last acknowledged writes.
     std::size_t replicas_min = 0;
-    std::chrono::milliseconds replicas_time_max{1'000}; // then the outcome is Errc::unknown
+    Timeout replicas_time_max{1'000}; // then the outcome is Errc::unknown
 
     // Of a value. Redis refuses more by default: proto-max-bulk-len.
     std::size_t value_bytes_max = std::size_t{512} << 20;
