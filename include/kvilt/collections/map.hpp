@@ -26,7 +26,8 @@ namespace kvilt {
 //
 // This returns a Map<std::string, Link, S>: the type to write where a map is kept, for example in a class.
 // Keys: an argument stands for the key with the same value, whatever its type: 7 for std::uint64_t{7}, a tuple with a
-// string literal for one with a std::string. No key is equal to an integer that is out of the range of the key's type.
+// string literal for one with a std::string. No key is equal to an integer that is out of the range of the key's type;
+// as a bound it is less or greater than all keys.
 // Limits are those of the store, but a key is at most 17 bytes shorter.
 // Lifetime: the store may be moved. Once it is closed or destroyed, maps and their scans fail with Errc::closed.
 // Threads and errors: as in the store. Every change is atomic. Copies of a map are cheap and share all pairs.
@@ -89,10 +90,12 @@ public:
 
     // These erase what the scan of the same name returns, at one moment. The cost does not depend on how many pairs
     // there are, except within a transaction, and their space returns in the background.
-    [[nodiscard]] Result<void> erase_from(const Key& first, const WriteOptions& options = {}) {
+    template <class First = Key>
+    [[nodiscard]] Result<void> erase_from(const First& first, const WriteOptions& options = {}) {
         return erase_rows({row_bound(first), all_rows().to}, options);
     }
-    [[nodiscard]] Result<void> erase_range(const Key& first, const Key& last, const WriteOptions& options = {}) {
+    template <class First = Key, class Last = Key>
+    [[nodiscard]] Result<void> erase_range(const First& first, const Last& last, const WriteOptions& options = {}) {
         return erase_rows({row_bound(first), row_bound(last)}, options);
     }
     template <class... Members>
@@ -197,10 +200,14 @@ public:
     [[nodiscard]] auto scan() const { return pairs(all_rows()); }
 
     // The keys from `first` on.
-    [[nodiscard]] auto scan_from(const Key& first) const { return pairs({row_bound(first), all_rows().to}); }
+    template <class First = Key>
+    [[nodiscard]] auto scan_from(const First& first) const {
+        return pairs({row_bound(first), all_rows().to});
+    }
 
     // The keys from `first` up to but not including `last`.
-    [[nodiscard]] auto scan_range(const Key& first, const Key& last) const {
+    template <class First = Key, class Last = Key>
+    [[nodiscard]] auto scan_range(const First& first, const Last& last) const {
         return pairs({row_bound(first), row_bound(last)});
     }
 
@@ -271,7 +278,13 @@ private:
     }
 
     Range all_rows() const { return prefix(prefix_); }
-    std::string row_bound(const Key& key) const { return *row_of(key); }
+
+    // The place between the rows with smaller keys and the others.
+    template <class K>
+    std::string row_bound(const K& key) const {
+        std::string bound = prefix_;
+        return typed::fit_key<Key>(bound, key) == typed::Fit::above_all ? *prefix(bound).to : bound;
+    }
 
     // The rows whose keys begin with what `append` appends; none if it returns false.
     template <class Append>

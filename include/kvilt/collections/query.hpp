@@ -129,9 +129,10 @@ public:
         reverse_ = !reverse_;
         return *this;
     }
-    // At most so many rows.
-    Query& limit(std::size_t rows_max) & {
-        rows_max_ = std::min(rows_max_, rows_max);
+    // At most so many rows; none if the number is negative.
+    template <std::integral Count = std::size_t>
+    Query& limit(Count rows_max) & {
+        rows_max_ = std::min(rows_max_, static_cast<std::size_t>(std::max(rows_max, Count{0})));
         return *this;
     }
     // Only the rows after a page that another process may have read. `token` is the page's `next`; an empty one means
@@ -156,7 +157,10 @@ public:
     }
     Query begins_with(std::string_view text) && { return std::move(begins_with(text)); }
     Query reverse() && { return std::move(reverse()); }
-    Query limit(std::size_t rows_max) && { return std::move(limit(rows_max)); }
+    template <std::integral Count = std::size_t>
+    Query limit(Count rows_max) && {
+        return std::move(limit(rows_max));
+    }
     Query after(std::string_view token) && { return std::move(after(token)); }
 
     // ---- reading
@@ -223,19 +227,16 @@ private:
         if (to.to) rows_.to = std::min(*rows_.to, std::move(*to.to));
     }
 
-    // Returns all keys whose next member is `argument`; those before or behind all keys of the query if no key has it.
+    // Returns all keys whose next member is `argument`; an empty range at their place if no key can have it.
     template <class Argument>
     Range keys_with(const Argument& argument) {
         using Next = typename collections::NextMember<Members, named>::type;
         std::string key = first_;
-        if (typed::append_part_as<Next>(key, argument)) return prefix(key);
-        if constexpr (std::integral<Argument>) {
-            if (argument < Argument{}) return {first_, first_};
-        } else {
-            no_such_bound_ = true;
-        }
-        const Range all = prefix(first_);
-        return {*all.to, all.to};
+        const typed::Fit fit = typed::fit_part<Next>(key, argument);
+        Range keys = prefix(key);
+        if (fit == typed::Fit::below_all) keys.to = keys.from;
+        if (fit == typed::Fit::above_all) keys.from = *keys.to;
+        return keys;
     }
     template <class First>
     void cut_front(const First& first) {
@@ -254,8 +255,6 @@ private:
     Result<Range> selected() const {
         KVILT_TRY(source_.source.node.check());
         Range rows = rows_;
-        if (no_such_bound_)
-            return failure(Errc::invalid_argument, "query", "a bound is out of the range of the key's members");
         if (!token_.empty()) {
             const auto last = collections::read_page_token(token_, identity());
             if (!last)
@@ -296,7 +295,6 @@ private:
     Range rows_; // always with an end
     std::size_t rows_max_ = no_limit;
     bool reverse_ = false;
-    bool no_such_bound_ = false;
     std::string token_{};
 };
 

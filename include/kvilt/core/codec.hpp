@@ -3,10 +3,12 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/core/coding.hpp>
 #include <kvilt/core/result.hpp>
 
 #include <concepts>
 #include <string>
+#include <type_traits>
 
 namespace kvilt {
 
@@ -22,17 +24,37 @@ struct KeyCodec;
 template <class T>
 struct ValueCodec;
 
-// Strings, string views and string literals. They are stored as they are.
+// Strings, string views, string literals, and any other type that converts to Bytes.
 template <class T>
 concept BytesLike = std::convertible_to<const T&, Bytes>;
 
+namespace detail {
+
+template <class T>
+concept IsString = BytesLike<T> && (!std::is_class_v<T> || std::same_as<T, std::string> || std::same_as<T, Bytes>);
+
+template <class Codec, class T>
+concept Encodes = requires(std::string& to, const T& object) { Codec::append(to, object); };
+
+} // namespace detail
+
+/// Whether a key is stored as the bytes that it converts to. A codec comes first, because the conversion may show only
+/// a part of the object.
+template <class T>
+concept KeyStoredAsBytes = detail::IsString<T> || (BytesLike<T> && !detail::Encodes<KeyCodec<T>, T> &&
+                                                   !requires { typename KeyCodec<T>::Refusal; });
+
+/// Whether a value is stored as the bytes that it converts to. A codec comes first, because reads decode with it.
+template <class T>
+concept ValueStoredAsBytes = detail::IsString<T> || (BytesLike<T> && !detail::Encodes<ValueCodec<T>, T>);
+
 // What a key may be: bytes, or a type with a KeyCodec.
 template <class T>
-concept CodableKey = BytesLike<T> || requires(std::string& to, const T& key) { KeyCodec<T>::append(to, key); };
+concept CodableKey = KeyStoredAsBytes<T> || detail::Encodes<KeyCodec<T>, T>;
 
 // What a value may be: bytes, or a type with a ValueCodec.
 template <class T>
-concept CodableValue = BytesLike<T> || requires(std::string& to, const T& value) { ValueCodec<T>::append(to, value); };
+concept CodableValue = ValueStoredAsBytes<T> || detail::Encodes<ValueCodec<T>, T>;
 
 // An empty base of what encodes or decodes a T: if T has no codec, it does not compile, and a sentence says why. A
 // codec that knows more, such as which member of a struct has no codec, has a type `Refusal` with a sentence of its
@@ -74,7 +96,7 @@ private:
     std::string buffer_;
 };
 
-template <BytesLike T>
+template <KeyStoredAsBytes T>
 class KeyBytes<T> {
 public:
     explicit KeyBytes(const T& key) noexcept(noexcept(Bytes(key))) : bytes_(key) {}
@@ -96,7 +118,7 @@ private:
     std::string buffer_;
 };
 
-template <BytesLike T>
+template <ValueStoredAsBytes T>
 class ValueBytes<T> {
 public:
     explicit ValueBytes(const T& value) noexcept(noexcept(Bytes(value))) : bytes_(value) {}
@@ -105,5 +127,24 @@ public:
 private:
     Bytes bytes_;
 };
+
+namespace detail {
+
+// Calls compare_and_set(Bytes) with each encoding that a value equal to `expected` may be stored in, until one matches.
+// There are two for a variant with named alternatives, whose schema hash has changed after kvilt 0.6.
+template <class T, class CompareAndSet>
+Result<bool> compare_encodings(const T& expected, CompareAndSet compare_and_set) {
+    const ValueBytes<T> bytes(expected);
+    Result<bool> written = compare_and_set(Bytes(bytes));
+    if constexpr (requires { requires ValueCodec<T>::unnamed_schema != ValueCodec<T>::schema; }) {
+        if (!written || *written) return written;
+        std::string older(Bytes{bytes});
+        coding::store(older.data(), ValueCodec<T>::unnamed_schema);
+        written = compare_and_set(Bytes(older));
+    }
+    return written;
+}
+
+} // namespace detail
 
 } // namespace kvilt

@@ -44,4 +44,14 @@ struct KeyCodec<T> {
         [](auto... members) { return typed::refuse_member<T>(typed::is_part_of_key, members...); }))::type;
 };
 
+template <typed::AmbiguousKey T>
+struct KeyCodec<T> {
+    struct Refusal {
+        static_assert(sizeof(T) == 0,
+                      "kvilt: this struct has several members and also converts to std::string_view, so it is unclear "
+                      "which of them is the key. Pass std::string_view(key), make the conversion explicit, or give the "
+                      "struct a kvilt::KeyCodec.");
+    };
+};
+
 } // namespace kvilt

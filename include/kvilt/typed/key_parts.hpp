@@ -123,16 +123,6 @@ struct KeyPart<T> {
     }
 };
 
-template <BytesLike T>
-struct KeyPart<T> {
-    static void append(std::string& to, const T& key) { append_escaped(to, Bytes(key)); }
-    static bool read(coding::Reader& from, T& key)
-        requires std::same_as<T, std::string>
-    {
-        return read_escaped(from, key);
-    }
-};
-
 template <PartOfKey T>
 struct KeyPart<std::optional<T>> {
     static void append(std::string& to, const std::optional<T>& key) {
@@ -228,6 +218,25 @@ template <class T>
 concept StructOfKeyParts = StructWithMembers<T> && !BytesLike<T> && decltype(with_members<T>([](auto... members) {
                                return std::bool_constant<(decltype(is_part_of_key(members))::value && ...)>{};
                            }))::value;
+
+// A struct that could be encoded by its members or by its conversion to Bytes. The conversion may drop members, so that
+// different keys become equal, but kvilt 0.6 has stored it. Only the user can choose.
+template <class T>
+concept AmbiguousKey =
+    BytesLike<T> && StructWithMembers<T> && decltype(with_members<T>([](auto... members) {
+        return std::bool_constant<(sizeof...(members) > 1) && (decltype(is_part_of_key(members))::value && ...)>{};
+    }))::value;
+
+template <BytesLike T>
+    requires(!AmbiguousKey<T>)
+struct KeyPart<T> {
+    static void append(std::string& to, const T& key) { append_escaped(to, Bytes(key)); }
+    static bool read(coding::Reader& from, T& key)
+        requires std::same_as<T, std::string>
+    {
+        return read_escaped(from, key);
+    }
+};
 
 template <StructOfKeyParts T>
 struct KeyPart<T> {

@@ -22,6 +22,14 @@ struct Descending {
     std::uint8_t number = 0;
 };
 
+struct Shouted {
+    std::string text;
+    operator std::string_view() const { return text; }
+};
+struct ShoutedCodec {
+    static void append(std::string& to, const Shouted& one) { to.append(one.text).append("!"); }
+};
+
 template <class T, class Argument>
 std::optional<std::string> bytes_as(const Argument& argument) {
     std::string bytes;
@@ -41,6 +49,11 @@ std::string beginning(const Members&... members) {
 }
 
 } // namespace
+
+template <>
+struct kvilt::KeyCodec<Shouted> : ShoutedCodec {};
+template <>
+struct kvilt::ValueCodec<Shouted> : ShoutedCodec {};
 
 template <>
 struct kvilt::KeyCodec<Descending> {
@@ -99,4 +112,10 @@ TEST_CASE("the shape of a key names the types of its parts") {
     CHECK(typed::key_shape_of<std::pair<std::vector<bool>, std::array<double, 12>>>() ==
           "(sequence(bool),array(f64 12),)");
     CHECK(typed::value_shape_of<Entry>() == typed::shape_of<Entry>());
+}
+
+TEST_CASE("a codec of the user comes before a conversion to string_view") {
+    CHECK(Bytes(KeyBytes<Shouted>(Shouted{"a"})) == "a!");
+    CHECK(Bytes(ValueBytes<Shouted>(Shouted{"a"})) == "a!");
+    CHECK(bytes_as<Shouted>(Shouted{"a"}) == "a!");
 }

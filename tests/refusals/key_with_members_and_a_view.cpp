@@ -1,0 +1,12 @@
+// expect: kvilt: this struct has several members and also converts to std::string_view, so it is unclear
+#include <kvilt/typed/key_codec.hpp>
+
+using namespace kvilt;
+
+struct Text {
+    std::string body;
+    int language = 0;
+    operator std::string_view() const { return body; }
+};
+
+std::size_t refused(const Text& text) { return Bytes(KeyBytes<Text>(text)).size(); }

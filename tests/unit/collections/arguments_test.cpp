@@ -1,0 +1,105 @@
+// Bounds, limits, keys and values whose types differ from those of the collection.
+#include <kvilt/kvilt.hpp>
+#include <kvilt/map.hpp>
+#include <kvilt/table.hpp>
+
+#include <doctest/doctest.h>
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <tuple>
+
+using namespace kvilt;
+
+namespace {
+
+template <class Range>
+int count_of(Range&& range) {
+    int count = 0;
+    for ([[maybe_unused]] const auto& each : range) ++count;
+    return count;
+}
+
+struct Text {
+    std::string body;
+    int language = 0;
+    operator std::string_view() const { return body; }
+};
+
+// Has no codec, so it is stored as its bytes.
+class Label {
+public:
+    operator std::string_view() const { return "label"; }
+
+private:
+    [[maybe_unused]] int hidden_ = 0;
+};
+
+struct Event {
+    std::optional<std::uint8_t> hour;
+};
+
+} // namespace
+
+TEST_CASE("a bound outside the range of the key's type is less or greater than all keys") {
+    Store<> store;
+    auto map = Map<std::uint8_t, int>::open(store, "map").value();
+    Map<std::uint8_t, int>::open(store, "next").value().put(1, 1).value();
+    const std::vector<int> keys{0, 1, 100, 255};
+    const std::vector<std::int64_t> bounds{INT64_MIN, -256, -91, -1, 0, 1, 255, 256, 257, INT64_MAX};
+    for (const std::int64_t first : bounds)
+        for (const std::int64_t last : bounds) {
+            CAPTURE(first);
+            CAPTURE(last);
+            for (const int key : keys) map.put(key, key).value();
+            const auto inside = std::ranges::count_if(keys, [&](int key) { return first <= key && key < last; });
+            CHECK(count_of(map.scan_range(first, last)) == inside);
+            map.erase_range(first, last).value();
+            CHECK(count_of(map.scan()) == 4 - inside);
+        }
+    map.erase_from(256).value();
+    CHECK(count_of(map.scan_from(-1)) == 4);
+}
+
+TEST_CASE("members of pairs, tuples and optionals, and times, do not wrap around") {
+    using namespace std::chrono;
+    Store<> store;
+    auto pairs = Map<std::pair<std::uint8_t, std::uint8_t>, int>::open(store, "pairs").value();
+    for (const int a : {1, 2})
+        for (const int b : {0, 255}) pairs.put(std::pair(a, b), 0).value();
+    CHECK(!pairs.contains(std::pair(1, -1)).value());
+    CHECK(count_of(pairs.scan_range(std::pair(1, -1), std::tuple(1, 256))) == 2);
+    CHECK(count_of(pairs.scan_from(std::pair(1, 300))) == 2);
+    CHECK(count_of(pairs.scan_range({1, 0}, {2, 0})) == 2);
+
+    auto times = Map<sys_time<nanoseconds>, int>::open(store, "times").value();
+    times.put(sys_seconds(seconds(5)), 0).value();
+    CHECK(count_of(times.scan_range(sys_seconds::min(), sys_seconds::max())) == 1);
+    CHECK(!times.put(sys_seconds::max(), 0));
+
+    auto events = Table<Event, PrimaryKey<&Event::hour>>::open(store, "events").value();
+    events.put({}).value();
+    events.put({255}).value();
+    CHECK(!events.contains(-1).value());
+    CHECK(!events.contains(std::optional(-1)).value());
+    CHECK(events.query().from(-1).count().value() == 1);
+    CHECK(events.query().below(256).count().value() == 2);
+    events.erase(events.query().limit(-91)).value();
+    CHECK(events.query().count().value() == 2);
+}
+
+TEST_CASE("a value that converts to a string_view is stored by its codec, if it has one") {
+    Store<> store;
+    auto texts = Map<int, Text>::open(store, "texts").value();
+    texts.put(1, {"hello", 3}).value();
+    CHECK(texts.get(1).value()->language == 3);
+    Batch batch;
+    batch.put("text", Text{"hello", 3});
+    batch.put(Label(), Label());
+    store.apply(batch).value();
+    CHECK(store.get<Text>("text").value()->language == 3);
+    CHECK(!store.compare_and_set("text", Text{"hello", 4}, "other").value());
+    CHECK(store.get("label").value() == "label");
+}
