@@ -143,9 +143,10 @@ public:
     template <class Key, class Expected, class Value>
     [[nodiscard]] Result<bool> compare_and_set(const Key& key, const Expected& expected, const Value& desired,
                                                const WriteOptions& options = {}) {
-        const ValueBytes<Expected> present(expected);
         KVILT_TRY(check_usable());
-        return calls_->compare_and_set(KeyBytes<Key>(key), Bytes(present), ValueBytes<Value>(desired), options);
+        return detail::compare_encodings(expected, [&](Bytes present) {
+            return calls_->compare_and_set(KeyBytes<Key>(key), present, ValueBytes<Value>(desired), options);
+        });
     }
 
     template <class Value = std::string, class Key>

@@ -142,8 +142,9 @@ public:
     {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_writable(bytes));
-        return node_->compare_and_set(bytes, Bytes(ValueBytes<Expected>(expected)), Bytes(ValueBytes<Value>(desired)),
-                                      options);
+        return detail::compare_encodings(expected, [&](Bytes present) {
+            return node_->compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
+        });
     }
 
     // ---- reading

@@ -52,8 +52,9 @@ public:
     {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
-        return node().compare_and_set(bytes, Bytes(ValueBytes<Expected>(expected)), Bytes(ValueBytes<Value>(desired)),
-                                      options);
+        return compare_encodings(expected, [&](Bytes present) {
+            return node().compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
+        });
     }
 
     // Returns the value, or an empty optional if the key is absent. Errc::incompatible: it was put as another type.

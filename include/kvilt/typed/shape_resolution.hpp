@@ -2,6 +2,7 @@
 // docs/formats/typed.md
 #pragma once
 
+#include <kvilt/typed/alternatives.hpp>
 #include <kvilt/typed/shape_names.hpp>
 #include <kvilt/typed/shape_tree.hpp>
 #include <kvilt/typed/translation.hpp>
@@ -169,40 +170,34 @@ private:
         return add(std::move(step));
     }
 
-    Position into_variant(const ShapePart& from, const ShapePart& to) {
-        const std::vector<ShapePart>& now = to.type->parts;
-        for (std::size_t n = 0; n < now.size(); ++n) {
-            if (now[n].text != from.text) continue;
-            std::string index;
-            coding::append_varint(index, n);
-            return behind(std::move(index), from, now[n]);
-        }
-        return mismatch(from, to, " without this alternative");
+    static std::vector<Alternative> alternatives_of(const ShapePart& variant) {
+        std::vector<Alternative> alternatives;
+        for (const ShapePart& one : variant.type->parts) alternatives.push_back({one.name, one.text});
+        return alternatives;
     }
 
-    // An alternative becomes the one of the same type, also at another place; otherwise the one at its place, if that
-    // is new.
+    Position into_variant(const ShapePart& from, const ShapePart& to) {
+        const std::size_t place = AlternativeMatcher::find({{}, from.text}, alternatives_of(to));
+        if (place == AlternativeMatcher::lost) return mismatch(from, to, " without this alternative");
+        if (place == AlternativeMatcher::ambiguous) return mismatch(from, to, " with several alternatives like it");
+        std::string index;
+        coding::append_varint(index, place);
+        return behind(std::move(index), from, to.type->parts[place]);
+    }
+
     Position variant(const ShapePart& from, const ShapePart& to) {
         const std::vector<ShapePart>& old = from.type->parts;
-        const std::vector<ShapePart>& now = to.type->parts;
-        const auto same = [&](std::size_t a, std::size_t b) {
-            return a < old.size() && b < now.size() && old[a].text == now[b].text;
-        };
+        const std::vector<std::size_t> places = AlternativeMatcher::match(alternatives_of(from), alternatives_of(to));
         Step step{.kind = Step::Kind::choose};
         for (std::size_t n = 0; n < old.size(); ++n) {
-            std::size_t place = n;
-            if (!same(n, n)) {
-                for (place = 0; place < now.size() && (!same(n, place) || same(place, place));) ++place;
-                const auto has_text = [&](const ShapePart& other) {
-                    return n < now.size() && other.text == now[n].text;
-                };
-                if (place == now.size() && std::none_of(old.begin(), old.end(), has_text)) place = n;
-            }
-            if (place >= now.size() || std::find(step.order.begin(), step.order.end(), place) != step.order.end())
-                return refuse("has lost an alternative of its variant, " + type_name(old[n]));
-            KVILT_TRY_ASSIGN(next, part(old[n], now[place]));
+            const std::string name = old[n].name.empty() ? type_name(old[n]) : "`" + std::string(old[n].name) + "`";
+            if (places[n] == AlternativeMatcher::lost) return refuse("has lost an alternative of its variant, " + name);
+            if (places[n] == AlternativeMatcher::ambiguous)
+                return refuse("is a variant in which several alternatives could be the old one at index " +
+                              std::to_string(n) + ", " + name);
+            KVILT_TRY_ASSIGN(next, part(old[n], to.type->parts[places[n]]));
             step.parts.push_back(next);
-            step.order.push_back(static_cast<std::uint32_t>(place));
+            step.order.push_back(static_cast<std::uint32_t>(places[n]));
         }
         return add(std::move(step));
     }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/typed/shape_writers.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -19,7 +20,8 @@ struct ShapeNode;
 
 // A member of a struct, an alternative of a variant, the element of a container.
 struct ShapePart {
-    std::string_view name; // of a member; of a count of time, the seconds that one stands for; else empty
+    std::string_view
+        name; // of a member or alternative; of a count of time, the seconds that one stands for; else empty
     std::string_view text;
     const ShapeNode* type;
 
@@ -202,12 +204,21 @@ private:
         node.kind = kind;
         while (!take(")")) {
             ShapePart next;
-            if (!part({}, next) || !take({&separator, 1})) return false;
+            if (!part(kind == Kind::variant ? alternative_name() : "", next) || !take({&separator, 1})) return false;
             node.parts.push_back(next);
             if (kind == Kind::tuple) node.bytes_min = sum_of_bytes(node.bytes_min, next.bytes_min());
         }
         if (kind == Kind::variant) node.bytes_min = 1;
         return true;
+    }
+
+    std::string_view alternative_name() {
+        std::size_t end = 0;
+        while (end < rest_.size() && is_name_character(rest_[end])) ++end;
+        if (end == 0 || !rest_.substr(end).starts_with('=')) return {};
+        const std::string_view name = rest_.substr(0, end);
+        rest_.remove_prefix(end + 1);
+        return name;
     }
 
     bool elements(ShapeNode& node, Kind kind, std::size_t count) {

@@ -19,6 +19,26 @@ struct OpenStruct {
 template <class T>
 inline constexpr char type_mark = 0;
 
+constexpr bool is_name_character(char c) noexcept {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
+           static_cast<unsigned char>(c) >= 0x80;
+}
+
+// The name of a class or enum without its scope and template arguments, which compilers spell differently. Empty if it
+// has none. The text ends with the type: g++ writes "[with T = bank::Deposit]", clang "[T = bank::Deposit]".
+template <class T>
+consteval auto unqualified_name() {
+    std::string_view text = __PRETTY_FUNCTION__;
+    text.remove_suffix(1);
+    for (std::size_t open = 0; open != 0 || text.ends_with('>'); text.remove_suffix(1)) {
+        if (text.back() == '>') ++open;
+        if (text.back() == '<') --open;
+    }
+    std::size_t begin = text.size();
+    while (is_name_character(text[begin - 1])) --begin;
+    return text.substr(begin);
+}
+
 // The base of both. A struct that contains itself would have an endless shape. So inside of it, "^1" stands for the
 // innermost struct that is being written, "^2" for the one around that, and so on.
 struct ShapeWriter {
@@ -48,17 +68,35 @@ constexpr void append_decimal(auto& to, std::size_t number) {
 class SchemaHash : public ShapeWriter {
 public:
     constexpr SchemaHash& operator+=(char c) noexcept {
-        hash_ = (hash_ ^ static_cast<std::uint8_t>(c)) * 0x100000001b3ULL;
+        hash_ = mix(hash_, c);
+        unnamed_ = mix(unnamed_, c);
         return *this;
     }
     constexpr SchemaHash& operator+=(std::string_view text) noexcept {
         for (const char c : text) *this += c;
         return *this;
     }
-    constexpr std::uint32_t value() const noexcept { return static_cast<std::uint32_t>(hash_ ^ (hash_ >> 32)); }
+    constexpr void name_alternative(std::string_view name) noexcept {
+        for (const char c : name) hash_ = mix(hash_, c);
+        hash_ = mix(hash_, '=');
+    }
+
+    constexpr std::uint32_t value() const noexcept { return fold(hash_); }
+    // Without what name_alternative() has added: the hash that kvilt 0.6 has stored.
+    constexpr std::uint32_t unnamed_value() const noexcept { return fold(unnamed_); }
 
 private:
-    std::uint64_t hash_ = 0xcbf29ce484222325ULL;
+    static constexpr std::uint64_t mix(std::uint64_t hash, char c) noexcept {
+        return (hash ^ static_cast<std::uint8_t>(c)) * 0x100000001b3ULL;
+    }
+    static constexpr std::uint32_t fold(std::uint64_t hash) noexcept {
+        return static_cast<std::uint32_t>(hash ^ (hash >> 32));
+    }
+
+    static constexpr std::uint64_t offset_basis = 0xcbf29ce484222325ULL;
+
+    std::uint64_t hash_ = offset_basis;
+    std::uint64_t unnamed_ = offset_basis;
 };
 
 struct ShapeText : ShapeWriter {
@@ -72,6 +110,7 @@ struct ShapeText : ShapeWriter {
         text += more;
         return *this;
     }
+    void name_alternative(std::string_view name) { text.append(name).append("="); }
 };
 
 } // namespace kvilt::typed

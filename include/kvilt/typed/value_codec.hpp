@@ -21,6 +21,10 @@ template <BuiltInValue T>
 consteval std::uint32_t schema_of() noexcept {
     return hash_shape<T>().value();
 }
+template <BuiltInValue T>
+consteval std::uint32_t unnamed_schema_of() noexcept {
+    return hash_shape<T>().unnamed_value();
+}
 
 // Returns a text such as "{owner:string,cents:i64,}".
 template <BuiltInValue T>
@@ -44,6 +48,8 @@ template <typed::BuiltInValue T>
 struct ValueCodec<T> {
     using BuiltIn = void;
     static constexpr std::uint32_t schema = typed::schema_of<T>();
+    // What kvilt 0.6 has stored in front of the same bytes. It differs if a variant has named alternatives.
+    static constexpr std::uint32_t unnamed_schema = typed::unnamed_schema_of<T>();
 
     static void append(std::string& to, const T& value) {
         constexpr std::size_t least = sizeof schema + typed::ValuePart<T>::bytes_min;
@@ -55,7 +61,8 @@ struct ValueCodec<T> {
     static Result<T> decode(Bytes bytes) {
         typed::ValueReader from(bytes);
         const auto stored = from.fixed<std::uint32_t>();
-        if (!from.ok() || stored != schema) return std::unexpected(typed::schema_mismatch(typed::shape_of<T>()));
+        if (!from.ok() || (stored != schema && stored != unnamed_schema))
+            return std::unexpected(typed::schema_mismatch(typed::shape_of<T>()));
         T value{};
         if (typed::ValuePart<T>::read(from, value) && from.done()) return value;
         if (from.error) return std::unexpected(std::move(*from.error));

@@ -183,7 +183,7 @@ struct ValuePart<std::variant<Ts...>> {
     static constexpr std::size_t bytes_min = 1;
     static constexpr void shape(auto& to) {
         to += "variant(";
-        ((Part<Ts>::shape(to), to += '|'), ...);
+        (alternative_shape<Ts>(to), ...);
         to += ')';
     }
     // Throws std::bad_variant_access if the variant is valueless by exception.
@@ -197,6 +197,15 @@ struct ValuePart<std::variant<Ts...>> {
     }
 
 private:
+    // Two alternatives may have the same shape, so those whose types the user has named get that name.
+    template <class T>
+    static constexpr void alternative_shape(auto& to) {
+        if constexpr (std::is_enum_v<T> || UserValue<T> || (StructWithMembers<T> && !std::same_as<T, std::monostate>))
+            if (constexpr std::string_view name = unqualified_name<T>(); !name.empty()) to.name_alternative(name);
+        Part<T>::shape(to);
+        to += '|';
+    }
+
     template <std::size_t... indexes>
     static bool read_alternative(ValueReader& from, Value& value, std::uint64_t index,
                                  std::index_sequence<indexes...>) {
@@ -285,7 +294,7 @@ public:
     bool allowed() const noexcept { return count_ <= value_levels_max; }
 
 private:
-    static inline thread_local std::size_t count_ = 0;
+    static inline constinit thread_local std::size_t count_ = 0;
 };
 
 [[noreturn, gnu::cold, gnu::noinline]] inline void throw_too_many_levels() {

@@ -2,6 +2,8 @@
 // docs/formats/typed.md, applied to values in memory instead of bytes.
 #pragma once
 
+#include <kvilt/typed/alternatives.hpp>
+
 #include "samples.hpp"
 #include <algorithm>
 #include <bit>
@@ -172,28 +174,21 @@ inline bool is_empty(const Type& type) {
            std::all_of(type.parts.begin(), type.parts.end(), is_empty);
 }
 
-// The new alternative for each old one, or nothing if one is gone.
+// The alternatives of a variant, which have no names here. `shapes` keeps their texts.
+inline std::vector<kvilt::typed::Alternative> alternatives_of(const Type& variant, std::vector<std::string>& shapes) {
+    for (const Type& part : variant.parts) shapes.push_back(shape_of(part));
+    std::vector<kvilt::typed::Alternative> all;
+    for (const std::string& shape : shapes) all.push_back({{}, shape});
+    return all;
+}
+
+// The new alternative for each old one, or nothing if one is gone. alternatives_test.cpp checks the matcher itself.
 inline std::vector<std::size_t> alternatives(const Type& old, const Type& now) {
     std::vector<std::string> before;
     std::vector<std::string> after;
-    for (const Type& part : old.parts) before.push_back(shape_of(part));
-    for (const Type& part : now.parts) after.push_back(shape_of(part));
-    std::vector<std::size_t> places;
-    for (std::size_t n = 0; n < before.size(); ++n) {
-        std::vector<std::size_t> same;
-        for (std::size_t place = 0; place < after.size(); ++place)
-            if (after[place] == before[n] && (place >= before.size() || place == n || before[place] != after[place]))
-                same.push_back(place);
-        if (n < after.size() && after[n] == before[n])
-            places.push_back(n);
-        else if (!same.empty())
-            places.push_back(same[0]);
-        else if (n < after.size() && std::find(before.begin(), before.end(), after[n]) == before.end())
-            places.push_back(n);
-        else
-            return {};
-    }
-    return std::set(places.begin(), places.end()).size() == places.size() ? places : std::vector<std::size_t>();
+    const auto places =
+        kvilt::typed::AlternativeMatcher::match(alternatives_of(old, before), alternatives_of(now, after));
+    return *std::max_element(places.begin(), places.end()) < after.size() ? places : std::vector<std::size_t>();
 }
 
 inline std::size_t place_of(const Type& now, const std::string& name) {
@@ -202,9 +197,10 @@ inline std::size_t place_of(const Type& now, const std::string& name) {
 
 // The alternative with exactly this type, or the number of alternatives.
 inline std::size_t alternative_for(const Place& old, const Type& now) {
-    std::size_t n = 0;
-    while (n < now.parts.size() && shape_of(now.parts[n]) != shape_of(old.written())) ++n;
-    return n;
+    std::vector<std::string> shapes;
+    const std::string shape = shape_of(old.written());
+    return std::min(kvilt::typed::AlternativeMatcher::find({{}, shape}, alternatives_of(now, shapes)),
+                    now.parts.size());
 }
 
 // Whether values of one type can be read as those of another.

@@ -1,0 +1,155 @@
+// A stored alternative of a variant is read as the same alternative, or not at all.
+#include <kvilt/kvilt.hpp>
+#include <kvilt/map.hpp>
+#include <kvilt/typed/alternatives.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../error_of.hpp"
+#include <algorithm>
+#include <string>
+#include <variant>
+#include <vector>
+
+using namespace kvilt;
+
+namespace {
+
+using typed::Alternative;
+using Matcher = typed::AlternativeMatcher;
+using Places = std::vector<std::size_t>;
+
+Places match(const std::vector<Alternative>& old, const std::vector<Alternative>& now) {
+    return Matcher::match(old, now);
+}
+
+// All lists of up to three alternatives with different names.
+std::vector<std::vector<Alternative>> lists_of(const std::vector<Alternative>& all) {
+    std::vector<std::vector<Alternative>> lists{{}};
+    for (std::size_t n = 0; lists[n].size() < 3; ++n)
+        for (const Alternative& one : all)
+            if (std::ranges::count(lists[n], one.name, &Alternative::name) == 0) {
+                lists.push_back(lists[n]);
+                lists.back().push_back(one);
+            }
+    lists.erase(lists.begin());
+    return lists;
+}
+
+struct Remark {
+    std::string text;
+};
+namespace first {
+struct Deposit {
+    long cents = 0;
+};
+struct Withdrawal {
+    long cents = 0;
+};
+} // namespace first
+namespace second {
+struct Deposit {
+    long cents = 0;
+    std::string sender;
+};
+} // namespace second
+template <class T>
+struct Tagged {
+    struct Inner {};
+};
+enum class Coin : int {};
+
+template <class... Alternatives>
+struct Entry {
+    std::vector<std::variant<int, std::variant<Alternatives...>>> parts;
+};
+
+} // namespace
+
+TEST_CASE("alternatives keep their names, however they are reordered, inserted, removed or changed") {
+    const auto lists = lists_of({{"Deposit", "{cents:i64,}"},
+                                 {"Deposit", "{cents:i64,sender:string,}"},
+                                 {"Withdrawal", "{cents:i64,}"},
+                                 {"DepositReversal", "{cents:i64,}"},
+                                 {"Remark", "{text:string,}"}});
+    std::size_t wrong = 0;
+    for (const auto& old : lists)
+        for (const auto& now : lists) {
+            const Places places = match(old, now);
+            for (std::size_t n = 0; n < old.size(); ++n) {
+                const auto same = std::ranges::find(now, old[n].name, &Alternative::name);
+                wrong +=
+                    places[n] != (same == now.end() ? Matcher::lost : static_cast<std::size_t>(same - now.begin()));
+            }
+        }
+    CHECK(wrong == 0);
+}
+
+TEST_CASE("an alternative without a recorded name must have one candidate") {
+    const Alternative cents{{}, "{cents:i64,}"};
+    const Alternative text{{}, "{text:string,}"};
+    const Alternative deposit{"Deposit", cents.shape};
+    const Alternative grown{"Deposit", "{cents:i64,sender:string,}"};
+    const Alternative withdrawal{"Withdrawal", cents.shape};
+    const Alternative remark{"Remark", text.shape};
+    CHECK(match({cents, cents}, {deposit, withdrawal}) == Places{0, 1});
+    CHECK(match({cents, text}, {remark, deposit}) == Places{1, 0});
+    CHECK(match({cents}, {grown, remark}) == Places{0});
+    CHECK(match({cents, text}, {grown, remark, withdrawal})[0] == Matcher::ambiguous);
+    CHECK(match({cents}, {withdrawal, deposit})[0] == Matcher::ambiguous);
+    CHECK(match({cents}, {withdrawal, grown})[0] == Matcher::ambiguous);
+    CHECK(match({{{}, grown.shape}}, {deposit, {"Withdrawal", grown.shape}})[0] == Matcher::ambiguous);
+    CHECK(match({cents, cents}, {withdrawal})[0] == Matcher::ambiguous);
+    CHECK(match({{{}, "variant({cents:i64,}|)"}}, {{{}, "variant(Deposit={cents:i64,}|)"}}) == Places{0});
+    CHECK(Matcher::find(cents, std::vector{remark, deposit}) == 1);
+    CHECK(Matcher::find(cents, std::vector{grown, withdrawal}) == Matcher::ambiguous);
+
+    const Alternative number{{}, "i32"};
+    CHECK(match({number, number}, {number, number, remark}) == Places{0, 1});
+    CHECK(match({number}, {number, number})[0] == Matcher::ambiguous);
+    CHECK(match({{"DepositV1", cents.shape}}, {{"DepositV2", grown.shape}, withdrawal}) == Places{0});
+    CHECK(match({deposit}, {{"OldDeposit", cents.shape}}) == Places{0});
+}
+
+TEST_CASE("the shape of a variant has the unqualified names of structs and enums") {
+    CHECK(typed::shape_of<std::variant<std::monostate, int, Coin, Tagged<Tagged<Coin>>, Tagged<int>::Inner>>() ==
+          "variant(()|i32|Coin=enum i32|Tagged={}|Inner={}|)");
+}
+
+TEST_CASE("a deposit in a nested variant is never read as a withdrawal") {
+    using first::Withdrawal;
+    using Stored = std::variant<first::Deposit, Withdrawal>;
+    Store<> store;
+    Map<int, Entry<first::Deposit, Withdrawal>>::open(store, "book")
+        .value()
+        .put(1, {{Stored(first::Deposit{5})}})
+        .value();
+    const auto index_as = [&]<class... Alternatives>(Entry<Alternatives...>) -> Result<std::size_t> {
+        KVILT_TRY_ASSIGN(book, (Map<int, Entry<Alternatives...>>::open(store, "book")));
+        return std::get<1>(book.get(1).value().value().parts.at(0)).index();
+    };
+    CHECK(error_of(index_as(Entry<Remark, Withdrawal>())) == Errc::incompatible);
+    CHECK(index_as(Entry<Withdrawal, first::Deposit>()).value() == 1);
+    CHECK(index_as(Entry<Withdrawal, Remark, second::Deposit>()).value() == 2);
+}
+
+TEST_CASE("a variant that kvilt 0.6 has stored without names is still read and compared") {
+    using Change = std::variant<first::Deposit, first::Withdrawal>;
+    const std::string shape = "variant({cents:i64,}|{cents:i64,}|)";
+    typed::SchemaHash hash;
+    hash += shape;
+    std::string stored(Bytes{ValueBytes<Change>(first::Withdrawal{7})});
+    coding::store(stored.data(), hash.value());
+
+    Store<> store;
+    store.put("k", stored).value();
+    CHECK(store.get<Change>("k").value()->index() == 1);
+    CHECK(!store.compare_and_set("k", Change(first::Deposit{7}), "new").value());
+    CHECK(store.compare_and_set("k", Change(first::Withdrawal{7}), "new").value());
+
+    const auto now = typed::ShapeTree::parse(typed::shape_of<Change>()).value();
+    const auto translation = typed::ShapeResolver().resolve(typed::ShapeTree::parse(shape).value(), now).value();
+    std::string body;
+    REQUIRE(translation.run(Bytes(stored).substr(4), body));
+    CHECK(body == stored.substr(4));
+}
