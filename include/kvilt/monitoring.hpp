@@ -42,7 +42,8 @@ struct MonitoredNodeOf<P, Node> {
 // calls it from the thread in which something happened, at the end of a call or of background work. It never calls it
 // twice at a time, and holds no lock meanwhile. So the hook may use the store, except for events that come
 // before open() has returned, such as `opened`. While it runs, that thread does nothing else; a slow hook loses events
-// (Metrics::lost_events). It must not close or destroy the store. What it throws is ignored.
+// (Metrics::lost_events). It must not close or destroy the store. For the events that close() delivers,
+// its calls of the store fail with Errc::closed. What it throws is ignored.
 template <class S, class Hook = NoHook>
 using Monitored = typename detail::MonitoredStore<S, Hook>::type;
 
@@ -57,10 +58,11 @@ template <class S>
     return detail::NodeAccess::node(store).metrics();
 }
 
-// The monitor measures each attempt of a transaction as a whole, from its beginning to the end of its commit.
+// The monitor measures each attempt of a transaction as a whole, from its beginning to the end of its commit. The hook
+// runs after the attempt: inside it, its writes would be refused or wait for the locks of the transaction.
 template <class Base, class P>
 struct TransactionNodeOf<cluster::MonitoredNode<Base, P>> {
-    class type : public TransactionNodeOf<Base>::type {
+    class type : detail::HookDeferral, public TransactionNodeOf<Base>::type {
         using Unmonitored = typename TransactionNodeOf<Base>::type;
         using Node = cluster::MonitoredNode<Base, P>;
 

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <kvilt/core/erase.hpp>
+#include <kvilt/core/event_hook.hpp>
 #include <kvilt/core/result.hpp>
 
 #include <algorithm>
@@ -39,7 +40,7 @@ public:
     }
 
     // To hold while the list of collections changes, and for all calls below.
-    std::mutex& mutex() noexcept { return mutex_; }
+    auto& mutex() noexcept { return mutex_; }
 
     bool contains(const std::string& rows) const {
         return any([&](const Use& use) { return use.rows == rows; });
@@ -79,7 +80,7 @@ private:
         });
     }
 
-    std::mutex mutex_{};
+    detail::HookDeferringMutex<std::mutex> mutex_{};
     std::vector<std::weak_ptr<const Use>> uses_{};
 };
 

@@ -31,6 +31,7 @@ public:
     using Mutex = typename Threads::Mutex;
 
     explicit Monitor(Hook hook) : hook_(std::move(hook)) {}
+    ~Monitor() { kvilt::detail::HookDeferral::forget(this); }
 
     // For a store on disk, before anything is measured.
     void use(const Clock* clock) noexcept { clock_ = clock; }
@@ -80,9 +81,11 @@ public:
         }
     }
 
-    // Calls the hook with each event that waits, unless another call does that already. The caller holds no lock.
+    // Calls the hook with each event that waits, unless another call does that already, or this thread must defer it.
     void deliver() noexcept {
         if constexpr (has_hook) {
+            constexpr auto later = [](void* self) noexcept { static_cast<Monitor*>(self)->deliver(); };
+            if (kvilt::detail::HookDeferral::defers(this, later)) return;
             std::vector<Event> events;
             for (std::unique_lock lock(mutex_); !delivering_ && !stopped_ && !waiting_.empty();) {
                 delivering_ = true;

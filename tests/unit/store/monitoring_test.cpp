@@ -404,3 +404,41 @@ TEST_CASE("the text for Prometheus has all metrics in its form") {
     CHECK(samples.at("kvilt_memtable_keys{shard=\"0\"}") == static_cast<double>(metrics.shards[0].memtable_keys));
     CHECK(samples.at("kvilt_writable{shard=\"1\"}") == 1);
 }
+
+TEST_CASE_TEMPLATE("the hook may open maps while the program opens maps or runs a transaction", S, WatchedTree,
+                   WatchedShards) {
+    MemoryWorld world;
+    S* store = nullptr;
+    int events = 0;
+    int noted = 0;
+    typename S::Options options;
+    options.log.sync = Sync::every_write;
+    options.on_event = [&](const Event&) {
+        if (store == nullptr) return;
+        world.on_call({}); // or the hook's own writes would be events
+        ++events;
+        auto notes = Map<int, int>::open(*store, "events");
+        noted += notes && notes->put(events, 0);
+    };
+    auto opened = S::open("store", options, world.environment()).value();
+    store = &opened;
+    const auto stall_next_sync = [&] {
+        world.on_call([&](const Call& call) {
+            if (call.kind == CallKind::sync && call.done) world.clock().advance_us(200'000);
+        });
+    };
+
+    stall_next_sync();
+    CHECK(Map<int, int>::open(opened, "first"));
+    CHECK(events > 0);
+    const int before = events;
+    stall_next_sync();
+    CHECK(transact(opened, [&](auto& t) {
+        opened.put("at once", "").value();
+        CHECK(events == before);
+        t.put("later", "");
+    }));
+    CHECK(events > before);
+    CHECK(noted == events);
+    store = nullptr;
+}

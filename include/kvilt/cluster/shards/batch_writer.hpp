@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/cluster/shards/batch_parts.hpp>
+#include <kvilt/core/event_hook.hpp>
 #include <kvilt/core/exceptions.hpp>
 #include <kvilt/engine/engine.hpp>
 
@@ -145,7 +146,7 @@ private:
     }
 
     const std::vector<std::unique_ptr<Engine>>& shards_;
-    [[no_unique_address]] typename P::Threads::Mutex mutex_{};
+    [[no_unique_address]] kvilt::detail::HookDeferringMutex<typename P::Threads::Mutex> mutex_{};
 };
 
 } // namespace kvilt::cluster
