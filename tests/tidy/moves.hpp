@@ -84,4 +84,21 @@ inline Violations check_loops(Text path, Text text) {
     return violations;
 }
 
+// glibc aborts the process if it has no memory to register the destructor of a thread_local object. So the library has
+// only thread-local pointers, integers and function pointers, and keeps objects in a PerThread.
+inline Violations check_thread_locals(Text path, Text text) {
+    static constexpr Text keyword = "thread_local ";
+    const std::string code = Blanked(text).code();
+    Violations violations;
+    for (std::size_t at = 0; (at = code.find(keyword, at)) != std::string::npos; at += keyword.size()) {
+        const Text declaration = Text(code).substr(at, code.find(';', at) - at);
+        const bool is_scalar =
+            declaration.ends_with("= nullptr") || declaration.ends_with("= 0") || declaration.ends_with("= false");
+        if (is_scalar && declaration.find('<') == Text::npos) continue;
+        const auto line = static_cast<std::size_t>(std::count(code.begin(), code.begin() + std::ptrdiff_t(at), '\n'));
+        violations.push_back(tidy::at(path, line + 1, "a thread_local that may have a destructor: use PerThread"));
+    }
+    return violations;
+}
+
 } // namespace tidy

@@ -266,6 +266,15 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
+    TEST_CASE("no thread_local object of the library has a destructor") {
+        CHECK(tidy::check_thread_locals("x.hpp", "static thread_local const Guard guard;").size() == 1);
+        expect_none([](const File& file, std::size_t& checked) {
+            if (!file.path.starts_with("include/")) return tidy::Violations{};
+            ++checked;
+            return tidy::check_thread_locals(file.path, file.text);
+        });
+    }
+
     TEST_CASE("lines of code are short and clean") {
         expect_none([](const File& file, std::size_t& checked) {
             if (!file.is_code()) return tidy::Violations{};

@@ -8,6 +8,10 @@
 #include <pthread.h>
 #include <utility>
 
+#if defined(__PIC__) && !defined(__PIE__)
+#include <dlfcn.h>
+#endif
+
 namespace kvilt::detail {
 
 // The object is created when its thread first asks for it. It is destroyed after all thread_local objects, because
@@ -29,18 +33,24 @@ private:
     struct Key {
         Key() {
             if (::pthread_key_create(&value, destroy) != 0) detail::throw_bad_alloc();
+            keep_library_loaded();
         }
         pthread_key_t value{};
     };
-    // A thread_local object with a destructor keeps the shared library that contains this code loaded while the thread
-    // lives.
-    struct KeepsLibraryLoaded {
-        ~KeepsLibraryLoaded() {} // NOLINT: a trivial destructor would not keep it loaded
-    };
+
+    // Threads call destroy() when they end, so dlclose() must not unload a shared library that contains it. A
+    // thread_local object with a destructor would also prevent that, but glibc aborts the process if it has no memory
+    // to register the destructor. For that reason no thread_local object of kvilt has one.
+    static void keep_library_loaded() noexcept {
+#if defined(__PIC__) && !defined(__PIE__)
+        Dl_info library{};
+        if (::dladdr(reinterpret_cast<void*>(&destroy), &library) != 0)
+            static_cast<void>(::dlopen(library.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE));
+#endif
+    }
 
     static void make(T*& own) {
         static const Key key;
-        static thread_local const KeepsLibraryLoaded keeps_library_loaded;
         auto made = std::make_unique<T>();
         if (::pthread_setspecific(key.value, &own) != 0) detail::throw_bad_alloc();
         own = made.release();
