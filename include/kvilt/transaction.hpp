@@ -218,8 +218,8 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// @retval Errc::invalid_argument A key or value exceeds the size limits, or all writes together exceed 2 GiB. Nothing
 ///         is written.
 template <class S, class Function>
-[[nodiscard]] auto transact(S& store, Function&& function, const TransactionOptions& options = {}) ->
-    typename detail::OutcomeOf<std::invoke_result_t<Function&, Transaction<S>&>>::type {
+[[nodiscard]] auto transact(S& store, Function&& function, const TransactionOptions& options = {})
+    -> detail::TransactResult<std::invoke_result_t<Function&, Transaction<S>&>> {
     using Returned = std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>;
     using Outcome = typename detail::OutcomeOf<Returned>::type;
     static_cast<void>(detail::HasClearOutcome<Returned>());
@@ -237,7 +237,7 @@ template <class S, class Function>
             if constexpr (std::is_void_v<Returned>) {
                 function(transaction);
                 return {};
-            } else if constexpr (std::is_same_v<Returned, Outcome> || detail::is_unexpected<Returned>) {
+            } else if constexpr (std::derived_from<Returned, Outcome> || detail::is_unexpected<Returned>) {
                 return function(transaction);
             } else {
                 return Outcome(std::in_place, function(transaction));

@@ -78,9 +78,20 @@ template <class T>
 struct OutcomeOf<Result<T>> {
     using type = Result<T>;
 };
+template <class T>
+struct OutcomeOf<OwningResult<T>> : OutcomeOf<Result<T>> {};
 template <class E>
 struct OutcomeOf<std::unexpected<E>> { // rejected by HasClearOutcome, whose message should be the first error
     using type = Result<void>;
 };
+
+template <class T>
+concept IsContainer = requires { typename T::const_iterator; };
+
+// The return type of transact(): the outcome, in the form that a range-for loop may go over if it has a container.
+template <class Returned, class T = typename OutcomeOf<Returned>::type::value_type>
+using TransactResult =
+    std::conditional_t<std::same_as<std::remove_cvref_t<Returned>, OwningResult<T>> || IsContainer<T>, OwningResult<T>,
+                       Result<T>>;
 
 } // namespace kvilt::detail

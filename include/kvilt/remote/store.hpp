@@ -6,6 +6,7 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/range_batch.hpp>
 #include <kvilt/core/row_key.hpp>
+#include <kvilt/core/running_transaction.hpp>
 #include <kvilt/env/fork_counter.hpp>
 #include <kvilt/env/lifetime.hpp>
 #include <kvilt/front/node_access.hpp>
@@ -190,6 +191,7 @@ public:
     // Ends the connections. Every later call fails with Errc::closed.
     [[nodiscard]] Result<void> close() {
         KVILT_TRY(check_usable());
+        KVILT_TRY(RunningTransaction::check_none(node_.get(), "close store", "close it later"));
         return node_.close();
     }
 

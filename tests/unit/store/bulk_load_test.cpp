@@ -497,3 +497,29 @@ TEST_CASE("writers and readers go on beside bulk loads, and see each as a whole"
     for (std::uint64_t n = written > 500 ? written - 500 : 0; n < written; ++n)
         REQUIRE(store.get("w" + std::to_string(n % 500)).value() == std::to_string(n));
 }
+
+TEST_CASE("a bulk load fails for good after put() has thrown") {
+    int thrown = 0;
+    for (int at = 1; at <= 12; ++at) {
+        CAPTURE(at);
+        MemoryWorld world({.file_bytes_max = 1_MiB});
+        auto store = One::open("store", {}, world.environment()).value();
+        BulkLoad load(store, {.memory_bytes_max = 4_KiB});
+        int calls = 0;
+        world.on_call([&](const Call&) {
+            if (++calls == at) throw std::bad_alloc();
+        });
+        const int before = thrown;
+        for (int n = 300; n > 0;) try {
+                load.put(std::to_string(n), std::string(100, 'v'));
+                --n;
+            } catch (const std::bad_alloc&) {
+                ++thrown;
+            }
+        world.on_call({});
+        CHECK(load.status().has_value() == (thrown == before));
+        CHECK(load.commit().has_value() == (thrown == before));
+        CHECK(content_of(store).size() == (thrown == before ? 300 : 0));
+    }
+    CHECK(thrown > 0);
+}

@@ -168,7 +168,11 @@ TEST_CASE("a range-for loop may go over a container in a temporary result") {
     for (const auto& value : *store.get_many({"k"})) seen += value == long_text;
     for (const std::string& name : *map_names(store)) seen += name == long_text;
     for (const std::string& name : *table_names(store)) seen += name == "orders";
-    CHECK(seen == 11);
+    const auto page = [&](auto& t) { return t.in(orders).query("ann").page(); };
+    for (const Order& order : transact(store, page).value().rows) seen += order.status == long_text;
+    const auto texts = [](auto&) { return std::vector{long_text}; };
+    for (const std::string& text : *transact(store, texts)) seen += text == long_text;
+    CHECK(seen == 16);
     static_assert(!std::is_reference_v<decltype(orders.query().page().value())>);
 }
 
