@@ -202,7 +202,7 @@ TEST_CASE("a struct can be renamed, but not its members") {
 TEST_CASE("a plain struct needs no macro") {
     CHECK(laws::check_value_codec(samples::of<shop::Plain>(shortened(200))) == "");
     CHECK(typed::shape_of<shop::Plain>() ==
-          "{text_:string,note:optional(string),either:variant({}|string|{name:string,cents:i64,}|),"
+          "{text_:string,note:optional(string),either:variant(Nothing={}|string|Item={name:string,cents:i64,}|),"
           "counts:map(string i32),bytes:array(u8 3),both:(i32,string,),state:(bool,enum u8,),size:u64,"
           "lines:sequence(sequence(string)),items:map(i32 {name:string,cents:i64,}),nothing:{},a:char,b:char,"
           "c:f64,d2:f64,e:f64,}");
@@ -215,9 +215,10 @@ TEST_CASE("a plain struct needs no macro") {
 TEST_CASE("encoded values and schemas are as documented in the format") {
     CHECK(typed::shape_of<shop::Order>() ==
           "{id:u64,items:sequence({name:string,cents:i64,}),tags:map(string set(i32)),"
-          "extra:variant(()|f64|{name:string,cents:i64,}|),discount:optional((f32,bool,)),counts:array(u16 3),"
+          "extra:variant(()|f64|Item={name:string,cents:i64,}|),discount:optional((f32,bool,)),counts:array(u16 3),"
           "flags:sequence(bool),codes:sequence(u32),rest:(char,i8,),}");
-    CHECK(ValueCodec<shop::Order>::schema == 3'238'401'628);
+    CHECK(ValueCodec<shop::Order>::schema == 3'503'656'790);
+    CHECK(ValueCodec<shop::Order>::unnamed_schema == 3'238'401'628); // as in kvilt 0.6
     CHECK(ValueCodec<std::int32_t>::schema == 28'516'956);
     CHECK(typed::shape_of<shop::State>() == "enum u8");
     CHECK(body_of(std::int32_t{-2}) == "\xfe\xff\xff\xff");
