@@ -361,7 +361,8 @@ inline Result<void> apply(const MemberChange& change, MemberTable& table) {
         others += &other != &member && other.state == MemberState::present;
     if (others < table.copies)
         return refuse("each key has " + std::to_string(table.copies) + " replicas, and without " + name +
-                      " there would be " + std::to_string(others) + " nodes: let another node join first");
+                      " there would be " + std::to_string(others) +
+                      " nodes: replace() it, or let another node join first");
     member.state = change.kind == Kind::leave ? MemberState::leaving : MemberState::dead;
     if (change.kind == Kind::remove) detail::give_back(table, change.node);
     return {};

@@ -1,18 +1,36 @@
-// A reserve of disk space that lets a store without tables free space when its device is full.
+// A reserve of disk space for a full device. It lets a store without tables free space, and a ring change its nodes.
 #pragma once
 
 #include <kvilt/core/threads.hpp>
 #include <kvilt/engine/store_directory.hpp>
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
+#include <utility>
 
 namespace kvilt::engine {
 
 // Who needs space for a segment. A put must leave the whole ballast in place. An erase may use a quarter of it, for its
 // tombstone. The cleaner may use all: it must copy a segment before it can free it.
 enum class BallastUse : std::uint8_t { puts, erases, copies };
+
+// The number of ReserveAccess objects of a ring. Its engines share it: see Writer::keep_reserve().
+using ReserveUsers = std::atomic<unsigned>;
+
+// While one exists, the engines may write metadata into their reserves.
+class ReserveAccess {
+public:
+    explicit ReserveAccess(std::shared_ptr<ReserveUsers> users) noexcept : users_(std::move(users)) { ++*users_; }
+    ReserveAccess(const ReserveAccess&) = delete;
+    ReserveAccess& operator=(const ReserveAccess&) = delete;
+    ~ReserveAccess() { --*users_; }
+
+private:
+    std::shared_ptr<ReserveUsers> users_;
+};
 
 // The file `ballast`, which only occupies space. After a crash it may be there; the next store then takes it over. The
 // caller holds the writer lock, except for bytes().

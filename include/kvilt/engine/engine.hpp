@@ -66,7 +66,24 @@ public:
     // replaces the one before, so they may exceed the memory budget, as erases may.
     Result<void> put_metadata(Bytes key, Bytes value) {
         const Record record{.key = key, .cell = {.kind = Kind::put, .value = value}};
-        return commit(LogRecord::bytes_for(record), false, {}, [&] { return append(record); });
+        const auto write = [&] { return append(record); };
+        return or_in_reserve(commit(LogRecord::bytes_for(record), false, {}, write), LogRecord::bytes_for(record),
+                             write);
+    }
+
+    // If writing metadata has `ended` with Errc::full, appends it in the reserve instead: see Writer::keep_reserve().
+    template <class Append>
+    Result<void> or_in_reserve(Result<void> ended, [[maybe_unused]] std::size_t body_bytes,
+                               [[maybe_unused]] Append append) {
+        if constexpr (P::tables && P::durable) {
+            if (ended || ended.error() != Errc::full) return ended;
+            std::unique_lock lock(state_->writer);
+            if (!writer_.prepare_in_reserve(body_bytes)) return ended;
+            KVILT_TRY_ASSIGN(end, append());
+            lock.unlock();
+            return syncs({}) ? sync_to(end) : Result<void>();
+        }
+        return ended;
     }
 
     Result<void> apply(const Batch& batch, const WriteOptions& options) {

@@ -178,7 +178,7 @@ struct State {
     Atomic<Sequence> published{0};        // readers see every record up to this sequence
     Atomic<bool> may_erase_ranges{false}; // the manifest says that the store may have range tombstones
     Atomic<View<P>*> view{nullptr};
-    Ballast<Threads> ballast{};            // without tables; for the writer only
+    Ballast<Threads> ballast{};            // without tables, or in a ring; for the writer only
     MemTableInstance<P>* active = nullptr; // for the writer only
     std::size_t live_bytes = 0;            // of live records with their frames, without tables; for the writer only
     SegmentNumber stale_until = 0;         // up to here, a version may follow the tombstone that hides it

@@ -8,6 +8,9 @@
 #include <kvilt/engine/staged_ranges.hpp>
 #include <kvilt/engine/state.hpp>
 
+#include <algorithm>
+#include <bit>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -30,7 +33,8 @@ public:
     [[gnu::always_inline]] Result<bool> prepare(std::size_t body_bytes, [[maybe_unused]] bool grows = true) {
         if (!state_.gate.admits()) return false;
         if constexpr (P::tables) {
-            if (state_.health.healthy() && state_.log->room() >= body_bytes && !too_many_entries()) [[likely]]
+            if (state_.health.healthy() && state_.log->room() >= body_bytes && !too_many_entries() && !device_full())
+                [[likely]]
                 return true;
             KVILT_TRY(state_.health.check_writable());
             return freeze_or_rotate(body_bytes);
@@ -193,6 +197,38 @@ public:
         }
     }
 
+    // Makes a ring node with SSTables keep at least `bytes_min` of its device in reserve, and a 256th of its data. When
+    // the device is full, the ring can then still record a change of its nodes. Call it before the first write.
+    void keep_reserve(std::size_t bytes_min, std::shared_ptr<const ReserveUsers> users)
+        requires(P::tables && P::durable)
+    {
+        reserve_bytes_min_ = bytes_min;
+        reserve_users_ = std::move(users);
+        device_full_.store(!fill_reserve());
+    }
+
+    // Whether the log of such a node could not begin its last segment for lack of space. The rest of the active segment
+    // is then kept for metadata. For any thread.
+    bool device_full() const noexcept { return device_full_.load(std::memory_order_relaxed); }
+
+    // Makes room for a frame of metadata after prepare() has failed with Errc::full. Returns false if the engine has no
+    // reserve, if nobody holds a ReserveAccess, or if the reserve is used up.
+    bool prepare_in_reserve(std::size_t body_bytes)
+        requires(P::tables && P::durable)
+    {
+        if (reserve_users_ == nullptr || *reserve_users_ == 0 || !state_.health.healthy()) return false;
+        device_full_.store(true);
+        if (state_.log->room() >= body_bytes) return true;
+        const std::size_t step = std::max(reserve_bytes_min_ / 4, body_bytes + 4_KiB);
+        state_.log->limit_segment_bytes(step);
+        for (std::size_t left = state_.ballast.bytes(); !add_segment(body_bytes);) {
+            if (left == 0) return false;
+            left -= std::min(left, step); // in steps, because a flush would take whatever is free
+            state_.ballast.shrink(left, state_.disk, *state_.log);
+        }
+        return true;
+    }
+
 private:
     bool too_many_entries() const {
         const std::size_t max = state_.options.memtable.entries_max;
@@ -208,9 +244,30 @@ private:
         return true;
     }
 
+    Result<void> rotate(std::size_t body_bytes) {
+        if constexpr (P::durable)
+            if (reserve_users_ != nullptr) {
+                state_.log->limit_segment_bytes(state_.options.memtable.bytes_max / 2); // after prepare_in_reserve()
+                auto begun = fill_reserve();
+                if (begun) begun = add_segment(body_bytes);
+                device_full_.store(!begun && begun.error() == Errc::full);
+                return begun;
+            }
+        return add_segment(body_bytes);
+    }
+
+    // A change of the nodes records a table of members for each 32 MiB that it moves, so the reserve grows with the
+    // data.
+    Result<void> fill_reserve() {
+        std::uint64_t bytes = state_.log->disk_bytes();
+        bytes += state_.tables->stats(*state_.current_view().tables).bytes;
+        const auto share = static_cast<std::size_t>(std::min<std::uint64_t>(std::bit_floor(bytes / 256), 64_MiB));
+        return state_.ballast.reserve(reserve_bytes_min_ + share / 64_KiB * 64_KiB, state_.disk, *state_.log);
+    }
+
     // Begins a segment, which belongs to the active memtable. Memory for its entry is allocated first: a segment that
     // no memtable knows would never be freed, and recovery would bring back records that the tables have overwritten.
-    Result<void> rotate(std::size_t body_bytes) {
+    Result<void> add_segment(std::size_t body_bytes) {
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::log_file);
         auto& segments = state_.active->segments;
         segments.reserve(segments.size() + 1);
@@ -280,6 +337,9 @@ private:
     StagedRanges<P> staged_ranges_{state_};
     VersionChains<P> chains_;
     [[no_unique_address]] Cleaner<P> cleaner_;
+    typename P::Threads::template Atomic<bool> device_full_{false};
+    std::size_t reserve_bytes_min_ = 0;
+    std::shared_ptr<const ReserveUsers> reserve_users_{}; // null: the engine keeps no reserve for metadata
 };
 
 } // namespace kvilt::engine

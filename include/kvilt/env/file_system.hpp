@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/core/checksum.hpp>
 #include <kvilt/core/exceptions.hpp>
 #include <kvilt/core/result.hpp>
 
@@ -97,6 +98,28 @@ public:
 
 enum class LockMode : std::uint8_t { shared, exclusive };
 
+/// Identifies a file or directory under any of its names. `inode` survives renames and remounts, but not copying;
+/// `device` may change with each mount, so it must not be stored.
+struct FileId {
+    std::uint64_t device = 0;
+    std::uint64_t inode = 0;
+    friend bool operator==(FileId, FileId) = default;
+};
+
+/// Removes empty parts and `.` from a path, and resolves `..` as if there were no symbolic links.
+inline std::string lexically_normal(std::string_view path) {
+    std::string normal; // each part with a leading slash
+    for (std::size_t at = 0, end = 0; at < path.size(); at = end + 1) {
+        end = path.find('/', at) == path.npos ? path.size() : path.find('/', at);
+        const std::string_view part = path.substr(at, end - at);
+        if (part == "..")
+            normal.resize(normal.empty() ? 0 : normal.rfind('/'));
+        else if (!part.empty() && part != ".")
+            normal.append("/").append(part);
+    }
+    return path.starts_with('/') ? normal : normal.erase(0, 1);
+}
+
 // Thread-safe. Changes of directory entries (create, rename, remove, link) are durable only after sync_directory.
 class FileSystem {
 public:
@@ -126,6 +149,15 @@ public:
     virtual Result<std::unique_ptr<FileSystem>> open_directory(const std::string& directory) const = 0;
     // Converts a path that is relative to the current working directory into an absolute one.
     virtual std::string absolute(const std::string& path) const { return path; }
+    /// Identifies what is at `path`, following symbolic links. The default is for file systems without inode numbers:
+    /// it derives the result from the path, so a directory that was moved looks like a copy.
+    ///
+    /// @retval Errc::not_found The path does not exist.
+    virtual Result<FileId> identify(const std::string& path) const {
+        KVILT_TRY_ASSIGN(there, exists(path));
+        if (!there) return failure(Errc::not_found, "identify", path);
+        return FileId{.inode = checksum64(lexically_normal(path), 0)};
+    }
 };
 
 // Whether `path` is `directory` itself or lies below it.

@@ -102,11 +102,20 @@ public:
         });
     }
 
+    // Is not counted as a call, and no fault applies to it.
+    Result<FileId> identify(const std::string& path) const override {
+        const std::lock_guard lock(disk_->mutex);
+        const NodePtr node = disk_->tree.find(at(path));
+        if (!node) return detail::os_failure("identify", path, ENOENT);
+        return FileId{.inode = node->inode};
+    }
+
 private:
     MemoryFileSystem(std::shared_ptr<Disk> disk, NodePtr held, std::string base_path)
         : disk_(std::move(disk)), base_(std::move(held)), base_path_(std::move(base_path)) {}
 
-    Path at(const std::string& path) const {
+    Path at(const std::string& spelled) const {
+        const std::string path = spelled.contains("/..") ? lexically_normal(spelled) : spelled;
         if (base_ && is_within(path, base_path_)) return {path, base_, base_path_.size()};
         return path;
     }

@@ -31,6 +31,8 @@ struct NameChange {
     }
 };
 
+inline std::atomic<std::uint64_t> last_inode{0};
+
 // A file has content, a directory has names. `names` equals `durable_names` after applying all of `pending`.
 struct Node {
     std::shared_ptr<Content> content{};
@@ -38,6 +40,7 @@ struct Node {
     Names durable_names{};
     std::vector<NameChange> pending{};
     std::atomic<std::uint64_t> handles{0}; // open files and mappings; they keep the space of a removed file allocated
+    std::uint64_t inode = ++last_inode;
 
     bool is_directory() const noexcept { return content == nullptr; }
 };
@@ -164,6 +167,7 @@ public:
         std::map<const Node*, NodePtr> twins;
         for (const auto& [path, node] : nodes) {
             auto& twin = twins[node.get()] = std::make_shared<Node>();
+            twin->inode = node->inode;
             if (node->is_directory()) continue;
             twin->content = node->content->after_crash([&](std::optional<std::uint64_t> sector) {
                 return keeps(sector ? Unsynced::Kind::sector : Unsynced::Kind::length, path,
@@ -199,6 +203,7 @@ public:
         std::map<const Node*, NodePtr> twins{{nullptr, nullptr}};
         for (const auto& [path, node] : nodes) {
             auto& twin = twins[node.get()] = std::make_shared<Node>();
+            twin->inode = node->inode;
             if (!node->is_directory()) twin->content = node->content->after_kill();
         }
         for (const auto& [path, node] : nodes) {

@@ -122,6 +122,12 @@ public:
         return whole + (whole == "/" ? "" : "/") + path;
     }
 
+    Result<FileId> identify(const std::string& path) const override {
+        struct stat status{};
+        if (stat_of(path, status) == -1) return detail::os_failure("identify", path, errno);
+        return FileId{static_cast<std::uint64_t>(status.st_dev), static_cast<std::uint64_t>(status.st_ino)};
+    }
+
 private:
     struct DirectoryStream {
         DIR* entries;

@@ -2,7 +2,9 @@
 #include <kvilt/partition/slots.hpp>
 
 #include "ring.hpp"
+#include <array>
 #include <optional>
+#include <span>
 #include <thread>
 
 using namespace kvilt;
@@ -51,6 +53,72 @@ void mend_blocks_when_files_go(MemoryWorld& world) {
         if (call.kind == CallKind::remove && call.path.find("node-1/table-") != call.path.npos) world.clear_faults();
     });
 }
+
+// Several disks, each with its own capacity. The first character of a path is the number of its disk.
+class Disks final : public FileSystem {
+public:
+    explicit Disks(std::span<MemoryWorld> disks) : disks_(disks) {}
+
+    Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override {
+        return of(path).open(path, mode);
+    }
+    Result<void> remove(const std::string& path) override { return of(path).remove(path); }
+    Result<void> rename(const std::string& from, const std::string& to) override { return of(from).rename(from, to); }
+    Result<void> link(const std::string& from, const std::string& to) override { return of(from).link(from, to); }
+    Result<bool> exists(const std::string& path) const override { return of(path).exists(path); }
+    Result<std::vector<std::string>> list(const std::string& path) const override { return of(path).list(path); }
+    Result<void> create_directory(const std::string& path) override { return of(path).create_directory(path); }
+    Result<void> sync_directory(const std::string& path) override { return of(path).sync_directory(path); }
+    Result<std::unique_ptr<DirectoryLock>> lock(const std::string& path, LockMode mode) override {
+        return of(path).lock(path, mode);
+    }
+    Result<std::unique_ptr<FileSystem>> open_directory(const std::string&) const override {
+        return std::make_unique<Disks>(disks_);
+    }
+
+private:
+    FileSystem& of(const std::string& path) const { return disks_[static_cast<std::size_t>(path[0] - '0')].files(); }
+
+    std::span<MemoryWorld> disks_;
+};
+
+// A ring on the disks 0, 1 and 2, which have no free byte. The disks from 3 on are unlimited.
+struct FullRing {
+    std::array<MemoryWorld, 7> worlds;
+    Disks disks{worlds};
+    std::optional<Careful> store;
+    int written = 0;
+
+    FullRing() {
+        open();
+        for (std::size_t disk = 0; disk < 3; ++disk) worlds[disk].set_capacity(300_KiB + 40_KiB * disk);
+        for (; written < 50; ++written) store->put(key(written), large(written)).value();
+        for (std::size_t disk = 0; disk < 3; ++disk) // so that each holds writes that another one lacks
+            worlds[disk].set_capacity(worlds[disk].used_bytes() + 70_KiB * disk);
+        while (store->put(key(written), large(written))) ++written;
+        for (std::size_t disk = 0; disk < 3; ++disk) worlds[disk].set_capacity(worlds[disk].used_bytes());
+        for (int retry = 0; retry < 1'000; ++retry) { // must not use up the reserve
+            worlds[6].clock().advance_us(minute_us);
+            (void)store->put("small " + std::to_string(retry), "");
+        }
+    }
+
+    static std::string large(int n) { return value(n) + std::string(1'000, 'v'); }
+
+    void open() {
+        auto options = small<Careful>(3);
+        options.partition.nodes = {{.directory = "0"}, {.directory = "1"}, {.directory = "2"}};
+        Environment environment = worlds[6].environment();
+        environment.files = &disks;
+        store.reset();
+        store.emplace(Careful::open("6", options, environment).value());
+    }
+
+    void check_nothing_lost() {
+        for (const NodeStatus& node : store->cluster().nodes()) CHECK(node.lives);
+        for (int n = 0; n < written; ++n) REQUIRE(store->get(key(n)).value() == large(n));
+    }
+};
 
 } // namespace
 
@@ -192,4 +260,45 @@ TEST_CASE("a node is replaced in a time that grows with the data, and not with t
     store.cluster().replace(NodeId{1}, {.directory = "new-disk"}).value();
     CHECK(world.clock().monotonic_us() - began_us <= 2 * syncs * sync_us); // it works for half of the time
     world.on_call({});
+}
+
+TEST_CASE("a ring whose disks are full moves to larger ones, and then accepts writes again") {
+    FullRing full;
+    CHECK(problems(*full.store).contains("node 0 accepts no writes because its disk is full"));
+    SUBCASE("at once") {}
+    SUBCASE("after a restart without close()") { full.open(); }
+    SUBCASE("after a clean restart") {
+        full.store->close().value();
+        full.open();
+    }
+    SUBCASE("after a node has joined") { full.store->cluster().join({.directory = "3-joined"}).value(); }
+    for (const std::uint32_t node : {2U, 0U, 1U}) {
+        full.check_nothing_lost();
+        full.store->cluster().replace(NodeId{node}, {.directory = std::to_string(3 + node)}).value();
+    }
+    full.check_nothing_lost();
+    full.store->put("new", "value").value();
+    full.store->cluster().repair().value();
+    CHECK(problems(*full.store) == "");
+}
+
+TEST_CASE("a node that cannot be rebuilt because the others are full keeps running") {
+    FullRing full;
+    CHECK(full.store->cluster().rebuild(NodeId{2}).error() == Errc::full);
+    full.check_nothing_lost();
+}
+
+TEST_CASE("health() names the node that a failed join or replace has left without its data") {
+    FullRing full;
+    full.worlds[3].set_capacity(100_KiB);
+    SUBCASE("join") {
+        CHECK(full.store->cluster().join({.directory = "3"}).error() == Errc::full);
+        CHECK(problems(*full.store).contains("node 4 lacks the data of"));
+    }
+    SUBCASE("replace") {
+        CHECK(full.store->cluster().replace(NodeId{0}, {.directory = "3"}).error() == Errc::full);
+        CHECK(problems(*full.store).contains("node 0 has lost its data"));
+        full.store->cluster().replace(NodeId{0}, {.directory = "4"}).value();
+        full.check_nothing_lost();
+    }
 }

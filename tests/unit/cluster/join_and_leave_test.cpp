@@ -148,6 +148,36 @@ TEST_CASE_TEMPLATE("a node gets another disk, whether the former one is lost or 
     CHECK(wrong(restored, model, keys) == "");
 }
 
+TEST_CASE_TEMPLATE("two lost nodes can be removed or replaced in any combination", Store, Majority, Led) {
+    constexpr int keys = 100;
+    for (const unsigned replaced : {0U, 1U, 2U, 3U}) { // one bit for each of the nodes 0 and 1
+        CAPTURE(replaced);
+        MemoryWorld world;
+        const auto options = small<Store>(5);
+        std::optional<Store> store = Store::open("ring", options, world.environment()).value();
+        auto cluster = store->cluster();
+        Model model;
+        for (int round = 0; round < 3; ++round) write_some(*store, model, keys, round);
+        cluster.repair().value();
+        for (const std::uint32_t node : {0U, 1U}) cluster.crash(NodeId{node}).value();
+        CHECK(cluster.remove(NodeId{0}).error().message().contains("start it first")); // node 1 is not lost yet
+        for (const char* directory : {"ring/node-0", "ring/node-1"}) lose_disk(world, directory);
+        for (const std::uint32_t node : {0U, 1U}) {
+            if ((replaced >> node & 1) != 0)
+                cluster.replace(NodeId{node}, {.directory = "disk-" + std::to_string(node)}).value();
+            else
+                cluster.remove(NodeId{node}).value();
+        }
+        cluster.continue_moves().value();
+        CHECK(wrong(*store, model, keys) == "");
+        CHECK(cluster.differences().value() == 0);
+        store->close().value();
+        store.emplace(Store::open("ring", options, world.environment()).value());
+        for (const Problem& problem : store->cluster().health()) FAIL_CHECK(problem.text);
+        CHECK(wrong(*store, model, keys) == "");
+    }
+}
+
 TEST_CASE_TEMPLATE("after a crash at any point of a change nothing is lost, and the change can be continued", Store,
                    Majority, Led) {
     constexpr int keys = 60;

@@ -24,6 +24,33 @@ void check_complete(Changing& store) {
     for (int i = 0; i < 100; ++i) REQUIRE(store.get(key(i)).value() == value(i));
 }
 
+void copy_directory(const std::string& from, const std::string& to) {
+    using enum std::filesystem::copy_options;
+    std::filesystem::copy(from, to, recursive | copy_symlinks);
+}
+
+void check_opens_complete(const std::string& directory, const Changing::Options& options) {
+    auto store = Changing::open(directory, options).value();
+    check_complete(store);
+    store.close().value();
+}
+
+// Returns the message.
+std::string check_refused(const std::string& directory, const Changing::Options& options) {
+    const auto opened = Changing::open(directory, options);
+    REQUIRE(!opened);
+    CHECK(opened.error() == Errc::incompatible);
+    return opened.error().message();
+}
+
+// Three nodes in root/ring, and a fourth in root/fourth.
+void make_ring_with_external_node(const TemporaryDirectory& root) {
+    auto store = Changing::open(root / "ring", {.partition = {.nodes = 3}}).value();
+    fill(store);
+    store.cluster().join({.directory = root / "fourth"}).value();
+    store.close().value();
+}
+
 } // namespace
 
 TEST_CASE("relative directories of nodes are resolved once, and a renamed ring keeps its nodes") {
@@ -119,4 +146,83 @@ TEST_CASE("a rebuild removes only files of the node, which may be at the root of
     CHECK(std::filesystem::exists(root / "disk/photos/one"));
     CHECK(std::filesystem::exists(root / "disk/notes"));
     CHECK(std::filesystem::exists(root / "disk/lost+found"));
+}
+
+TEST_CASE("a copy of a ring's directory does not use the original's nodes, however it leads to them") {
+    const TemporaryDirectory root;
+    Changing::Options options{.partition = {.nodes = 3}};
+    SUBCASE("by the table of members") { make_ring_with_external_node(root); }
+    SUBCASE("by the options") { options.partition.nodes = {{}, {}, {.directory = root / "third"}}; }
+    SUBCASE("by options that name a directory inside the original") {
+        options.partition.nodes = {{}, {}, {.directory = root / "ring/disks/third"}};
+    }
+    SUBCASE("by a symbolic link") {
+        for (const char* directory : {"ring", "third"}) std::filesystem::create_directories(root / directory);
+        std::filesystem::create_directory_symlink(root / "third", root / "ring/node-2");
+    }
+    {
+        auto store = Changing::open(root / "ring", options).value();
+        fill(store);
+        store.close().value();
+    }
+    copy_directory(root / "ring", root / "copy");
+    CHECK_FALSE(check_refused(root / "copy", options).contains("remove"));
+    check_opens_complete(root / "ring", options);
+}
+
+TEST_CASE("a ring keeps its external nodes under another name, and a copy is refused meanwhile") {
+    const TemporaryDirectory root;
+    make_ring_with_external_node(root);
+    std::filesystem::create_directory_symlink(root / "ring", root / "link");
+    check_opens_complete(root / "link", {});
+    check_opens_complete(root / "ring", {});
+    std::filesystem::rename(root / "ring", root / "renamed");
+    copy_directory(root / "renamed", root / "ring");
+    check_refused(root / "ring", {});
+    check_opens_complete(root / "renamed", {});
+}
+
+TEST_CASE("a ring that has moved to another file system opens after the step that the error names") {
+    const TemporaryDirectory root;
+    make_ring_with_external_node(root);
+    copy_directory(root / "ring", root / "moved");
+    std::filesystem::remove_all(root / "ring");
+    CHECK(check_refused(root / "moved", {}).ends_with("remove " + root / "fourth/OWNER"));
+    std::filesystem::remove(root / "fourth/OWNER");
+    check_opens_complete(root / "moved", {});
+    CHECK(std::filesystem::exists(root / "fourth/OWNER"));
+}
+
+TEST_CASE("a copy of a ring together with copies of its external nodes is a ring of its own") {
+    const TemporaryDirectory root;
+    const auto options = [&](const std::string& site) {
+        return Changing::Options{.partition = {.nodes = {{}, {}, {.directory = root / site.c_str() + "/third"}}}};
+    };
+    {
+        auto store = Changing::open(root / "a/ring", options("a")).value();
+        fill(store);
+        store.close().value();
+    }
+    copy_directory(root / "a", root / "b");
+    for (const std::string site : {"b", "a", "b"}) check_opens_complete(root / site.c_str() + "/ring", options(site));
+}
+
+TEST_CASE("if a copy has overtaken a ring, following the advice of health() loses no key") {
+    const TemporaryDirectory root;
+    make_ring_with_external_node(root);
+    copy_directory(root / "ring", root / "copy");
+    std::filesystem::remove(root / "fourth/OWNER"); // as with release 0.6.0
+    check_opens_complete(root / "copy", {});
+    std::filesystem::remove(root / "fourth/OWNER");
+    {
+        auto store = Changing::open(root / "ring", {}).value();
+        const std::string advice = store.cluster().health().front().text;
+        CHECK(advice.contains("out of the way"));
+        CHECK_FALSE(advice.contains("or else rebuild"));
+    }
+    std::filesystem::rename(root / "fourth", root / "aside");
+    auto store = Changing::open(root / "ring", {}).value();
+    store.cluster().rebuild(NodeId{4}).value();
+    store.cluster().repair().value();
+    check_complete(store);
 }

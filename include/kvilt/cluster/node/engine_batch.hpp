@@ -17,11 +17,15 @@ public:
     }
     void remove(Bytes stored_key) { append(stored_key, {.kind = Kind::tombstone}); }
     // See Engine::put_metadata.
-    void put_metadata(Bytes stored_key, Bytes value) { append(stored_key, {.kind = Kind::put, .value = value}); }
+    void put_metadata(Bytes stored_key, Bytes value) {
+        append(stored_key, {.kind = Kind::put, .value = value});
+        ++metadata_count_;
+    }
 
     Bytes bytes() const noexcept { return {bytes_.data(), bytes_.size()}; }
     std::size_t count() const noexcept { return count_; }
     bool grows() const noexcept { return grows_; } // whether a cell with a value makes the data larger
+    bool is_metadata() const noexcept { return metadata_count_ == count_; }
 
 private:
     void append(Bytes stored_key, const Cell& cell) {
@@ -34,6 +38,7 @@ private:
 
     std::vector<char> bytes_{};
     std::size_t count_ = 0;
+    std::size_t metadata_count_ = 0;
     bool grows_ = false;
 };
 
@@ -45,20 +50,30 @@ Result<void> write_batch(engine::Engine<P>& engine, const EngineBatch& records) 
     const Bytes body = records.bytes();
     if (body.size() > batch_bytes_max)
         return failure(Errc::invalid_argument, "write", "more than 2 GiB were to be written as one");
+    const auto append = [&] {
+        return engine.writer().append(FrameKind::records, body.size(), records.count(), [&](char* at, Sequence first) {
+            engine::Writer<P>::copy_numbered(at, body, first);
+        });
+    };
+    const auto without_room = [&](Result<void> failed) {
+        return records.is_metadata() ? engine.or_in_reserve(std::move(failed), body.size(), append) : failed;
+    };
     for (;;) {
         {
             std::unique_lock lock(state.writer);
-            KVILT_TRY_ASSIGN(ready, engine.writer().prepare(body.size(), records.grows()));
-            if (ready) {
-                KVILT_TRY(engine.writer().append(
-                    FrameKind::records, body.size(), records.count(),
-                    [&](char* at, Sequence first) { engine::Writer<P>::copy_numbered(at, body, first); }));
+            auto ready = engine.writer().prepare(body.size(), records.grows());
+            if (!ready) [[unlikely]] {
+                lock.unlock();
+                return without_room(std::unexpected(std::move(ready).error()));
+            }
+            if (*ready) {
+                KVILT_TRY(append());
                 lock.unlock();
                 engine.maintenance().after_commit(body.size() + Frame::header_bytes);
                 return {};
             }
         }
-        KVILT_TRY(engine.maintenance().wait_for_room());
+        if (auto waited = engine.maintenance().wait_for_room(); !waited) return without_room(std::move(waited));
     }
 }
 

@@ -43,6 +43,7 @@ public:
     template <class... Where>
     static Result<std::unique_ptr<Cluster>> open(Options options, const Where&... where) {
         NodeOpener<Ring> opening(options, where...);
+        const auto reserve = opening.use_reserve();
         KVILT_TRY(opening.open_directory(options.partition));
         auto cluster = std::unique_ptr<Cluster>(new Cluster(std::move(options), opening.environment()));
         KVILT_TRY(opening.begin(cluster->nodes_.placement()));
@@ -183,6 +184,7 @@ public:
 
     Result<void> close() {
         upkeep_.end();
+        const auto reserve = opening_->use_reserve();
         (void)begin_generation(); // if it fails on a node, closing that node reports the error
         return close_nodes(nodes_, environment_.executor);
     }

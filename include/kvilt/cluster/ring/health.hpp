@@ -31,6 +31,8 @@ enum class ProblemKind : std::uint8_t {
     copies_missing,  // keys have too few replicas: a node was removed, or the ring gets more replicas
     moves_waiting,   // a change of the members was interrupted
     node_outdated,   // it has missed a change of the members, and answers no requests
+    node_full,       // its disk is full
+    node_incomplete, // an interrupted change has made it a replica of shards whose data it lacks
 };
 
 struct Problem {
@@ -88,6 +90,11 @@ private:
             if (const auto writable = member.engine().state().health.check_writable(); !writable)
                 add(ProblemKind::node_read_only, node,
                     name_of(node) + " accepts no writes: " + writable.error().subject + if_disk_lost);
+            if (member.engine().writer().device_full())
+                add(ProblemKind::node_full, node,
+                    name_of(node) +
+                        " accepts no writes because its disk is full: make room there, or move the node to "
+                        "a larger disk with replace() or by copying its directory while the store is closed");
             if (!member.knows_members())
                 add(ProblemKind::node_outdated, node,
                     name_of(node) + " has missed a change of the nodes, and answers no requests: call maintain() or "
@@ -128,8 +135,7 @@ private:
         if (record.why_down && lost(*record.why_down)) {
             add(ProblemKind::node_lost, node,
                 name_of(node) + " has lost its data, and has been down" + since + " (" + record.why_down->reason() +
-                    "): " + shards_of(node) + "; start() it if the disk comes back, or else rebuild() it" +
-                    why_not_mended(record));
+                    "): " + shards_of(node) + why_not_mended(record));
         } else if (record.stopped) {
             add(ProblemKind::node_stopped, node,
                 name_of(node) + " has been stopped" + since + ": other nodes store its writes until you start() it");
@@ -155,7 +161,7 @@ private:
     static constexpr const char* if_disk_lost = "; if its disk is lost, mount another one there and rebuild() the node";
     static bool lost(const Error& why) { return why == Errc::not_found || why == Errc::corruption; }
 
-    // How many shards of a lost node have fewer replicas, or none.
+    // How many shards of a lost node have fewer replicas, or none, and what to do about it.
     std::string shards_of(NodeId node) const {
         const auto& placement = cluster_.placement();
         std::uint64_t all = 0, none = 0;
@@ -168,7 +174,10 @@ private:
             none += !any;
         }
         return count(all, "shard") + (all == 1 ? " has" : " have") + " a copy less" +
-               (none == 0 ? std::string() : ", and " + std::to_string(none) + " of them no copy at all");
+               (none == 0 ? "; start() it if the disk comes back, or else rebuild() it"
+                          : ", and " + std::to_string(none) +
+                                " of them no copy at all; try everything to start() one of their nodes, because "
+                                "rebuild({...}) deletes what is left of them");
     }
 
     void check_moves() {
@@ -181,6 +190,20 @@ private:
             add(ProblemKind::moves_waiting, no_node,
                 "nodes have joined or left, and some shards have yet to move: maintain() moves them little by little, "
                 "and continue_moves() at once");
+        if constexpr (Cluster::Ring::has_member_table)
+            if (cluster_.upkeep().changes.load() == 0)
+                for (std::uint32_t node = 0; node < nodes(); ++node) check_received(NodeId{node});
+    }
+
+    void check_received(NodeId node) {
+        if (!cluster_.known(node)) return;
+        cluster_.node_slot(node).with([&](auto& member) {
+            if (member.receives_shards())
+                add(ProblemKind::node_incomplete, node,
+                    name_of(node) + " lacks the data of " + count(member.received_moves(), "shard") +
+                        " that it has taken over, so reads have one replica less: call continue_moves(), which says "
+                        "what is in the way, or stop() and remove() the node");
+        });
     }
 
     void check_links() {

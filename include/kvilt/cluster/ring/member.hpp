@@ -121,6 +121,11 @@ public:
     typename Ring::Repair repair_with(NodeId peer, ShardId only) {
         return {*coordinator_, *replica_store_, *comparer_, std::vector<RepairLeg>{{peer, {only}}}, 0};
     }
+    // Like repair_with(), but sends nothing to the peer.
+    typename Ring::Repair receive_from(NodeId peer) {
+        RepairLeg leg{peer, coordinator_->placement().common(coordinator_->self(), peer), true};
+        return {*coordinator_, *replica_store_, *comparer_, std::vector<RepairLeg>{std::move(leg)}, 0};
+    }
     // Fetches everything that this node lacks from the leaders, before other nodes can reach it. The nodes in `lost`
     // have lost their disks, too. With `moves_version` it fetches only the shards that are moving to this node.
     typename Ring::RepairFollowers gather(std::vector<NodeId> lost = {}, std::uint64_t moves_version = 0)

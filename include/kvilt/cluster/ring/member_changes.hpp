@@ -67,7 +67,18 @@ public:
 
     Result<MoveReport> remove(NodeId node, const MoveProgress& progress) {
         KVILT_TRY(check_member(node));
-        return run({.kind = MemberChange::Kind::remove, .node = node}, progress);
+        MemberChange change{.kind = MemberChange::Kind::remove, .node = node};
+        {
+            const Lock lock(cluster_);
+            KVILT_TRY(check_removable(node));
+            KVILT_TRY_ASSIGN(lost, lost_nodes(cluster_, node));
+            if (!lost.empty()) { // no shard can move yet, because a lost node may be its source or its receiver
+                bool settled = false;
+                KVILT_TRY(change_table(change, settled, lost));
+                return MoveReport{.node = node, .remaining = remaining_moves(placement())};
+            }
+        }
+        return run(std::move(change), progress);
     }
 
     // The salvaged data are with the other nodes when the table changes. If the program ends afterwards, the node is
@@ -80,14 +91,13 @@ public:
         if (cluster_.opener().is_in(node, spec))
             return failure(Errc::invalid_argument, "replace node",
                            name_of(node) + " is in this directory already: use rebuild(), or name another directory");
-        KVILT_TRY(check_running(node));
         KVILT_TRY(cluster_.opener().check_directory(node, spec, placement())); // while the node still runs
         Rebuild<Ring> rebuild(cluster_, AcceptedLoss::some_writes);
-        const auto change_directory = [&]() -> Result<void> {
+        const auto change_directory = [&](const std::vector<NodeId>& lost) -> Result<void> {
             MemberChange change{MemberChange::Kind::replace, node, spec};
             bool settled = false;
             KVILT_TRY(cluster_.opener().prepare_directory(node, spec, placement()));
-            auto changed = change_table(change, settled);
+            auto changed = change_table(change, settled, lost);
             if (!changed) cluster_.opener().find_directory(node, placement());
             if constexpr (Ring::P::on_disk)
                 cluster_.node_slot(node).set_directory(cluster_.opener().directory_of(node));
@@ -154,8 +164,10 @@ private:
 
     struct Lock {
         explicit Lock(Cluster<Ring>& cluster)
-            : maintenance(cluster.upkeep().members_mutex), others(cluster.operator_mutex()) {}
+            : maintenance(cluster.upkeep().members_mutex), others(cluster.operator_mutex()),
+              reserve(cluster.opener().use_reserve()) {}
         std::lock_guard<typename Ring::Threads::Mutex> maintenance, others;
+        engine::ReserveAccess reserve;
     };
     struct UnderWay { // maintenance moves no shards meanwhile
         explicit UnderWay(Cluster<Ring>& cluster) : changes(cluster.upkeep().changes) { changes.fetch_add(1); }
@@ -185,7 +197,8 @@ private:
             if (const NodeId node{number};
                 node != dead && cluster_.known(node) && !cluster_.node_slot(node).is_running())
                 return failure(Errc::unavailable, "change members",
-                               name_of(node) + " is down: start(), rebuild() or remove() it first");
+                               name_of(node) +
+                                   " is down: first start() it, or if it is lost, replace(), rebuild() or remove() it");
         return {};
     }
     // Call it with the lock under which the node is removed: maintenance starts nodes that have crashed.
@@ -320,17 +333,18 @@ private:
         return deliver_hints_of_leaving();
     }
 
-    Result<void> change_table(MemberChange& change, bool& settled) {
+    // The nodes in `lost` learn the table if they ever start again. No move begins without them.
+    Result<void> change_table(MemberChange& change, bool& settled, const std::vector<NodeId>& lost = {}) {
         if constexpr (Ring::P::on_disk)
             if (placement().members_version() == 0) {
                 // Earlier versions refuse rings with more generations than first nodes: they do not know the table.
                 cluster_.opener().ring_identity().grow(front() + 1);
                 KVILT_TRY(cluster_.share_generations());
             }
-        const std::size_t moves_max = shards_at_once();
+        const std::size_t moves_max = lost.empty() ? shards_at_once() : 0;
         if constexpr (Ring::P::durable) // what is durable already need not become so while requests wait
             (void)cluster_.nodes().each([](NodeId, Node& member) { return member.engine().sync(); });
-        KVILT_TRY_ASSIGN(changed, change_members(cluster_, change, moves_max));
+        KVILT_TRY_ASSIGN(changed, change_members(cluster_, change, moves_max, lost));
         if (changed.applied) change.kind = MemberChange::Kind::none;
         settled = changed.settled;
         return {};
@@ -369,8 +383,12 @@ private:
         return delivered;
     }
 
+    // A node without room for the tombstones keeps the data until a later change. Nobody reads them.
     Result<void> erase_given_up() {
-        return cluster_.nodes().each([](NodeId, Node& member) { return member.erase_given_up(); });
+        return cluster_.nodes().each([](NodeId, Node& member) {
+            auto erased = member.erase_given_up();
+            return erased || erased.error() != Errc::full ? erased : Result<void>();
+        });
     }
 
     Cluster<Ring>& cluster_;

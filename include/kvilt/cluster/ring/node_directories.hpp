@@ -3,6 +3,7 @@
 
 #include <kvilt/cluster/member_table.hpp>
 #include <kvilt/cluster/ring/members_file.hpp>
+#include <kvilt/cluster/ring/node_owner.hpp>
 #include <kvilt/core/node.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/engine/manifest.hpp>
@@ -19,9 +20,12 @@ namespace kvilt::cluster {
 class NodeDirectories {
 public:
     NodeDirectories() = default; // for rings in memory
-    NodeDirectories(FileSystem& files, std::string store) : files_(&files), store_(std::move(store)) {}
+    // `ring` is the identity in the manifest of the store's directory, or 0 if that has none.
+    NodeDirectories(FileSystem& files, std::string store, std::uint64_t ring)
+        : files_(&files), store_(std::move(store)), ring_(ring) {}
 
     const std::string& of(NodeId node) const noexcept { return paths_[node.number]; }
+    NodeOwner owner(NodeId node) const { return {*files_, store_, ring_, of(node)}; }
     const std::vector<std::string>& all() const noexcept { return paths_; }
     // In the table of members, "./" is the store's directory.
     std::string path_of(NodeId node, const NodeSpec& spec) const {
@@ -102,8 +106,9 @@ public:
         if (!there) return true;
         KVILT_TRY_ASSIGN(names, files_->list(of(node)));
         return std::all_of(names.begin(), names.end(), [](const std::string& name) {
-            return MembersFile::is_its_name(name) || name == "LOCK" || // which opening leaves in an empty directory
-                   name == "lost+found";                               // at the root of a disk
+            return MembersFile::is_its_name(name) || name.starts_with(NodeOwner::file_name) ||
+                   name == "LOCK" ||     // which opening leaves in an empty directory
+                   name == "lost+found"; // at the root of a disk
         });
     }
     // Call it before a node of a ring that is not new creates its directory. Errc::not_found: its disk may not be
@@ -123,6 +128,7 @@ public:
     Result<void> remove_files(NodeId node) const {
         KVILT_TRY_ASSIGN(there, files_->exists(of(node)));
         if (!there) return {};
+        KVILT_TRY(owner(node).check());
         KVILT_TRY_ASSIGN(names, files_->list(of(node)));
         for (const std::string& name : names)
             if (is_file_of_node(name)) KVILT_TRY(files_->remove(of(node) + "/" + name));
@@ -141,11 +147,12 @@ private:
         for (const char* begin :
              {"log-", "table-", "manifest-", "history-", "HISTORY", "CURRENT", "LOCK", "CLOCK", "ballast"})
             if (name.starts_with(begin)) return true;
-        return MembersFile::is_its_name(name);
+        return MembersFile::is_its_name(name) || name.starts_with(NodeOwner::file_name);
     }
 
     FileSystem* files_ = nullptr;
     std::string store_{}; // the store's own directory
+    std::uint64_t ring_ = 0;
     std::vector<std::string> paths_{};
 };
 

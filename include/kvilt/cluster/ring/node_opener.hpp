@@ -66,7 +66,7 @@ public:
     Result<void> open_directory(typename Ring::Partition::Options& partition) {
         if constexpr (P::on_disk) {
             KVILT_TRY_ASSIGN(known, open_ring_directory<Ring>(disk_, options_, partition));
-            directories_ = NodeDirectories(files(), disk_.directory);
+            directories_ = NodeDirectories(files(), disk_.directory, known ? disk_.manifest->identity() : 0);
             partition.nodes = directories_.with_kept_paths(partition.nodes);
             exists_already_ = known;
         }
@@ -130,7 +130,15 @@ public:
         options.create = fresh;
         if constexpr (P::on_disk) {
             if (fresh && exists_already_) KVILT_TRY(directories_.check_parent(node));
-            auto engine = Engine::open(std::move(options), directory_of(node), disk_.environment);
+            KVILT_TRY(directories_.owner(node).check());
+            auto engine = Engine::open(options, directory_of(node), disk_.environment);
+            if (!engine && engine.error() == Errc::full && files().remove(directory_of(node) + "/ballast"))
+                engine = Engine::open(options, directory_of(node), disk_.environment); // after a crash on a full disk
+            if (engine && fresh) KVILT_TRY(directories_.owner(node).claim());
+            if constexpr (P::tables && P::durable)
+                if (engine && options.log.spare_bytes_max != 0)
+                    (*engine)->writer().keep_reserve(std::max<std::size_t>(4 * options.log.segment_bytes_min, 64_KiB),
+                                                     reserve_users_);
             if (!engine && !fresh && engine.error() == Errc::not_found)
                 return failure(Errc::not_found, "open node",
                                directory_of(node) + " has no data of node " + std::to_string(node.number) +
@@ -150,8 +158,14 @@ public:
         KVILT_TRY_ASSIGN(is_complete, NodeMetadata<P>(engine).is_complete());
         if (!is_complete) return std::unexpected(incomplete_error(node));
         KVILT_TRY(ring_identity_->load(node, engine, directory_of(node)));
-        return ring_identity_->check_current(node);
+        KVILT_TRY(ring_identity_->check_current(node));
+        return directories_.owner(node).claim();
     }
+
+    // While the result exists, nodes whose disks are full write their metadata into reserved space. Only for opening,
+    // closing and changes of the nodes: a client that keeps retrying its writes would use the reserve up.
+    [[nodiscard]] engine::ReserveAccess use_reserve() const noexcept { return engine::ReserveAccess(reserve_users_); }
+
     RingIdentity<P>& ring_identity() noexcept { return *ring_identity_; }
 
     // Whether reads could miss writes that an earlier program made with fewer replicas, although this composition
@@ -243,7 +257,7 @@ private:
                                " overlap: name another directory");
         KVILT_TRY(directories_.check_parent(node));
         KVILT_TRY_ASSIGN(free, directories_.is_free(node));
-        if (free) return {};
+        if (free) return directories_.owner(node).check();
         bool left_over = spec.directory.empty() && !placement.is_member(node); // nobody else uses this name
         if (!left_over)
             if (const auto engine = open_engine(node, false))
@@ -376,7 +390,8 @@ private:
         }
         ring_identity_->assign_ring_id(*environment_.random);
         return each([&](NodeId node, Engine& engine) -> Result<void> { // a node whose disk is full is down
-            Result<void> written = ring_identity_->write_generation(node, engine);
+            Result<void> written = directories_.owner(node).claim();
+            if (written) written = ring_identity_->write_generation(node, engine);
             if (written || !can_go_on_without(written.error())) return written;
             why_down_[node.number] = std::move(written).error();
             engines_[node.number].reset();
@@ -388,6 +403,7 @@ private:
     Environment environment_;
     [[no_unique_address]] engine::StoreDirectoryOf<P> disk_{};
     NodeDirectories directories_{};
+    std::shared_ptr<engine::ReserveUsers> reserve_users_ = std::make_shared<engine::ReserveUsers>(0U);
     std::size_t first_nodes_ = 0;
     bool has_members_file_ = false;
     std::string left_behind_{};                      // see NodeDirectories::follow_former_nodes

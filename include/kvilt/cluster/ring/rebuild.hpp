@@ -6,6 +6,7 @@
 #include <kvilt/cluster/ring/cluster.hpp>
 #include <kvilt/cluster/ring/salvage.hpp>
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -37,22 +38,40 @@ enum class AcceptedLoss : std::uint8_t {
     everything,  // keys without a replica are lost
 };
 
+// Returns the nodes besides `except` that are down and cannot be started. Errc::unavailable if one could be started: it
+// may have data that others lack. The caller must hold the cluster's operator_mutex().
+template <class Ring>
+Result<std::vector<NodeId>> lost_nodes(Cluster<Ring>& cluster, NodeId except) {
+    std::vector<NodeId> lost;
+    for (std::uint32_t number = 0; number < cluster.placement().nodes(); ++number) {
+        const NodeId other{number};
+        if (other == except || !cluster.known(other) || cluster.node_slot(other).is_running()) continue;
+        const auto there = cluster.check_startable(other);
+        if (there || there.error() == Errc::locked || there.error() == Errc::incompatible)
+            return failure(Errc::unavailable, "find lost nodes",
+                           "node " + std::to_string(number) + " is down, and may have data that others lack: " +
+                               (there ? "start it first" : there.error().message()));
+        lost.push_back(other);
+    }
+    return lost;
+}
+
 // The caller must hold the cluster's operator_mutex().
 template <class Ring>
 class Rebuild {
 public:
     Rebuild(Cluster<Ring>& cluster, AcceptedLoss accepted) : cluster_(cluster), accepted_(accepted) {}
 
-    // Errc::unavailable: nothing was changed; first start or rebuild another node. After any other error the node is
-    // incomplete: run it again.
-    Result<void> run(NodeId node) {
-        return run(node, [&] { return cluster_.remove_files(node); });
-    }
+    // Rebuilds the node in its directory. Errc::unavailable: nothing was changed; first start or rebuild another node.
+    // If the node is down after any other error, it is incomplete: run it again.
+    Result<void> run(NodeId node) { return run(node, nullptr); }
 
-    // make_room() -> Result<void> must provide an empty directory, when nobody needs the old files any more.
-    template <class MakeRoom>
-    Result<void> run(NodeId node, MakeRoom make_room) {
-        KVILT_TRY(find_lost(node));
+    // With `change_directory` the old files stay, and the node moves to the empty directory that this function
+    // provides. Its argument are the other nodes that are lost.
+    Result<void> run(NodeId node, const std::function<Result<void>(const std::vector<NodeId>&)>& change_directory) {
+        const auto reserve = cluster_.opener().use_reserve();
+        KVILT_TRY_ASSIGN(lost, lost_nodes(cluster_, node));
+        lost_ = std::move(lost);
         RebuildReport report = report_;
         count_copies(node, report);
         KVILT_TRY(check_accepted(node, report));
@@ -62,15 +81,10 @@ public:
             const typename Cluster<Ring>::Gate::Closed closed(cluster_.nodes().gate());
             KVILT_TRY(catch_up_with_members(cluster_, node));
         }
-        KVILT_TRY(salvage_old_node(node, report));
-        KVILT_TRY(undo_moves_of(node));
-        KVILT_TRY(make_room());
-        KVILT_TRY_ASSIGN(member, cluster_.create_empty(node));
-        KVILT_TRY(fence_old_requests(
-            *member)); // with leaders: from now on the votes that the node has forgotten count for no candidate
-        KVILT_TRY(gather(node, *member, report));
-        KVILT_TRY(cluster_.mark_complete(node, *member));
-        cluster_.node_slot(node).attach(std::move(member));
+        KVILT_TRY_ASSIGN(unsaved, retire_old_node(node, change_directory, report));
+        auto filled = change_directory ? Result<void>() : cluster_.remove_files(node);
+        if (filled) filled = fill_new_node(node, unsaved.get(), report);
+        if (!filled) return leave_incomplete(node, std::move(filled).error());
         report.rebuilt.push_back(node);
         report_ = std::move(report);
         return cluster_.share_generations();
@@ -92,23 +106,6 @@ private:
 
     std::uint32_t nodes() const noexcept { return static_cast<std::uint32_t>(cluster_.placement().nodes()); }
     std::string name_of(NodeId node) const { return "node " + std::to_string(node.number); }
-
-    // Finds the other nodes that cannot be started. A node that could be started may have data that others lack, so it
-    // must be started first.
-    Result<void> find_lost(NodeId node) {
-        lost_.clear();
-        for (std::uint32_t number = 0; number < nodes(); ++number) {
-            const NodeId other{number};
-            if (other == node || !cluster_.known(other) || cluster_.node_slot(other).is_running()) continue;
-            const auto there = cluster_.check_startable(other);
-            if (there || there.error() == Errc::locked || there.error() == Errc::incompatible)
-                return failure(Errc::unavailable, "rebuild node",
-                               name_of(other) + " is down, and may have data that others lack: " +
-                                   (there ? "start it first" : there.error().message()));
-            lost_.push_back(other);
-        }
-        return {};
-    }
 
     void count_copies(NodeId node, RebuildReport& report) const {
         const auto& placement = cluster_.placement();
@@ -149,40 +146,95 @@ private:
                                std::to_string(report.shards_empty - report_.shards_empty) + " shards of " +
                                name_of(node) +
                                ": restore a lost disk, or accept that they are lost "
-                               "with rebuild({...})");
+                               "with rebuild({...}), which deletes what is left of the nodes");
         return {};
     }
 
-    // In a ring with leaders there is nothing to salvage: what no majority has was never acknowledged, unless other
-    // disks are lost.
-    Result<void> salvage_old_node(NodeId node, RebuildReport& report) {
+    // Stops the node and sends what only it has to the other replicas. If they are full and its files stay, it returns
+    // the stopped node, from which the successor must copy instead. After an error a running node runs again, unless
+    // the ring has recorded its new directory.
+    template <class ChangeDirectory>
+    Result<std::unique_ptr<Node>> retire_old_node(NodeId node, const ChangeDirectory& change_directory,
+                                                  RebuildReport& report) {
         auto& node_slot = cluster_.node_slot(node);
         const bool was_running = node_slot.is_running();
-        std::unique_ptr<Node> old;
+        const std::string directory = node_slot.record().directory;
+        KVILT_TRY_ASSIGN(old, take_old_node(node));
+        // In a ring with leaders, what no majority has was never acknowledged, unless other disks are lost.
+        auto done = old == nullptr || Ring::has_leader ? Result<void>() : salvage(node, *old, was_running, report);
+        const bool unsaved = !done && done.error() == Errc::full && change_directory;
+        if (done || unsaved) done = undo_moves_of(node);
+        if (done && change_directory) done = change_directory(lost_);
+        if (done) return unsaved ? std::move(old) : nullptr;
+        if (node_slot.record().directory != directory) return leave_incomplete(node, std::move(done).error());
+        if (was_running) node_slot.attach(std::move(old));
+        return std::unexpected(std::move(done).error());
+    }
+
+    // Lets health() report the node as lost, not merely as down.
+    std::unexpected<Error> leave_incomplete(NodeId node, Error why) {
+        cluster_.node_slot(node).set_down_reason(
+            {Errc::not_found, 0, "rebuild node", "its rebuild did not finish: " + why.message()});
+        return std::unexpected(std::move(why));
+    }
+
+    // Returns null if the node's files cannot be opened.
+    Result<std::unique_ptr<Node>> take_old_node(NodeId node) {
+        auto& node_slot = cluster_.node_slot(node);
         if (Ring::has_leader && node_slot.is_running() && !lost_.empty() && accepted_ != AcceptedLoss::everything)
             return failure(Errc::unavailable, "rebuild node",
                            name_of(node) + " is running, and may have data that others lack: rebuild " +
                                name_of(lost_.front()) + " first");
-        if (node_slot.is_running()) {
-            old = node_slot.detach();
-        } else if (auto revived = cluster_.open_existing(node)) {
-            old = std::move(*revived);
-        } else if (revived.error() == Errc::incompatible) {
-            return std::unexpected(std::move(revived).error()); // the files belong to another node
-        }
-        if (old == nullptr || Ring::has_leader) return {};
+        if (node_slot.is_running()) return node_slot.detach();
+        auto revived = cluster_.open_existing(node);
+        if (revived || revived.error() == Errc::incompatible) return revived; // then the files belong to another node
+        return std::unique_ptr<Node>();
+    }
+
+    Result<void> fill_new_node(NodeId node, Node* unsaved, RebuildReport& report) {
+        KVILT_TRY_ASSIGN(member, cluster_.create_empty(node));
+        // With leaders: from now on the votes that the node has forgotten count for no candidate.
+        KVILT_TRY(fence_old_requests(*member));
+        if (unsaved != nullptr) KVILT_TRY(copy_to_successor(*unsaved, *member, report));
+        KVILT_TRY(gather(node, *member, report));
+        KVILT_TRY(cluster_.mark_complete(node, *member));
+        cluster_.node_slot(node).attach(std::move(member));
+        return {};
+    }
+
+    // Copies the cells, and the hints that other nodes had no room for.
+    Result<void> copy_to_successor(Node& old, Node& successor, RebuildReport& report) {
+        Salvage<Ring> cells(old, successor, pauses_);
+        KVILT_TRY(cells.run());
+        report.cells_saved += cells.cells();
+        auto& coordinator = successor.coordinator();
+        for (std::uint32_t other = 0; other < nodes(); ++other)
+            for (std::vector<typename Hints<typename Ring::P>::Hint> hints;;) {
+                KVILT_TRY_ASSIGN(next, old.hints().next(NodeId{other}, hints.empty() ? nullptr : &hints.back(), 1_MiB));
+                if (next.empty()) break;
+                hints = std::move(next);
+                for (const auto& hint : hints)
+                    KVILT_TRY(
+                        successor.hints().store_moved({NodeId{other}, hint.shard, hint.key, coordinator.fence_epoch()},
+                                                      hint.cell(), coordinator.wall_us()));
+            }
+        return {};
+    }
+
+    Result<void> salvage(NodeId node, Node& old, bool was_running, RebuildReport& report) {
         for (std::uint32_t other = 0; other < nodes(); ++other) {
             if (NodeId{other} == node) continue;
-            const auto delivered = deliver_hints(*old, NodeId{other}, [](const auto&) {}, pauses_);
+            const auto delivered = deliver_hints(old, NodeId{other}, [](const auto&) {}, pauses_);
             if (delivered) continue;
             if (delivered.error() == Errc::closed) return delivered;
-            if (delivered.error() == Errc::unavailable && cluster_.node_slot(NodeId{other}).is_running())
+            const bool refused = delivered.error() == Errc::unavailable || delivered.error() == Errc::full;
+            if (refused && cluster_.node_slot(NodeId{other}).is_running())
                 return delivered; // the hints may be the only copies of acknowledged writes
         }
-        if (was_running && send_differences(node, *old, report)) return {};
-        Salvage<Ring> salvage(*old, lost_, pauses_);
-        KVILT_TRY(salvage.run());
-        report.cells_saved += salvage.cells();
+        if (was_running && send_differences(node, old, report)) return {};
+        Salvage<Ring> cells(old, lost_, pauses_);
+        KVILT_TRY(cells.run());
+        report.cells_saved += cells.cells();
         return {};
     }
 
@@ -239,10 +291,14 @@ private:
         } else {
             for (std::uint32_t other = 0; other < nodes(); ++other) {
                 if (NodeId{other} == node || !cluster_.node_slot(NodeId{other}).is_running()) continue;
-                auto operation = member.repair_with(NodeId{other});
-                const Result<void> gathered = run_with_pauses(operation, pauses_);
-                report.cells += operation.received();
-                report.bytes += operation.bytes();
+                const auto run = [&](auto operation) -> Result<void> {
+                    Result<void> done = run_with_pauses(operation, pauses_);
+                    report.cells += operation.received();
+                    report.bytes += operation.bytes();
+                    return done;
+                };
+                Result<void> gathered = run(member.repair_with(NodeId{other}));
+                if (!gathered && gathered.error() == Errc::full) gathered = run(member.receive_from(NodeId{other}));
                 if (gathered) continue;
                 const bool unreadable = gathered.error() == Errc::corruption || gathered.error() == Errc::io;
                 if (!unreadable || accepted_ == AcceptedLoss::none) return gathered;

@@ -61,6 +61,7 @@ public:
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(check(node));
+        const auto reserve = cluster_->opener().use_reserve();
         if (cluster_->node_slot(node).is_running())
             (void)cluster_->begin_generation(node); // if it fails, closing the node reports the error
         const auto stopped = cluster_->node_slot(node).detach();
@@ -193,7 +194,8 @@ public:
     // ---- nodes that join and leave: only in rings with partition::Slots or Range, and not with LeaderFollower<2>,
     // Ack::async or several sites
     //
-    // Shards move in batches, in the calling thread, while the store is in use. All other nodes must be running. If a
+    // Shards move in batches, in the calling thread, while the store is in use. All other nodes must be running,
+    // except that remove() and replace() also work while others are lost. If a
     // call fails or the program ends, the ring works with what has moved so far, and continue_moves() moves the rest;
     // so do maintain() and any other of these calls. Afterwards open the store with the options that it was made with:
     // it knows its nodes and their directories.
@@ -209,14 +211,25 @@ public:
         KVILT_TRY(cluster_.check());
         return changes().leave(node, progress);
     }
-    // Removes a node that is down and will not come back. Its shards are copied from their other replicas.
-    // Errc::unavailable: some keys have no other running replica.
+    /// Removes a node that is down and will not come back. Its shards are copied from their other replicas.
+    ///
+    /// If other nodes are lost too, nothing is copied yet, and `MoveReport::remaining` is not zero. Removing the last
+    /// lost node makes all missing copies; after replacing it instead, call continue_moves().
+    ///
+    /// @retval Errc::unavailable Some keys have no other running replica, or a node that is down could be started.
+    /// @retval Errc::invalid_argument The node is running, or fewer nodes than replicas would remain.
     Result<MoveReport> remove(NodeId node, const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
         return changes().remove(node, progress);
     }
-    // Replaces the disk of a node, which may be lost: the node gets the same shards again, in another directory. The
-    // files in the former directory stay.
+    /// Replaces the disk of a node, which may be lost or full: the node gets the same shards again, in another
+    /// directory. The files in the previous directory stay. The disks of other nodes may be lost or full too.
+    ///
+    /// If the call fails before the ring has recorded the new directory, a running node keeps running. After that, the
+    /// node is down until it is rebuilt or replaced again, and health() says so.
+    ///
+    /// @retval Errc::unavailable Some keys have no other running replica, or a node that is down could be started.
+    /// @retval Errc::exists The directory is not empty, or overlaps that of another node.
     OwningResult<RebuildReport> replace(NodeId node, const NodeSpec& spec) {
         KVILT_TRY(cluster_.check());
         return changes().replace(node, spec);
@@ -250,6 +263,7 @@ private:
     // Maintenance must not start what the operator has stopped in the meantime.
     Result<void> start_unless_stopped(NodeId node) {
         if (cluster_->node_slot(node).is_running() || cluster_->node_slot(node).record().stopped) return {};
+        const auto reserve = cluster_->opener().use_reserve();
         auto member = Ring::P::on_disk ? cluster_->open_existing(node) : data_lost();
         if (!member) {
             cluster_->node_slot(node).set_down_reason(member.error());

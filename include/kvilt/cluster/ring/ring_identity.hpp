@@ -133,9 +133,18 @@ public:
     // Checks a node against what the others know. Call it after load() of all nodes that can be opened.
     Result<void> check_current(NodeId node) const {
         if (own_[node.number] >= present_.generations[node.number]) return {};
+        std::size_t outdated = 0;
+        for (std::size_t other = 0; other < own_.size(); ++other)
+            outdated += own_[other] != 0 && own_[other] < present_.generations[other];
+        const char* const advice = outdated < std::max<std::size_t>(present_.copies, 2)
+                                       ? "put its newest directory back, or else rebuild it"
+                                       : "so are too many others, which may hold the only copies of keys. Open the "
+                                         "newest copy of the ring; if "
+                                         "there is none, close the store and move the directories of the nodes that "
+                                         "are running out of the way";
         return failure(Errc::not_found, "open node",
                        "node " + std::to_string(node.number) +
-                           " is older than the others know it, as if restored from a backup: rebuild it");
+                           " is older than the others know it, as if restored from a backup: " + advice);
     }
 
     void assign_ring_id(Random& random) {

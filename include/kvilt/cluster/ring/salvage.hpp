@@ -5,6 +5,7 @@
 #include <kvilt/cluster/ring/pauses.hpp>
 
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -18,10 +19,10 @@ public:
     // Sends to all other replicas, except those in `lost`, whose disks are gone.
     Salvage(Member<Ring>& member, const std::vector<NodeId>& lost, Pauses& pauses)
         : member_(member), lost_(lost), pauses_(pauses) {}
-    // Sends to one node that others cannot reach yet.
+    // Sends to one node that others cannot reach yet. It may be the successor of `member`, with the same number.
     Salvage(Member<Ring>& member, Member<Ring>& to, Pauses& pauses) : member_(member), to_(&to), pauses_(pauses) {}
 
-    // Errc::unavailable if another replica does not accept the data; closed.
+    // Errc::unavailable if another replica does not accept the data; full if it has no room for them; closed.
     Result<void> run() {
         const auto& placement = member_.coordinator().placement();
         const NodeId self = member_.coordinator().self();
@@ -37,8 +38,8 @@ private:
     static constexpr std::size_t bytes_at_once = 256 * 1024;
 
     struct Acknowledgement final : ReplySink {
-        void reply(const Message& message) override { well = !message.error; }
-        bool well = false;
+        void reply(const Message& message) override { error = message.error; }
+        std::optional<Errc> error = Errc::unavailable;
     };
 
     Result<void> send_shard(ShardId shard, bool reverse) {
@@ -61,13 +62,15 @@ private:
 
     Result<void> send_cells(ShardId shard, const std::string& cells) {
         auto& coordinator = member_.coordinator();
+        const std::uint64_t fence_epoch =
+            std::max(coordinator.fence_epoch(), to_ ? to_->coordinator().fence_epoch() : 0);
         for (const NodeId replica : coordinator.placement().replicas(shard)) {
-            if (replica == coordinator.self() || is_skipped(replica)) continue;
+            if (is_skipped(replica)) continue;
             Message message{.kind = MessageKind::exchange,
                             .placement_version = coordinator.placement().placement_version(),
-                            .fence_epoch = coordinator.fence_epoch(),
+                            .fence_epoch = fence_epoch,
                             .shard = shard,
-                            .sync = Ring::P::durable,
+                            .sync = Ring::P::durable && to_ == nullptr, // a new node syncs when it is complete
                             .payload = cells};
             Acknowledgement acknowledgement;
             if (to_ == nullptr) {
@@ -77,7 +80,11 @@ private:
                 message.to = replica;
                 to_->receive(message, acknowledgement);
             }
-            if (!acknowledgement.well)
+            if (acknowledgement.error == Errc::full)
+                return failure(Errc::full, "rebuild node",
+                               "node " + std::to_string(replica.number) +
+                                   " has no room for the salvaged data: make room on its disk, or replace() the node");
+            if (acknowledgement.error)
                 return failure(Errc::unavailable, "rebuild node",
                                "node " + std::to_string(replica.number) +
                                    " does not accept the salvaged data: start it first");
@@ -87,7 +94,7 @@ private:
 
     bool is_skipped(NodeId replica) const {
         if (to_ != nullptr) return replica != to_->coordinator().self();
-        return std::find(lost_.begin(), lost_.end(), replica) != lost_.end();
+        return replica == member_.coordinator().self() || std::find(lost_.begin(), lost_.end(), replica) != lost_.end();
     }
 
     Member<Ring>& member_;
