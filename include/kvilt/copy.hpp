@@ -53,6 +53,7 @@ public:
         KVILT_TRY(check());
         collections::CopyTarget<To> target(*to_);
         KVILT_TRY_ASSIGN(known, target.find_state(kind));
+        if (!known || !known->complete) KVILT_TRY(collections::verify_source(*from_));
         if (known) {
             state = std::move(*known);
             return {};
@@ -94,6 +95,7 @@ public:
     Result<void> copy_part() {
         Batch records;
         KVILT_TRY(collections::read_part(*from_, state, records, options_.memory_bytes_max));
+        if (state.complete) KVILT_TRY(collections::verify_copied(*from_));
         return write(records);
     }
     Result<void> write(Batch& records) {
@@ -122,7 +124,7 @@ private:
 // Copies all pairs, maps, tables and deadlines of a store to an empty one. Nobody may write to `from` meanwhile, nor to
 // `to`. After an error or a crash, call it again: it goes on where it has stopped, or from the beginning if `from` is
 // on Redis. Errc::exists: `to` has other keys, or a complete copy. Errc::incompatible: `to` cannot keep what `from`
-// has, such as deadlines.
+// has, such as deadlines. Errc::corruption: `from` is damaged; its files are verified before and after the copy.
 template <class From, class To>
     requires requires {
         From::provides;

@@ -314,8 +314,12 @@ public:
         return node_->verify();
     }
 
-    // Makes a store writable again that is read-only because a write or sync failed. Remove the cause first. It writes
-    // to new files what is in memory and may not be durable.
+    /// Makes a store writable again that has become read-only. Remove the cause first.
+    ///
+    /// After a failed write or sync, it writes to new files what is in memory and may not be durable. After a flush, a
+    /// compaction or log cleaning has met damage, it runs verify().
+    ///
+    /// @retval Errc::corruption The damage is still there: restore a backup, or see <kvilt/salvage.hpp>.
     [[nodiscard]] Result<void> resume()
         requires on_disk
     {

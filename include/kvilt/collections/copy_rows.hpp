@@ -80,6 +80,24 @@ struct StoreKeys {
     }
 };
 
+// Reads do not verify the WAL, and verify a mapped block only once, but the target gives new checksums to whatever it
+// gets. So a copy verifies its source before it starts, and again before it counts as complete. Maintenance never
+// removes damage from a file, so the second call finds all that arose in between. A server checks its own files.
+template <class S>
+Result<void> verify_source([[maybe_unused]] const S& from) {
+    if constexpr (requires { typename S::Composition; } && on_disk<S>) KVILT_TRY(from.verify());
+    return {};
+}
+
+// The second of these calls.
+template <class S>
+Result<void> verify_copied(const S& from) {
+    auto verified = verify_source(from);
+    if (!verified && verified.error() == Errc::corruption)
+        verified.error().subject += "; the new store may have received damaged values: begin again with an empty one";
+    return verified;
+}
+
 inline DeadlineStamp deadline_after(std::chrono::microseconds left) {
     return DeadlineStamp(kvilt::deadline_after(left, system_time()));
 }

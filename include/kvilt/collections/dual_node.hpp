@@ -106,7 +106,9 @@ public:
         if (copied_ != lost || !std::exchange(goes_on_, false)) {
             copied_.reset();
             progress_ = {};
+            KVILT_TRY(verify_source(from_));
             KVILT_TRY(for_some(from_, options, [this](auto& keys) { equalize(keys); }));
+            KVILT_TRY(verify_copied(from_));
             // What the first store no longer has, an earlier attempt may have copied.
             KVILT_TRY(for_some(to_, options, [this](auto& keys) { erase_absent(keys); }));
             copied_ = lost;

@@ -99,6 +99,10 @@ struct Error {
     }
 };
 
+/// Ends the message of every error about a damaged file of a store.
+inline constexpr const char* damage_cure =
+    "; restore a backup, or copy what is still readable to a new directory with kvilt::salvage() or `kvilt salvage`";
+
 inline std::string to_string(const Error& error) { return error.message(); }
 
 } // namespace kvilt

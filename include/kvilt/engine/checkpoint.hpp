@@ -55,6 +55,7 @@ public:
 
     Result<void> run() {
         const Environment& environment = state_.disk.environment;
+        KVILT_TRY(verify_source()); // so that the copy follows no damaged length
         KVILT_TRY(prepare_checkpoint(environment, directory_));
         ManifestState manifest = empty_copy();
         KVILT_TRY_ASSIGN(
@@ -64,6 +65,7 @@ public:
         KVILT_TRY_ASSIGN(scanned, log_->scan(manifest.log));
         KVILT_TRY_ASSIGN(settled, log_->finish_recovery(scanned));
         KVILT_TRY(copy());
+        KVILT_TRY(verify_source()); // the cleaner frees no damaged segment, so damage that was copied is still there
         manifest.formats = empty_copy().formats; // the first deadline may have come meanwhile, and adds a format
         KVILT_TRY(log_->seal());
         manifest.log.unlisted_from = log_->next_number();
@@ -74,6 +76,12 @@ public:
     }
 
 private:
+    Result<void> verify_source() {
+        const typename State<P>::SegmentPin pin(state_);
+        for (const SegmentNumber number : state_.log->segments()) KVILT_TRY(state_.log->verify_frames({number, 0}));
+        return {};
+    }
+
     // The maintainer lock guards the manifest: the maintainer edits it when it frees segments.
     ManifestState empty_copy() const {
         const std::lock_guard lock(state_.maintainer);

@@ -42,15 +42,28 @@ public:
         return clean_and_make_room(body_bytes, grows);
     }
 
-    // Scans at least `bytes` of the oldest segments, but never the active one.
+    // Scans at least `bytes` of the oldest segments, but never the active one. A copy gets a new checksum, and a record
+    // that seems dead may be a live one with a damaged key, so every frame is verified first. A check holds for this
+    // call only, because the next call may come days later. The call therefore scans all that it has verified.
     Result<void> step(std::size_t bytes) {
         std::size_t scanned = 0;
-        while (scanned < bytes) {
+        for (std::uint32_t verified_end = 0; scanned < bytes || cursor_.offset < verified_end;) {
             if (cursor_.number == 0 && !choose_victim()) return {};
+            if constexpr (P::durable) {
+                if (cursor_.offset >= verified_end) {
+                    KVILT_TRY_ASSIGN(end, verify_ahead(bytes - scanned));
+                    verified_end = end;
+                }
+            }
             // Many small frames fill a segment better than a few large ones.
-            KVILT_TRY_ASSIGN(count, scan_slice(device_full_ ? 1 : bytes - scanned));
+            const std::size_t wanted = device_full_ || scanned >= bytes ? 1 : bytes - scanned;
+            KVILT_TRY_ASSIGN(count, scan_slice(wanted, verified_end));
             scanned += count;
-            if (count == 0) finish_victim();
+            if (count != 0) continue;
+            if constexpr (P::durable) // a walk also ends at a length that has changed since the check
+                if (cursor_.offset < verified_end) KVILT_TRY(verify_ahead(verified_end - cursor_.offset));
+            finish_victim();
+            verified_end = 0;
         }
         return {};
     }
@@ -322,16 +335,27 @@ private:
         }
     }
 
+    // Verifies the frames with the next `bytes` of the victim, and returns where they end. After an error the cursor
+    // may be inside a frame; then this starts where the previous check did.
+    Result<std::uint32_t> verify_ahead(std::size_t bytes) {
+        constexpr std::size_t bytes_max = 64_KiB; // stays in the processor's cache until it is scanned
+        if (cursor_.offset == cursor_.frame_end) verified_from_ = cursor_.offset;
+        auto end =
+            state_.log->verify_frames({cursor_.number, verified_from_}, cursor_.offset + std::min(bytes, bytes_max));
+        if (!end) return state_.health.note_if_damage(std::move(end).error());
+        return end;
+    }
+
     // Scans `bytes` of the victim, or less if a slice is full, and copies the live records. Returns the bytes scanned,
     // 0 at the end of the segment. If copying fails, the next call scans the same records again, so that none is lost.
-    Result<std::size_t> scan_slice(std::size_t bytes) {
+    Result<std::size_t> scan_slice(std::size_t bytes, std::uint32_t verified_end) {
         LogCursor cursor = cursor_;
         std::array<LogRecord*, slice_records> moves;
         std::size_t move_count = 0;
         std::size_t move_bytes = 0;
         std::size_t seen = 0;
         std::size_t fetched = 0;
-        while (seen < bytes && move_count < slice_records) {
+        while (seen < bytes && move_count < slice_records && (!P::durable || cursor.offset < verified_end)) {
             if (fetched == 0) fetched = prefetch_next(cursor);
             --fetched;
             LogRecord* record = state_.log->next(cursor);
@@ -417,8 +441,9 @@ private:
     VersionChains<P>& chains_;
     CleaningSizes<P> sizes_{state_};
     [[no_unique_address]] RangeSweeper<P> sweeper_{state_, chains_};
-    std::size_t appended_bytes_ = 0; // since the last comparison with sizes_.limit()
-    LogCursor cursor_{};             // in the victim; number 0: no victim
+    std::size_t appended_bytes_ = 0;  // since the last comparison with sizes_.limit()
+    LogCursor cursor_{};              // in the victim; number 0: no victim
+    std::uint32_t verified_from_ = 0; // the start of a frame at or before cursor_
     CleaningOrder order_{};
     SegmentNumber last_begun_ = 0; // the segment that the last rotate() began
     std::vector<SegmentNumber> scanned_{};

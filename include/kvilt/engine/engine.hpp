@@ -180,7 +180,7 @@ public:
     Result<void> flush()
         requires P::tables
     {
-        KVILT_TRY(state_->health.check_writable());
+        KVILT_TRY(state_->health.check_no_failure());
         {
             const std::lock_guard lock(state_->maintainer);
             KVILT_TRY(flush_under_lock());
@@ -247,15 +247,19 @@ public:
     std::shared_ptr<void>& collections_in_use() noexcept { return state_->collections_in_use; }
 
     // After a failed write or sync: writes to new files what may not be durable. Then the store accepts writes again.
+    // After damage it does so only if verify() finds none any more.
     Result<void> resume()
         requires P::on_disk
     {
         if (state_->options.read_only) return state_->health.check_writable();
-        const std::lock_guard lock(state_->maintainer);
-        if (state_->health.healthy()) return {};
-        KVILT_TRY(state_->check_present());
-        KVILT_TRY(rewrite_log());
-        state_->health.heal(); // last, because nothing may be appended to the old log
+        if (const std::lock_guard lock(state_->maintainer); !state_->health.check_no_failure()) {
+            KVILT_TRY(state_->check_present());
+            KVILT_TRY(rewrite_log());
+            state_->health.clear_failure(); // last, because nothing may be appended to the old log
+        }
+        if (state_->health.check_no_damage()) return {};
+        KVILT_TRY(verify());
+        state_->health.clear_damage();
         return {};
     }
 
@@ -263,8 +267,9 @@ public:
     Result<void> close() {
         maintenance_.stop();
         if (state_->options.read_only) return {};
-        KVILT_TRY(state_->health.check_writable());
+        KVILT_TRY(state_->health.check_no_failure());
         KVILT_TRY(seal_on_close());
+        KVILT_TRY(state_->health.check_no_damage());
         return state_->check_present();
     }
 

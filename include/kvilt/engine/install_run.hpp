@@ -100,9 +100,10 @@ private:
         KVILT_TRY(state_.log->end_segment());
         TableEdit edit;
         if (memtable_->index.count() != 0) {
-            FlushSource<P> source(*memtable_);
-            KVILT_TRY_ASSIGN(flushed, state_.tables->flush(source, state_.snapshots.list()));
-            edit = std::move(flushed);
+            FlushSource<P> source(state_, *memtable_);
+            auto flushed = state_.tables->flush(source, state_.snapshots.list());
+            if (!flushed) return state_.health.note_if_damage(std::move(flushed).error());
+            edit = std::move(*flushed);
         }
         run_.release_to(edit);
         const std::uint64_t bytes = edit.bytes_written();

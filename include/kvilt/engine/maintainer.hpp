@@ -30,8 +30,8 @@ inline std::size_t most_runs_in_a_level(const std::vector<TableFile>& files) {
     return most;
 }
 
-// The caller holds the maintainer lock but not the writer lock. A failed call changes nothing and may be repeated; only
-// a failed manifest edit makes the store read-only.
+// The caller holds the maintainer lock but not the writer lock. A failed call changes nothing and may be repeated. Only
+// a failed manifest edit and damaged input make the store read-only.
 template <class P>
     requires P::tables
 class Maintainer {
@@ -59,14 +59,14 @@ public:
             flushing_ = oldest_frozen();
             // Has parts of batches over shards: tables are durable, so the other parts must be durable first.
             if (flushing_->has_parts && state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
-            flush_ = state_.tables->plan_flush(FlushSource<P>(*flushing_), state_.snapshots.list(),
+            flush_ = state_.tables->plan_flush(FlushSource<P>(state_, *flushing_), state_.snapshots.list(),
                                                erased_ranges_.hiding_until(flushing_->highest));
         }
         auto flush = std::move(flush_); // if it fails or throws, it is destroyed and removes its files
         auto done = flush->step(bytes);
         if constexpr (requires { state_.log->drop_history(); })
             if (!done && done.error() == Errc::full && state_.log->drop_history()) return false; // there is room now
-        if (!done) return done;
+        if (!done) return state_.health.note_if_damage(std::move(done).error());
         if (!*done) {
             flush_ = std::move(flush);
             return false;
@@ -100,8 +100,9 @@ public:
         if (!job_) return false;
         [[maybe_unused]] TaskTimer<P> timer(state_, Task::compaction);
         auto job = std::move(job_); // as in flush_slice
-        KVILT_TRY_ASSIGN(done, job->step(bytes));
-        if (!done) {
+        auto done = job->step(bytes);
+        if (!done) return compaction_failed(std::move(done).error());
+        if (!*done) {
             job_ = std::move(job);
             return true;
         }
@@ -191,6 +192,15 @@ private:
 
     bool compaction_overdue() const {
         return most_runs_in_a_level(state_.disk.manifest->state().tables) > 12; // where LevelDB stops writes
+    }
+
+    // An unreadable sector stops compaction just as a bad checksum does, but its error may also be transient. So it
+    // counts as damage only once the runs have piled up. A full device stops writes by itself.
+    [[gnu::cold]] std::unexpected<Error> compaction_failed(Error error) {
+        constexpr std::uint64_t debt_memtables_max = 16;
+        const std::uint64_t debt = state_.tables->debt_bytes(current()) / state_.options.memtable.bytes_max;
+        if (error != Errc::full && debt >= debt_memtables_max) state_.health.note_damage(error);
+        return state_.health.note_if_damage(std::move(error));
     }
 
     // The runs have changed: reads of the former ones no longer count.

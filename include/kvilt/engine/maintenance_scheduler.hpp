@@ -278,8 +278,10 @@ private:
                 if (writer_.may_freeze()) KVILT_TRY(writer_.freeze());
             }
             if (maintainer_.flush_due()) {
-                KVILT_TRY(maintainer_.flush_slice(bytes));
-                return true;
+                KVILT_TRY_ASSIGN(flushed, maintainer_.flush_slice(bytes));
+                // Without a worker, a small memtable may be full again by every slice, and compaction would starve.
+                constexpr std::uint64_t debt_max = 8;
+                if (has_worker || !flushed || maintainer_.flush_due() || debt_in_memtables() < debt_max) return true;
             }
             if (stopping_.load()) return false; // closing does not wait for a compaction, which is planned again later
             return maintainer_.compact_slice(bytes);
@@ -379,7 +381,7 @@ private:
     // The timer's task. The worker cannot do it, because a compaction may keep it busy for long.
     void sync_now() {
         const std::lock_guard lock(state_.syncer);
-        if (!state_.health.healthy() || state_.log->synced() == state_.log->end()) return;
+        if (state_.log->synced() == state_.log->end() || !state_.health.check_no_failure()) return;
         (void)state_.sync_log(); // a failure makes the store read-only, and each write reports it
     }
 

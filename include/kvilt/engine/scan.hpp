@@ -9,6 +9,7 @@
 #include <kvilt/engine/state.hpp>
 
 #include <algorithm>
+#include <array>
 #include <mutex>
 #include <new>
 #include <string>
@@ -80,6 +81,31 @@ public:
     Bytes value() const noexcept { return reverse_ ? Bytes(value_) : record_->cell.value; }
     Cell cell() const noexcept { return {Kind::put, reverse_ ? Bytes(stamp_) : record_->cell.stamp, value()}; }
     Result<void> status() const { return merge_.status(); }
+
+    // The WAL frames and blocks that a scan has verified last. Neighbouring keys mostly share them.
+    struct Verified {
+        std::array<Bytes, 8> extents{};
+        std::size_t count = 0;
+    };
+
+    // Verifies the checksum over the current pair. A scan does not do that for the WAL, nor for a mapped block that was
+    // read before. Call it before the pair is stored elsewhere under a new checksum. Costs one checksum of the pair's
+    // frame or block, unless that is in `verified`.
+    Result<void> verify_current(Verified& verified) const {
+        // In the WAL, the stamp follows the header directly, so no damaged length moves it into another frame.
+        const char* const address = (reverse_ ? reverse_source_ : record_->cell.stamp.data()) - 1;
+        for (const Bytes known : verified.extents)
+            if (reinterpret_cast<std::uintptr_t>(address) - reinterpret_cast<std::uintptr_t>(known.data()) <
+                known.size())
+                return {};
+        Result<Bytes> extent;
+        if constexpr (P::durable) extent = state_->log->verify_at(address);
+        if constexpr (P::tables)
+            if (extent && extent->empty()) extent = state_->tables->verify_at(*view_->tables, address);
+        if (!extent) return std::unexpected(std::move(extent).error());
+        if (!extent->empty()) verified.extents[verified.count++ % verified.extents.size()] = *extent;
+        return {};
+    }
 
 private:
     using Ranges = EmptyRanges<typename P::Threads, typename SnapshotsOf<P>::type>;
@@ -319,6 +345,7 @@ private:
                     live = shows(record.cell);
                     live = live && !is_erased(record);
                     if (live) value_ = record.cell.value;
+                    reverse_source_ = record.cell.stamp.data();
                     if (live && (P::Conflict::stamp_bytes != 0 || P::expires)) stamp_ = record.cell.stamp;
                 }
                 merge_.previous();
@@ -391,6 +418,7 @@ private:
     Held key_{};
     Held value_{};
     Held stamp_{};
+    const char* reverse_source_ = nullptr; // where the stamp of value_ was; only its address is used
     std::string bound_{};  // from the start of the present row of erased keys up to here, all are erased
     bool skipped_ = false; // in the present row
     bool explored_ = false;

@@ -36,7 +36,7 @@ struct Stats {
     std::uint64_t recovery_bytes_cut = 0; // torn tail that the last opening dropped
     std::uint64_t shards = 1;
     bool writable = true;
-    std::string last_error{}; // of background work; empty if the last piece succeeded
+    std::string last_error{}; // of background work; empty if the last piece succeeded and none has met damage
 
     std::uint64_t disk_bytes() const noexcept { return log_disk_bytes + table_bytes; }
     std::uint64_t memory_bytes() const noexcept { return memtable_bytes + log_bytes + snapshot_bytes + cache_bytes; }
@@ -157,6 +157,7 @@ Stats stats_of(State<P>& state, const std::optional<Error>& last_error) {
     stats.recovery_bytes_cut = state.counters.bytes_cut.load();
     stats.writable = state.health.healthy();
     if (last_error) stats.last_error = last_error->message();
+    if (const auto damage = state.health.check_no_damage(); !damage) stats.last_error = damage.error().message();
     return stats;
 }
 

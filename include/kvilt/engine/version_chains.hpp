@@ -23,6 +23,8 @@ public:
     // check eight versions, and about one call in n / 8 checks all of them. So a list is at most a few times longer
     // than necessary, and the mean cost of a call does not depend on its length.
     void prune(LogRecord& newest) noexcept {
+        if constexpr (!P::tables) // there is no older version, so a link can only be damage, which no checksum covers
+            if (state_.copies.bytes() == 0 && left_in_log_ == 0) return newest.set_older(nullptr);
         const std::size_t snapshots = state_.snapshots.count();
         const Sequence oldest = state_.snapshots.oldest();
         LogRecord* newer = &newest;

@@ -153,6 +153,7 @@ struct LogCursor {
 // std::size_t used_bytes(SegmentNumber) const, capacity_bytes(SegmentNumber) const
 // void for_each(SegmentNumber, visit) const             calls visit(LogRecord&) for each record, in order
 // LogRecord* next(LogCursor&) const                     the same one by one; null after the last record
+//     Neither verifies checksums. Both stop early at a damaged length, so that they never leave the segment.
 // void limit_segment_bytes(std::size_t)                 for later segments, unless a body needs more
 // void free(SegmentNumber)
 //     Allows the log to reuse or delete the segment. The manifest edit that frees it must be durable, and no reader
@@ -163,6 +164,14 @@ struct LogCursor {
 // std::size_t memory_bytes() const                      of all segments, including spare ones
 // std::size_t disk_bytes() const
 // Result<std::uint64_t> verify() const                  checks every frame; returns the bytes checked
+//
+// For any thread that writes records elsewhere, while it keeps their segment from being freed. Both verify the bytes
+// in memory, which are the ones that it copies, and return Errc::corruption.                                  (files)
+// Bytes contents(SegmentNumber) const                   the file header and all frames
+// Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = all) const
+//     Verifies the frames that begin from `from` up to the offset `until`, at least one. Returns where they end.
+// Result<Bytes> verify_at(const char* address) const
+//     Verifies the frame that contains the address and returns its records; they are empty if no segment contains it.
 //
 // A policy has a constant `survives_process`: whether a commit survives if the process is killed. It provides
 // `durable` if it has files. Laws: laws/log.hpp. Models: None, Mapped, Written, Buffered.

@@ -106,13 +106,14 @@ private:
         if (segment == nullptr)
             return failure(Errc::corruption, "scan log",
                            context_.directory + ": segment " + std::to_string(sealed.number) +
-                               ", which the manifest lists, is in no file: it was removed or its header is damaged");
+                               ", which the manifest lists, is in no file: it was removed or its header is damaged" +
+                               damage_cure);
         const FrameRun run = frames_from_start(segment->span().substr(0, sealed.end), context_.identity, sealed.number);
         if (run.end != sealed.end)
             return failure(Errc::corruption, "scan log",
                            segment->path + " at offset " + std::to_string(run.end) +
                                ": no valid frame, but the manifest lists the segment as complete up to offset " +
-                               std::to_string(sealed.end));
+                               std::to_string(sealed.end) + damage_cure);
         return {};
     }
 
@@ -201,8 +202,8 @@ private:
                     where = file->path + " at offset 0: the header is damaged";
         return failure(Errc::corruption, "scan log",
                        where + ", and everything up to offset " + std::to_string(synced_.offset) + " of segment " +
-                           std::to_string(synced_.number) +
-                           " had been synced: this is damage, not a torn tail; restore the directory from a copy");
+                           std::to_string(synced_.number) + " had been synced: this is damage, not a torn tail" +
+                           damage_cure);
     }
 
     const LogContext& context_;

@@ -4,6 +4,7 @@
 
 #include <kvilt/log/prefault.hpp>
 #include <kvilt/log/segment_file_pool.hpp>
+#include <kvilt/log/verify_frames.hpp>
 
 #include <cassert>
 #include <mutex>
@@ -271,11 +272,15 @@ public:
         const std::uint32_t end = segment->end.load(std::memory_order_acquire);
         if (cursor.offset == 0) cursor.offset = cursor.frame_end = FileHeader::bytes;
         while (cursor.offset == cursor.frame_end) {
-            if (cursor.offset >= end) return nullptr;
-            cursor.frame_end = static_cast<std::uint32_t>(segment->known_frame(cursor.offset).end());
+            if (cursor.offset + Frame::header_bytes > end) return nullptr;
+            const std::size_t frame_end = segment->known_frame(cursor.offset).end();
+            if (frame_end > end) return nullptr;
+            cursor.frame_end = static_cast<std::uint32_t>(frame_end);
             cursor.offset += static_cast<std::uint32_t>(Frame::header_bytes);
         }
         auto* record = reinterpret_cast<LogRecord*>(segment->memory.data() + cursor.offset);
+        const std::size_t left = cursor.frame_end - cursor.offset;
+        if (left < LogRecord::header_bytes || left < record->bytes()) return nullptr;
         cursor.offset += static_cast<std::uint32_t>(record->bytes());
         return record;
     }
@@ -302,19 +307,42 @@ public:
         return bytes;
     }
 
-    // Checks the bytes in the files, even if there is another copy in memory. Nothing may be freed meanwhile.
+    // Checks the bytes in the files, and the copy in memory if there is one. Nothing may be freed meanwhile.
     Result<std::uint64_t> verify() const {
         std::uint64_t bytes = 0;
         for (const Segment* segment = find_from(0); segment != nullptr; segment = find_from(segment->number + 1)) {
             KVILT_TRY_ASSIGN(stored, segment->stored(*context().environment.files));
+            if (Memory::appends) KVILT_TRY(verify_frames({segment->number, 0}));
             if (stored.bytes.empty()) continue; // nothing was written to it yet
             const FrameRun run = frames_from_start(stored.bytes, context().identity, segment->number);
             if (!FileHeader::read(stored.bytes, "log") || run.end != stored.bytes.size())
-                return failure(Errc::corruption, "verify log",
-                               segment->path + " at offset " + std::to_string(run.end) + ": no valid frame");
+                return damaged_frame(segment->path, run.end);
             bytes += run.end;
         }
         return bytes;
+    }
+
+    Bytes contents(SegmentNumber number) const noexcept {
+        const Segment* segment = find(number);
+        return segment == nullptr ? Bytes() : segment->span().substr(0, segment->end.load(std::memory_order_acquire));
+    }
+
+    Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = ~std::size_t{0}) const {
+        const Segment* segment = find(from.number);
+        if (segment == nullptr) return from.offset;
+        return detail::verify_frames(contents(from.number), context().identity, from, until, segment->path);
+    }
+
+    Result<Bytes> verify_at(const char* address) const {
+        const Segment* segment = nullptr;
+        {
+            const std::lock_guard lock(mutex_);
+            segment = segments_.find_address(address);
+        }
+        if (segment == nullptr) return Bytes();
+        const Bytes bytes = segment->span().substr(0, segment->end.load(std::memory_order_acquire));
+        const auto offset = static_cast<std::uint32_t>(address - bytes.data());
+        return verify_frame_around(bytes, context().identity, {segment->number, offset}, segment->path);
     }
 
 protected: // for WithHistory

@@ -6,6 +6,7 @@
 #include <kvilt/table/concept.hpp>
 #include <kvilt/table/reader.hpp>
 #include <kvilt/table/retention.hpp>
+#include <kvilt/table/verify_checksums.hpp>
 #include <kvilt/table/version.hpp>
 
 #include <algorithm>
@@ -78,10 +79,9 @@ public:
         for (const std::uint64_t number : leftovers_) {
             KVILT_TRY_ASSIGN(highest, highest_sequence_in(number));
             if (highest > newest)
-                return failure(
-                    Errc::corruption, "open tables",
-                    path(number) + " has records that are in no table of the manifest and not in the log: " +
-                        "the manifest is damaged, or was replaced by an older one; restore the directory from a copy");
+                return failure(Errc::corruption, "open tables",
+                               path(number) + " has records that are in no table of the manifest and not in the log: " +
+                                   "the manifest is damaged, or was replaced by an older one" + damage_cure);
         }
         return {};
     }
@@ -116,7 +116,7 @@ public:
         auto reader = Reader::open(context_, file, cache_);
         if (!reader && reader.error() == Errc::not_found)
             return failure(Errc::corruption, "open table",
-                           path(file.number) + " is missing, but the manifest lists it: restore it from a copy");
+                           path(file.number) + " is missing, but the manifest lists it" + damage_cure);
         return reader;
     }
 
@@ -132,7 +132,17 @@ public:
         const auto linked = files().link(from, to);
         if (linked) return {};
         if (linked.error() == Errc::exists) return linked;
-        return copy(from, to);
+        KVILT_TRY(copy(from, to));
+        return verify_copy(number, to);
+    }
+
+    Result<void> verify_copy(std::uint64_t number, const std::string& copy_path) const {
+        KVILT_TRY_ASSIGN(copied, files().open(copy_path, OpenMode::read));
+        auto verified = table_file::verify_checksums(*copied, copy_path);
+        if (verified) return {};
+        KVILT_TRY_ASSIGN(original, open_to_copy(number));
+        KVILT_TRY(table_file::verify_checksums(*original, path(number)));
+        return verified;
     }
 
     Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number) const {

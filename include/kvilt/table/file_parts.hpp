@@ -7,8 +7,9 @@
 
 namespace kvilt::reads {
 
-// Whether blocks that a cursor reads go into the cache. A compaction bypasses it, because it reads each block only
-// once.
+/// How a cursor gets its blocks. Whoever writes the records to another file must use `bypass`: it leaves the block
+/// cache as it is, and yields only private copies of blocks that were verified after they were copied. With `fill`,
+/// a mapped block is verified at its first read only.
 enum class CacheUse : std::uint8_t { fill, bypass };
 
 } // namespace kvilt::reads
@@ -22,10 +23,10 @@ struct FileParts {
 
     std::unexpected<Error> damaged(std::uint64_t offset, const char* why) const {
         return failure(Errc::corruption, "read table",
-                       path + ": at offset " + std::to_string(offset) + ": " + why + cure);
+                       path + ": at offset " + std::to_string(offset) + ": " + why + damage_cure);
     }
     std::unexpected<Error> damaged(const char* why) const {
-        return failure(Errc::corruption, "read table", path + ": " + why + cure);
+        return failure(Errc::corruption, "read table", path + ": " + why + damage_cure);
     }
 
     // Checks a stored block, except its body.
@@ -64,19 +65,34 @@ struct FileParts {
     Result<Bytes> load(const TableFile& file, Blocks& blocks) {
         const std::uint64_t from = footer.data_bytes / filter_alignment * filter_alignment;
         KVILT_TRY_ASSIGN(tail, blocks.tail(path, from));
+        KVILT_TRY(check_sections(tail, from));
+        KVILT_TRY(check_properties(tail.substr(footer.properties_offset() - from, footer.properties_bytes), file));
+        return tail.substr(footer.filter_offset() - from, footer.filter_bytes);
+    }
+
+    // Verifies the checksums of filter, index and properties, and opens the index. `tail` is the file from `from` on.
+    Result<void> check_sections(Bytes tail, std::uint64_t from) {
         const auto part = [&](std::uint64_t offset, std::uint64_t length) {
             return tail.substr(offset - from, length);
         };
-        const Bytes filter_bytes = part(footer.filter_offset(), footer.filter_bytes);
-        KVILT_TRY(check_sections(part(footer.data_bytes, footer.filter_offset() - footer.data_bytes), filter_bytes,
-                                 part(footer.index_offset(), footer.index_bytes),
-                                 part(footer.properties_offset(), footer.properties_bytes), file));
-        return filter_bytes;
+        const auto matches = [&](std::uint64_t offset, std::uint64_t length, std::uint64_t checksum) {
+            return checksum64(part(offset, length), footer.seed(offset)) == checksum;
+        };
+        if (!zeros(part(footer.data_bytes, footer.filter_offset() - footer.data_bytes)))
+            return damaged("padding before its filter is not zero");
+        if (!matches(footer.filter_offset(), footer.filter_bytes, footer.filter_checksum))
+            return damaged(footer.filter_offset(), "the checksum of its filter does not match");
+        if (!matches(footer.index_offset(), footer.index_bytes, footer.index_checksum))
+            return damaged(footer.index_offset(), "the checksum of its index does not match");
+        if (!matches(footer.properties_offset(), footer.properties_bytes, footer.properties_checksum))
+            return damaged(footer.properties_offset(), "the checksum of its properties does not match");
+        if (const char* why = index.open(part(footer.index_offset(), footer.index_bytes), footer.data_bytes,
+                                         footer.compression != compression::Kind::none))
+            return damaged(footer.index_offset(), why);
+        return {};
     }
 
 private:
-    static constexpr const char* cure = "; restore the file from a copy";
-
     Result<void> check_footer(const TableContext& context, const TableFile& file, bool readable) const {
         const auto refuse = [&](std::string why) {
             return failure(Errc::incompatible, "open table", path + ": " + std::move(why));
@@ -92,17 +108,7 @@ private:
         return {};
     }
 
-    Result<void> check_sections(Bytes padding, Bytes filter, Bytes index_bytes, Bytes properties_bytes,
-                                const TableFile& file) {
-        if (!zeros(padding)) return damaged("padding before its filter is not zero");
-        if (checksum64(filter, footer.seed(footer.filter_offset())) != footer.filter_checksum)
-            return damaged(footer.filter_offset(), "the checksum of its filter does not match");
-        if (checksum64(index_bytes, footer.seed(footer.index_offset())) != footer.index_checksum)
-            return damaged(footer.index_offset(), "the checksum of its index does not match");
-        if (checksum64(properties_bytes, footer.seed(footer.properties_offset())) != footer.properties_checksum)
-            return damaged(footer.properties_offset(), "the checksum of its properties does not match");
-        if (const char* why = index.open(index_bytes, footer.data_bytes, footer.compression != compression::Kind::none))
-            return damaged(footer.index_offset(), why);
+    Result<void> check_properties(Bytes properties_bytes, const TableFile& file) const {
         const auto properties = Properties::decode(properties_bytes);
         if (!properties) return damaged(footer.properties_offset(), "its properties are malformed");
         TableFile stored = properties->table_file(file.number, file.bytes);

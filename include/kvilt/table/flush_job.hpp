@@ -29,9 +29,12 @@ public:
             if (spent >= bytes_budget) return false;
             const Record record = source_.record();
             spent += LogRecord::bytes_for(record);
-            KVILT_TRY(writer_.add(record));
+            if (auto added = writer_.add(record); !added) {
+                if (added.error() == Errc::invalid_argument) KVILT_TRY(source_status()); // damage reorders keys
+                return std::unexpected(std::move(added).error());
+            }
         }
-        if constexpr (requires { source_.status(); }) KVILT_TRY(source_.status());
+        KVILT_TRY(source_status());
         KVILT_TRY(writer_.finish_file());
         KVILT_TRY(directory_->sync());
         writer_.release_to(edit_);
@@ -42,6 +45,11 @@ public:
     TableEdit edit() const { return edit_; }
 
 private:
+    Result<void> source_status() const {
+        if constexpr (requires { source_.status(); }) return source_.status();
+        return {};
+    }
+
     TableDirectory* directory_;
     Source source_;
     RunWriter<TableDirectory> writer_;

@@ -112,6 +112,30 @@ public:
     // Reads the whole file again, past the cache, and checks every byte and the order of all entries. Returns the
     // file's size.
     Result<std::uint64_t> verify() const {
+        auto verified = verify_file();
+        if constexpr (checked_once)
+            if (!verified && loaded_.load(std::memory_order_acquire)) blocks_.forget_checks();
+        return verified;
+    }
+
+    // See Tables::verify_at().
+    Result<Bytes> verify_at(const char* address) const
+        requires checked_once
+    {
+        if (!loaded_.load(std::memory_order_acquire)) return Bytes();
+        return blocks_.verify_at(parts_, address);
+    }
+
+    // Makes the destructor delete the file from disk.
+    void mark_obsolete() noexcept { obsolete_.store(true, std::memory_order_release); }
+
+private:
+    static constexpr std::size_t verify_ahead = 256; // blocks that verify() reads from the device at once
+
+    TableReader(const TableContext& context, const TableFile& file, std::shared_ptr<Cache> cache)
+        : context_(context), file_(file), blocks_(std::move(cache)) {}
+
+    Result<std::uint64_t> verify_file() const {
         Blocks blocks{std::shared_ptr<Cache>()};
         table_file::FileParts parts;
         KVILT_TRY(parts.open(context_, file_, compression::reads<Compression>, blocks));
@@ -135,15 +159,6 @@ public:
             return parts.damaged("it has more or fewer entries than its properties say");
         return file_.bytes;
     }
-
-    // Makes the destructor delete the file from disk.
-    void mark_obsolete() noexcept { obsolete_.store(true, std::memory_order_release); }
-
-private:
-    static constexpr std::size_t verify_ahead = 256; // blocks that verify() reads from the device at once
-
-    TableReader(const TableContext& context, const TableFile& file, std::shared_ptr<Cache> cache)
-        : context_(context), file_(file), blocks_(std::move(cache)) {}
 
     [[gnu::noinline]] Result<void> load_now() const {
         const std::lock_guard lock(loading_);

@@ -4,6 +4,8 @@
 #include <kvilt/core/prefetch.hpp>
 #include <kvilt/table/reader.hpp>
 
+#include <vector>
+
 namespace kvilt {
 
 // Reads all versions of all keys, by ascending key and descending sequence. Keeps its block in memory. After an error
@@ -144,9 +146,15 @@ private:
         return false;
     }
 
+    [[gnu::always_inline]] Result<BlockView> read_block(std::size_t number) {
+        if constexpr (checked_once)
+            if (use_ == reads::CacheUse::bypass) return reader_->blocks_.copy(reader_->parts_, number, copy_);
+        return reader_->blocks_.block(reader_->parts_, number, pin_, use_);
+    }
+
     bool open_block(std::size_t number) {
         status_ = {};
-        auto block = reader_->blocks_.block(reader_->parts_, number, pin_, use_);
+        auto block = read_block(number);
         if (block) {
             block_ = *block;
             prefetch_distance_ = prefetch_distance_of(block_);
@@ -188,6 +196,7 @@ private:
     const TableReader* reader_;
     reads::CacheUse use_;
     Pin pin_{};
+    std::vector<char> copy_{}; // of a mapped block, for CacheUse::bypass
     BlockView block_{};
     std::ptrdiff_t prefetch_distance_ = 0;
     std::size_t number_ = 0;

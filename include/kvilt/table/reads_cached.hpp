@@ -94,7 +94,8 @@ private:
 
     Result<void> read(const std::string& path, std::uint64_t offset, char* to, std::size_t bytes) const {
         KVILT_TRY_ASSIGN(got, file_->read_at(offset, to, bytes));
-        if (got != bytes) return failure(Errc::corruption, "read table", path + ": was cut short while it was open");
+        if (got != bytes)
+            return failure(Errc::corruption, "read table", path + ": was cut short while it was open" + damage_cure);
         return {};
     }
 

@@ -6,14 +6,15 @@
 
 #include <atomic>
 #include <memory>
+#include <vector>
 
 namespace kvilt::table_file {
 
-// A set of bits that can be set but not cleared; thread-safe.
+// A set of bits; thread-safe.
 class AtomicBits {
 public:
     AtomicBits() = default;
-    explicit AtomicBits(std::size_t count) : words_(new std::atomic<std::uint64_t>[count / 64 + 1]()) {}
+    explicit AtomicBits(std::size_t count) : count_(count / 64 + 1), words_(new std::atomic<std::uint64_t>[count_]()) {}
 
     bool test(std::size_t bit) const noexcept {
         return (words_[bit / 64].load(std::memory_order_relaxed) >> bit % 64 & 1) != 0;
@@ -21,8 +22,12 @@ public:
     void set(std::size_t bit) const noexcept {
         words_[bit / 64].fetch_or(std::uint64_t{1} << bit % 64, std::memory_order_relaxed);
     }
+    void clear() const noexcept {
+        for (std::size_t word = 0; word < count_; ++word) words_[word].store(0, std::memory_order_relaxed);
+    }
 
 private:
+    std::size_t count_ = 0; // of words
     std::unique_ptr<std::atomic<std::uint64_t>[]> words_;
 };
 
@@ -64,6 +69,30 @@ public:
     Result<BlockView> block(const FileParts& parts, std::size_t block, Pin&, reads::CacheUse = {}) const {
         if (!checked_blocks_.test(block)) KVILT_TRY(check(parts, block));
         return view(parts, block);
+    }
+
+    // Copies the block to `buffer` and verifies the copy, which no later change of the file can reach.
+    Result<BlockView> copy(const FileParts& parts, std::size_t block, std::vector<char>& buffer) const {
+        KVILT_TRY_ASSIGN(mapped, stored(parts, block));
+        buffer.assign(mapped.begin(), mapped.end());
+        return checked_view(parts, block, {buffer.data(), buffer.size()});
+    }
+
+    // Verifies the block that contains `address` and returns its bytes. They are empty if the address is in no block.
+    Result<Bytes> verify_at(const FileParts& parts, const char* address) const {
+        const std::uint64_t offset =
+            reinterpret_cast<std::uintptr_t>(address) - reinterpret_cast<std::uintptr_t>(data_);
+        if (offset >= parts.footer.data_bytes) return Bytes();
+        const std::size_t block = parts.index.block_at(offset);
+        KVILT_TRY(check(parts, block));
+        return stored(parts, block);
+    }
+
+    // Makes the next read of each block verify it again. Called when the file is found damaged, so that reads do not
+    // return bytes that are known to be wrong.
+    void forget_checks() const noexcept {
+        checked_blocks_.clear();
+        checked_pages_.clear();
     }
 
     // Checks blocks from `first` on, `bytes` bytes or a little more, and returns the next one to check. If the blocks
@@ -133,14 +162,33 @@ private:
                 place.skip};
     }
 
-    Result<void> check(const FileParts& parts, std::size_t block) const {
+    // The index is mapped as well, so it may have changed since it was verified.
+    Result<Bytes> stored(const FileParts& parts, std::size_t block) const {
         const std::uint64_t offset = parts.index.place(block).offset;
-        const Bytes stored(data_ + offset, parts.index.end(block) - offset);
-        for (std::size_t at = 0; at < std::min(stored.size(), page_bytes); at += cache_line_bytes)
-            prefetch_line(stored.data() + stored.size() - 1 - at); // from the end, because the trailer is read first
-        KVILT_TRY(parts.check_stored(block, stored));
-        if (const char* why = view(parts, block).body_defect()) return parts.damaged(offset, why);
+        const std::uint64_t end = parts.index.end(block);
+        if (end > parts.footer.data_bytes || end < offset + BlockTrailer::stored_bytes_min)
+            return parts.damaged(parts.footer.index_offset(), "its index has changed");
+        return Bytes(data_ + offset, end - offset);
+    }
+
+    Result<BlockView> checked_view(const FileParts& parts, std::size_t block, Bytes bytes) const {
+        auto trailer = parts.check_stored(block, bytes);
+        if (!trailer) {
+            forget_checks();
+            return std::unexpected(std::move(trailer).error());
+        }
+        const BlockView view(bytes.substr(0, bytes.size() - BlockTrailer::bytes), trailer->count, trailer->skip);
+        if (checked_blocks_.test(block)) return view; // the checksum proves that the body is still the same
+        if (const char* why = view.body_defect()) return parts.damaged(parts.index.place(block).offset, why);
         checked_blocks_.set(block);
+        return view;
+    }
+
+    Result<void> check(const FileParts& parts, std::size_t block) const {
+        KVILT_TRY_ASSIGN(bytes, stored(parts, block));
+        for (std::size_t at = 0; at < std::min(bytes.size(), page_bytes); at += cache_line_bytes)
+            prefetch_line(bytes.data() + bytes.size() - 1 - at); // from the end, because the trailer is read first
+        KVILT_TRY(checked_view(parts, block, bytes));
         return {};
     }
 

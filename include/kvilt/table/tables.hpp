@@ -204,6 +204,18 @@ public:
         return true;
     }
 
+    Result<Bytes> verify_at([[maybe_unused]] const Version& version, [[maybe_unused]] const char* address) const {
+        if constexpr (Reader::checked_once) {
+            for (const auto& file : version.open_files())
+                if (auto block = file.reader->verify_at(address); !block || !block->empty()) return block;
+        }
+        return Bytes();
+    }
+
+    Result<void> verify_copy(std::uint64_t number, const std::string& path) const {
+        return directory_.verify_copy(number, path);
+    }
+
     Result<void> link(const Version& version, const std::string& directory) const {
         for (const TableFile& file : version.files()) KVILT_TRY(directory_.link(file.number, directory));
         return directory_.files().sync_directory(directory);

@@ -230,6 +230,27 @@ TEST_CASE("a flipped bit on the disk of a node is detected and repaired from the
     check_all(store, 0, 2000);
 }
 
+TEST_CASE("a rebuild does not copy a value that was damaged after its node had read it") {
+    MemoryWorld world;
+    auto store = Strict::open("ring", small<Strict>(3), world.environment()).value();
+    put_all(store, 0, 300);
+    SUBCASE("in the WAL") {}
+    SUBCASE("in an SSTable") { store.flush().value(); }
+    store.cluster().repair().value(); // reads everything
+    const auto names = world.files().list("ring/node-0").value();
+    for (const std::string& name : names)
+        if (const std::size_t at = world.contents("ring/node-0/" + name).value().find(value(177)); at != Bytes::npos)
+            world.flip("ring/node-0/" + name, at, 0x20).value();
+    store.cluster().stop(NodeId{1}).value();
+    lose_disk(world, "ring/node-1");
+    store.cluster().rebuild(NodeId{1}).value();
+    CHECK(store.cluster().scrub().value() == 1);
+    for (std::uint32_t node = 0; node < 3; ++node)
+        for (const std::string& name : std::vector(world.files().list("ring/node-" + std::to_string(node)).value()))
+            CHECK_FALSE(world.contents("ring/node-" + std::to_string(node) + "/" + name).value().contains("Value-"));
+    check_all(store, 0, 300);
+}
+
 TEST_CASE("a node that cannot read its own metadata does not start and must be rebuilt") {
     MemoryWorld world;
     auto store = open(world);

@@ -262,12 +262,13 @@ private:
     Result<void> page(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         std::string cells;
         std::uint64_t more = 0;
+        const auto add = [&](Bytes key, const Cell& cell) {
+            more = cells.size() >= request.number;
+            if (more == 0) payload::append_cell(cells, request.shard, key, cell);
+            return more == 0;
+        };
         const auto read_page = [&] {
-            return replica_store_.walk(request.shard, request.key, request.reverse, [&](Bytes key, const Cell& cell) {
-                more = cells.size() >= request.number;
-                if (more == 0) payload::append_cell(cells, request.shard, key, cell);
-                return more == 0;
-            });
+            return replica_store_.walk(request.shard, request.key, request.reverse, add, WalkFor::client);
         };
         KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_page));
         reply.payload = cells;

@@ -221,8 +221,10 @@ private:
     template <class Visit>
     Result<void> walk(Range range, Visit visit) const {
         auto scan = engine_.scan(std::move(range), std::nullopt);
-        while (scan.next())
+        for (typename engine::Scan<P>::Verified verified; scan.next();) {
+            KVILT_TRY(scan.verify_current(verified)); // the receiver gives the hint a new checksum
             if (!visit(scan.key(), unpack(scan.cell()).cell)) return {};
+        }
         return scan.status();
     }
 

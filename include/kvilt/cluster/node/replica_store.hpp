@@ -15,6 +15,9 @@
 
 namespace kvilt::cluster {
 
+// A walk for a client's scan checks only what every read checks.
+enum class WalkFor : bool { copy, client };
+
 // Every write is joined with the stored cell, under the engine's writer lock. So the newest record of a key is the join
 // of all that this node was ever told about it, and neither reads nor compaction join anything. Thread-safe under
 // threads::Many.
@@ -174,14 +177,17 @@ public:
 
     // Calls visit(key, cell) -> bool for the records of a shard until it returns false: upwards from `from`, or in
     // reverse downwards from the last key below `from` (empty: from the last key).
+    // Repair, rebuild and catch-up give the cells new checksums on other nodes, so each cell is verified first.
     template <class Visit>
-    Result<void> walk(ShardId shard, Bytes from, bool reverse, Visit visit) const {
+    Result<void> walk(ShardId shard, Bytes from, bool reverse, Visit visit, WalkFor purpose = WalkFor::copy) const {
         Range range = reverse ? range_below(shard, from) : range_from(shard, from);
         if (range.empty()) return {};
         auto scan = engine_.scan(std::move(range), std::nullopt);
         if (reverse) scan.reverse();
-        while (scan.next())
+        for (typename engine::Scan<P>::Verified verified; scan.next();) {
+            if (purpose == WalkFor::copy) KVILT_TRY(scan.verify_current(verified));
             if (!visit(StoredKey::key_of_data(scan.key()), scan.cell())) return {};
+        }
         return scan.status();
     }
 

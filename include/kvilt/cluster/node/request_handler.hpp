@@ -202,14 +202,15 @@ private:
         if (lacks_data(request)) [[unlikely]]
             return still_receives();
         std::string cells;
-        KVILT_TRY(replica_store_.walk(request.shard, request.key, request.reverse, [&](Bytes key, const Cell& cell) {
+        const auto add = [&](Bytes key, const Cell& cell) {
             if (cells.size() >= request.number) {
                 reply.number = 1;
                 return false;
             }
             payload::append_cell(cells, request.shard, key, cell);
             return true;
-        }));
+        };
+        KVILT_TRY(replica_store_.walk(request.shard, request.key, request.reverse, add, WalkFor::client));
         if (request.sync) KVILT_TRY(replica_store_.sync_before_read());
         reply.payload = cells;
         sink.reply(reply);

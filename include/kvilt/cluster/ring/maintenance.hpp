@@ -121,6 +121,7 @@ private:
         if constexpr (members_can_change<Ring>)
             if (resumed) resumed = catch_up_if_behind(cluster_);
         report_.started += resumed.has_value();
+        if (!resumed && resumed.error() == Errc::corruption && !has_lost_files(node)) return rebuild(node);
         if (resumed || !has_lost_files(node)) return resumed;
         const NodeRecord record = cluster_.node_slot(node).record();
         return refill(node, record.attempts == 0 ? 0 : now_us() - record.failing_since_us, resumed);

@@ -4,7 +4,7 @@
 
 #include <kvilt/cluster/repair/fence_operation.hpp>
 #include <kvilt/cluster/ring/cluster.hpp>
-#include <kvilt/cluster/ring/salvage.hpp>
+#include <kvilt/cluster/ring/replica_rescue.hpp>
 
 #include <functional>
 #include <memory>
@@ -204,7 +204,7 @@ private:
 
     // Copies the cells, and the hints that other nodes had no room for.
     Result<void> copy_to_successor(Node& old, Node& successor, RebuildReport& report) {
-        Salvage<Ring> cells(old, successor, pauses_);
+        ReplicaRescue<Ring> cells(old, successor, pauses_);
         KVILT_TRY(cells.run());
         report.cells_saved += cells.cells();
         auto& coordinator = successor.coordinator();
@@ -221,7 +221,7 @@ private:
         return {};
     }
 
-    Result<void> salvage(NodeId node, Node& old, bool was_running, RebuildReport& report) {
+    Result<void> rescue(NodeId node, Node& old, bool was_running, RebuildReport& report) {
         for (std::uint32_t other = 0; other < nodes(); ++other) {
             if (NodeId{other} == node) continue;
             const auto delivered = deliver_hints(old, NodeId{other}, [](const auto&) {}, pauses_);
@@ -232,7 +232,7 @@ private:
                 return delivered; // the hints may be the only copies of acknowledged writes
         }
         if (was_running && send_differences(node, old, report)) return {};
-        Salvage<Ring> cells(old, lost_, pauses_);
+        ReplicaRescue<Ring> cells(old, lost_, pauses_);
         KVILT_TRY(cells.run());
         report.cells_saved += cells.cells();
         return {};
@@ -304,7 +304,7 @@ private:
                 if (!unreadable || accepted_ == AcceptedLoss::none) return gathered;
                 Result<void> saved; // reads what it can from the damaged node, which must be rebuilt next
                 cluster_.node_slot(NodeId{other}).with([&](Node& damaged) {
-                    saved = Salvage<Ring>(damaged, member, pauses_).run();
+                    saved = ReplicaRescue<Ring>(damaged, member, pauses_).run();
                 });
                 KVILT_TRY(saved);
             }

@@ -14,13 +14,14 @@ namespace kvilt::cluster {
 
 // Reads each shard from both ends up to the damage. The other replicas must have what lies in between.
 template <class Ring>
-class Salvage {
+class ReplicaRescue {
 public:
     // Sends to all other replicas, except those in `lost`, whose disks are gone.
-    Salvage(Member<Ring>& member, const std::vector<NodeId>& lost, Pauses& pauses)
+    ReplicaRescue(Member<Ring>& member, const std::vector<NodeId>& lost, Pauses& pauses)
         : member_(member), lost_(lost), pauses_(pauses) {}
     // Sends to one node that others cannot reach yet. It may be the successor of `member`, with the same number.
-    Salvage(Member<Ring>& member, Member<Ring>& to, Pauses& pauses) : member_(member), to_(&to), pauses_(pauses) {}
+    ReplicaRescue(Member<Ring>& member, Member<Ring>& to, Pauses& pauses)
+        : member_(member), to_(&to), pauses_(pauses) {}
 
     // Errc::unavailable if another replica does not accept the data; full if it has no room for them; closed.
     Result<void> run() {
@@ -83,11 +84,11 @@ private:
             if (acknowledgement.error == Errc::full)
                 return failure(Errc::full, "rebuild node",
                                "node " + std::to_string(replica.number) +
-                                   " has no room for the salvaged data: make room on its disk, or replace() the node");
+                                   " has no room for the rescued data: make room on its disk, or replace() the node");
             if (acknowledgement.error)
                 return failure(Errc::unavailable, "rebuild node",
                                "node " + std::to_string(replica.number) +
-                                   " does not accept the salvaged data: start it first");
+                                   " does not accept the rescued data: start it first");
         }
         return {};
     }
