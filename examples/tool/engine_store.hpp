@@ -69,7 +69,7 @@ public:
     kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to) override {
         std::vector<kvilt::engine::State<P>*> states;
         for (Engine* const engine : engines_) states.push_back(&engine->state());
-        return to.add_engines(states, router_ ? &router_->disk().manifest->state() : nullptr, [] { return 0; });
+        return to.add_engines(states, router_ ? &router_->disk() : nullptr, [] { return 0; });
     }
 
     using Store::apply;

@@ -14,16 +14,9 @@ namespace {
 
 using kvilt::Result;
 
-void remove_all(const std::string& path) {
-    kvilt::FileSystem& files = *kvilt::Environment::system().files;
-    if (const auto names = files.list(path))
-        for (const std::string& name : *names) remove_all(path + "/" + name);
-    static_cast<void>(files.remove(path));
-}
-
 struct RemovedAtEnd {
     std::string path;
-    ~RemovedAtEnd() { remove_all(path); }
+    ~RemovedAtEnd() { static_cast<void>(kvilt::remove_tree(*kvilt::Environment::system().files, path)); }
 };
 
 struct Grouped : std::numpunct<char> { // 1,234,567

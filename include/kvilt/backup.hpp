@@ -7,13 +7,16 @@
 #include <kvilt/engine/engine.hpp>
 #include <kvilt/engine/image.hpp>
 #include <kvilt/env/posix.hpp>
+#include <kvilt/table/verify_checksums.hpp>
 
 #include <algorithm>
 #include <charconv>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -27,6 +30,7 @@ struct Backup {
     std::uint64_t written_bytes = 0;  // of those that no earlier backup had
     bool readable = true;             // false: its list of files is damaged
     std::vector<NodeId> lost_nodes{}; // only from add() and restore(): see there
+    std::string source{};             ///< The directory of the store. Empty for backups made by version 0.6.0.
 };
 
 // A directory of backups, on any disk. Each is complete by itself: any of them can be restored or removed, whatever
@@ -39,10 +43,19 @@ public:
     explicit Backups(const std::string& directory, const Environment& environment = Environment::system())
         : environment_(environment), directory_(environment.files->absolute(directory)) {}
 
-    // Adds a backup of the store as of one moment, also of all its shards, while other threads read and write. Reads
-    // all its files, and writes what the last backup has not: the new part of the log, and tables that were flushed or
-    // compacted since. Errc: exists if the directory has other files, or backups of another store; locked, full, io.
-    // Of a ring it has all nodes that are running; `lost_nodes` names the others. Stopping a node waits for the backup.
+    /// Adds a backup of the store as of one moment, also of all its shards, while other threads read and write.
+    ///
+    /// Reads all files of the store, and writes what the last backup lacks: the new part of the WAL, and SSTables that
+    /// were flushed or compacted since. Verifies the checksums of everything that it writes or shares with the last
+    /// backup. A shared file that has gone bad is written again.
+    ///
+    /// The backup of a ring has all nodes that are running; `lost_nodes` names the others. Stopping a node waits for
+    /// the backup.
+    ///
+    /// @retval Errc::corruption The store is damaged. No backup is added.
+    /// @retval Errc::exists The directory has other files, or backups of another store, or its last backup is of
+    ///     another copy of this store that still exists. A restored store may continue the backups of a lost original.
+    /// @retval Errc::locked Another object uses the directory.
     template <class S>
     [[nodiscard]] Result<Backup> add(S& store) {
         KVILT_TRY(detail::NodeAccess::check(store));
@@ -127,12 +140,34 @@ public:
         return failure(Errc::corruption, "verify backups", damage);
     }
 
-    // Removes all backups but the newest `count`. What those need stays.
+    /// Removes all backups but the newest `count`.
+    ///
+    /// Before it removes any, it reads the backups that stay, newest first, until it finds one without damage. If
+    /// several copies of a store have backups here, such as a lost original and the store restored from it, each keeps
+    /// its own newest `count`.
+    ///
+    /// @retval Errc::corruption All backups that would stay are damaged. None is removed; call add().
+    /// @retval Errc::invalid_argument `count` is 0.
+    /// @retval Errc::locked Another object uses the directory.
     [[nodiscard]] Result<void> keep_last(std::size_t count) {
+        if (count == 0)
+            return failure(Errc::invalid_argument, "remove backups",
+                           "keep_last(0) would leave no backup: keep at least one, or delete " + directory_);
         KVILT_TRY_ASSIGN(lock, environment_.files->lock(directory_, LockMode::exclusive));
-        KVILT_TRY_ASSIGN(numbers, find_numbers());
-        for (std::size_t n = 0; n + count < numbers.size(); ++n) {
-            const std::string path = path_of(numbers[n]);
+        KVILT_TRY_ASSIGN(places, find());
+        std::map<std::string, std::vector<const Place*>> lineages; // the newest backup first
+        for (auto one = places.rbegin(); one != places.rend(); ++one) {
+            KVILT_TRY_ASSIGN(source, engine::BackupSource::of_backup(*environment_.files, one->directory));
+            lineages[source.lineage].push_back(&*one);
+        }
+        std::vector<const Place*> old;
+        for (const auto& [lineage, backups] : lineages) {
+            if (backups.size() <= count) continue;
+            KVILT_TRY(check_any_intact(std::span(backups).first(count)));
+            old.insert(old.end(), backups.rbegin(), backups.rend() - static_cast<std::ptrdiff_t>(count));
+        }
+        for (const Place* const one : old) {
+            const std::string& path = one->directory;
             KVILT_TRY(environment_.files->rename(path, path + incomplete)); // from here on it is no backup
             KVILT_TRY(environment_.files->sync_directory(directory_));
             KVILT_TRY(remove_tree(path + incomplete));
@@ -140,10 +175,10 @@ public:
         return {};
     }
 
-    // For who has engines without a store: as add(). `root` is the manifest of a store with shards or nodes. `hold`
+    // For who has engines without a store: as add(). `root` is the directory of a store with shards or nodes. `hold`
     // returns what must be held while the moment is chosen.
     template <class P, class Hold>
-    Result<Backup> add_engines(const std::vector<engine::State<P>*>& engines, const engine::ManifestState* root,
+    Result<Backup> add_engines(const std::vector<engine::State<P>*>& engines, const engine::StoreDirectory* root,
                                Hold hold, const cluster::BackupPlaces& nodes = {}) {
         FileSystem& files = *environment_.files;
         for (const engine::State<P>* const one : engines)
@@ -169,6 +204,7 @@ public:
         KVILT_TRY(files.rename(next.directory, path_of(next.number)));
         KVILT_TRY(files.sync_directory(directory_));
         next.list = std::move(writer.list());
+        next.directory = path_of(next.number);
         return describe(next);
     }
 
@@ -186,7 +222,7 @@ private:
     Result<Backup> add_shards(Node& node, const engine::StoreDirectory& disk) {
         std::vector<decltype(state_of(*node.shards().front()))> engines;
         for (const auto& shard : node.shards()) engines.push_back(state_of(*shard));
-        return add_engines(engines, &disk.manifest->state(), [&] { return node.hold_back_checkpoints(); });
+        return add_engines(engines, &disk, [&] { return node.hold_back_checkpoints(); });
     }
 
     template <class Node>
@@ -198,20 +234,23 @@ private:
         const cluster::OpenNodes nodes(ring);
         if (nodes.states().empty()) return failure(Errc::unavailable, "back up", "no node is running");
         const auto hold = [&] { return std::pair(std::move(members), std::move(others)); };
-        auto added = add_engines(nodes.states(), &ring.disk().manifest->state(), hold, nodes.places());
+        auto added = add_engines(nodes.states(), &ring.disk(), hold, nodes.places());
         if (added) added->lost_nodes = nodes.down();
         return added;
     }
 
     template <class P, class Hold>
     Result<void> write_all(engine::BackupWriter& writer, const std::vector<engine::State<P>*>& engines,
-                           const engine::ManifestState* root, Hold& hold, const cluster::BackupPlaces& nodes) {
+                           const engine::StoreDirectory* root, Hold& hold, const cluster::BackupPlaces& nodes) {
         FileSystem& files = *environment_.files;
         auto images = [&] {
             [[maybe_unused]] const auto held = hold();
             return engine::take_images(engines);
         }();
-        KVILT_TRY(writer.check_same_store(root == nullptr ? images[0]->identity() : root->identity));
+        const engine::StoreDirectory& disk = root == nullptr ? engines[0]->disk : *root;
+        KVILT_TRY_ASSIGN(source, engine::BackupSource::of_store(*disk.environment.files, disk.directory));
+        KVILT_TRY(
+            writer.check_same_store(root == nullptr ? images[0]->identity() : root->manifest->identity(), source));
         progress_.begin(0);
         for (const auto& image : images) progress_.all += image->bytes();
         for (std::size_t shard = 0; shard < images.size(); ++shard) {
@@ -220,9 +259,10 @@ private:
             KVILT_TRY(images[shard]->write(writer, place));
             images[shard].reset(); // its files may be removed
         }
-        if (root != nullptr) KVILT_TRY(engine::Image<P>::write_manifest(writer, "", *root));
+        if (root != nullptr) KVILT_TRY(engine::Image<P>::write_manifest(writer, "", root->manifest->state()));
         KVILT_TRY(nodes.write_members(writer));
-        KVILT_TRY(write_list(writer.directory() + BackupList::name, writer.list().encode()));
+        KVILT_TRY(write_text(writer.directory() + engine::BackupSource::name, source.encode()));
+        KVILT_TRY(write_text(writer.directory() + BackupList::name, writer.list().encode()));
         return files.sync_directory(writer.directory());
     }
 
@@ -262,8 +302,10 @@ private:
         return places;
     }
 
-    static Backup describe(const Place& one) {
+    Backup describe(const Place& one) const {
         Backup backup{.number = one.number, .made_s = one.list.made_s, .readable = !one.list.files.empty()};
+        if (const auto source = engine::BackupSource::of_backup(*environment_.files, one.directory))
+            backup.source = source->directory;
         for (const engine::BackupFile& file : one.list.files) {
             backup.bytes += file.bytes;
             if (file.origin == one.number) backup.written_bytes += file.bytes;
@@ -303,8 +345,9 @@ private:
                 directories.push_back(directory);
             }
             const std::vector<std::uint64_t> all = sharing(places, file);
-            KVILT_TRY_ASSIGN(good, copy_backup_file(environment_, find_file(one, file, all), file,
-                                                    target + "/" + file.path, progress_));
+            const std::string to = target + "/" + file.path;
+            KVILT_TRY_ASSIGN(copied, copy_backup_file(environment_, find_file(one, file, all), file, to, progress_));
+            KVILT_TRY_ASSIGN(good, copied ? has_valid_checksums(to) : false);
             if (good) continue;
             if (node == no_node) return damaged(one.directory, "/" + file.path, all);
             lost.push_back(node);
@@ -337,8 +380,7 @@ private:
         std::string good;
         for (const std::uint64_t number : all) {
             std::string path = path_of(number) + "/" + file.path;
-            KVILT_TRY_ASSIGN(there, good.empty() ? copy_backup_file(environment_, path, file, {}, progress_)
-                                                 : environment_.files->exists(path));
+            KVILT_TRY_ASSIGN(there, good.empty() ? is_intact(path, file, progress_) : environment_.files->exists(path));
             if (!there) {
                 lost.push_back(number);
                 set_aside(path);
@@ -353,10 +395,40 @@ private:
         return lost;
     }
 
+    Result<void> check_any_intact(std::span<const Place* const> backups) const {
+        engine::CopyProgress unseen;
+        for (const Place* const one : backups) {
+            bool intact = !one->list.files.empty();
+            for (auto file = one->list.files.begin(); intact && file != one->list.files.end(); ++file) {
+                KVILT_TRY_ASSIGN(good, is_intact(one->directory + "/" + file->path, *file, unseen));
+                intact = good;
+            }
+            if (intact) return {};
+        }
+        return failure(Errc::corruption, "remove backups",
+                       "the backups that would stay, up to " + backups.front()->directory +
+                           ", are damaged, so none was removed: add a new backup first");
+    }
+
+    Result<bool> is_intact(const std::string& path, const engine::BackupFile& file,
+                           engine::CopyProgress& progress) const {
+        KVILT_TRY_ASSIGN(unchanged, copy_backup_file(environment_, path, file, {}, progress));
+        return unchanged ? has_valid_checksums(path) : false;
+    }
+
+    // Version 0.6.0 backed up damaged SSTables, and listed them with the hash of the damaged bytes.
+    Result<bool> has_valid_checksums(const std::string& path) const {
+        if (!Bytes(path).substr(path.rfind('/') + 1).starts_with("table-")) return true;
+        KVILT_TRY_ASSIGN(file, environment_.files->open(path, OpenMode::read));
+        auto verified = table_file::verify_checksums(*file, path);
+        if (verified || verified.error() == Errc::corruption) return verified.has_value();
+        return std::unexpected(std::move(verified).error());
+    }
+
     // So that no later backup shares the damaged file. If it cannot be renamed, that is found again.
     void set_aside(const std::string& path) const { (void)environment_.files->rename(path, path + ".damaged"); }
 
-    Result<void> write_list(const std::string& path, const std::string& text) const {
+    Result<void> write_text(const std::string& path, const std::string& text) const {
         KVILT_TRY_ASSIGN(file, environment_.files->open(path, OpenMode::create));
         KVILT_TRY(file->write_at(0, text));
         KVILT_TRY(file->sync());
@@ -383,11 +455,7 @@ private:
         return failure(Errc::exists, "back up", directory_ + " has other files and no backups: choose a new directory");
     }
 
-    Result<void> remove_tree(const std::string& path) const {
-        if (const auto names = environment_.files->list(path))
-            for (const std::string& name : *names) KVILT_TRY(remove_tree(path + "/" + name));
-        return environment_.files->remove(path);
-    }
+    Result<void> remove_tree(const std::string& path) const { return kvilt::remove_tree(*environment_.files, path); }
 
     Environment environment_;
     std::string directory_;

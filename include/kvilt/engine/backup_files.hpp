@@ -5,7 +5,7 @@
 #include <kvilt/core/checksum.hpp>
 #include <kvilt/core/coding.hpp>
 #include <kvilt/core/frame.hpp>
-#include <kvilt/engine/manifest_state.hpp>
+#include <kvilt/engine/manifest.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <algorithm>
@@ -41,6 +41,42 @@ Result<void> read_parts(const File& file, Use&& use) {
         offset += count;
     }
 }
+
+// The content of a small file; empty if it does not exist.
+inline Result<std::string> read_text(FileSystem& files, const std::string& path) {
+    std::string text;
+    const auto file = files.open(path, OpenMode::read);
+    if (!file && file.error() == Errc::not_found) return text;
+    if (!file) return std::unexpected(file.error());
+    KVILT_TRY_ASSIGN(bytes, (*file)->size());
+    text.resize(static_cast<std::size_t>(bytes));
+    KVILT_TRY_ASSIGN(count, (*file)->read_at(0, text.data(), text.size()));
+    text.resize(count);
+    return text;
+}
+
+// The store that a backup was made of. A restored backup or a checkpoint has the identity of its original, but another
+// lineage.
+struct BackupSource {
+    static constexpr const char* name = "/SOURCE";
+    std::string lineage{};   // empty for a store that is no copy, and in backups of version 0.6.0
+    std::string directory{}; // where the store was
+
+    static Result<BackupSource> of_store(FileSystem& files, const std::string& directory) {
+        KVILT_TRY_ASSIGN(text, read_text(files, directory + Manifest::lineage_name));
+        return BackupSource{text.substr(0, text.find('\n')), directory};
+    }
+
+    static Result<BackupSource> of_backup(FileSystem& files, const std::string& backup) {
+        KVILT_TRY_ASSIGN(text, read_text(files, backup + name));
+        const std::size_t end = text.find('\n');
+        if (end == text.npos) return BackupSource{.lineage = text};
+        if (text.ends_with('\n') && end + 1 != text.size()) text.pop_back();
+        return BackupSource{text.substr(0, end), text.substr(end + 1)};
+    }
+
+    std::string encode() const { return lineage + "\n" + directory + "\n"; }
+};
 
 // A file of a log is stored in parts, with the offset of each at the end of its name. Removes it from the name, and
 // returns it; 0 for other files.
@@ -108,14 +144,7 @@ struct BackupList {
 
     // Reads the list of a backup. It has no files if it is damaged.
     static BackupList read(const Environment& environment, const std::string& directory) {
-        std::string text;
-        const auto file = environment.files->open(directory + name, OpenMode::read);
-        const auto append = [&text](Bytes part) {
-            text += part;
-            return Result<void>();
-        };
-        if (!file || !read_parts(**file, append)) return {};
-        return decode(text).value_or(BackupList());
+        return decode(read_text(*environment.files, directory + name).value_or("")).value_or(BackupList());
     }
 
 private:
@@ -188,16 +217,22 @@ public:
     const std::string& directory() const noexcept { return to_.directory; }
     BackupList& list() noexcept { return to_.list; }
 
-    // Otherwise keep_last() would remove the good backups of a lost store that somebody has replaced by a new one.
-    Result<void> check_same_store(std::uint64_t identity) const {
+    // Refuses another store, and a copy of the store while the one that made the last backup is still there: restore()
+    // would give the newest data of the one to the owner of the other.
+    Result<void> check_same_store(std::uint64_t identity, const BackupSource& source) const {
         if (earlier_ == nullptr) return {};
-        const auto file = environment_.files->open(earlier_->directory + "/" + manifest_name(1), OpenMode::read);
-        char bytes[FileHeader::bytes] = {};
-        if (!file || !(*file)->read_at(0, bytes, sizeof bytes)) return {}; // verify() reports that
-        const auto header = FileHeader::read({bytes, sizeof bytes}, "man");
-        if (!header || header->identity == identity) return {};
-        return failure(Errc::exists, "back up",
-                       earlier_->directory + " is a backup of another store: choose a new directory");
+        KVILT_TRY(check_same_identity(identity));
+        FileSystem& files = *environment_.files;
+        KVILT_TRY_ASSIGN(last, BackupSource::of_backup(files, earlier_->directory));
+        if (last.lineage == source.lineage || last.directory.empty()) return {};
+        const auto manifest = Manifest::read(environment_, last.directory);
+        const auto there = BackupSource::of_store(files, last.directory);
+        if (!manifest || manifest->identity() != identity || !there || there->lineage != last.lineage) return {};
+        return failure(
+            Errc::exists, "back up",
+            earlier_->directory + " is a backup of " + last.directory +
+                ", another copy of this store that still exists: choose a new directory for the backups of " +
+                source.directory + ", or move the other copy away if this one replaces it");
     }
 
     // The size of a file in the earlier backup; 0 if it has none with this path.
@@ -218,7 +253,7 @@ public:
                 progress_.add(part.size());
                 return Result<void>();
             }));
-            if (hash.value() == same->hash && link(path)) {
+            if (hash.value() == same->hash && share(*same)) {
                 to_.list.files.push_back(*same);
                 return {};
             }
@@ -245,9 +280,22 @@ public:
 private:
     std::string place_of(const std::string& path) const { return to_.directory + "/" + path; }
 
-    // If this fails there is a copy instead: the file is damaged and was renamed, or there are too many links.
-    bool link(const std::string& path) const {
-        return environment_.files->link(earlier_->directory + "/" + path, place_of(path)).has_value();
+    Result<void> check_same_identity(std::uint64_t identity) const {
+        const auto file = environment_.files->open(earlier_->directory + "/" + manifest_name(1), OpenMode::read);
+        char bytes[FileHeader::bytes] = {};
+        if (!file || !(*file)->read_at(0, bytes, sizeof bytes)) return {}; // verify() reports that
+        const auto header = FileHeader::read({bytes, sizeof bytes}, "man");
+        if (!header || header->identity == identity) return {};
+        return failure(Errc::exists, "back up",
+                       earlier_->directory + " is a backup of another store: choose a new directory");
+    }
+
+    // If this fails there is a copy instead: the earlier file is damaged or unreadable, or has too many links.
+    bool share(const BackupFile& file) const {
+        const std::string earlier = earlier_->directory + "/" + file.path;
+        CopyProgress unseen;
+        return copy_backup_file(environment_, earlier, file, {}, unseen).value_or(false) &&
+               environment_.files->link(earlier, place_of(file.path)).has_value();
     }
 
     template <class Read>

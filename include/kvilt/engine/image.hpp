@@ -44,10 +44,14 @@ public:
     std::uint64_t identity() const noexcept { return manifest_.identity; }
 
     // The copy has the same content as the engine at that moment. `place` is empty, or the name of a directory with a
-    // slash. It does not open as a store, because CURRENT says what it is.
+    // slash. It does not open as a store, because CURRENT says what it is. Errc::corruption: a file is damaged.
     Result<void> write(BackupWriter& to, const std::string& place) {
         if constexpr (P::durable) {
-            for (const Segment& segment : segments_) KVILT_TRY(write_segment(to, place, segment));
+            for (const Segment& segment : segments_) {
+                KVILT_TRY(verify(segment)); // so that the copy follows no damaged length
+                KVILT_TRY(write_segment(to, place, segment));
+                KVILT_TRY(verify(segment));
+            }
             segments_in_use_.reset(); // the log may free them
         }
         if constexpr (P::tables)
@@ -55,6 +59,7 @@ public:
                 std::string name;
                 KVILT_TRY_ASSIGN(file, state_->tables->open_to_copy(table.number, name));
                 KVILT_TRY(to.add(place + name, table.bytes, [&](auto use) { return read_parts(*file, use); }));
+                KVILT_TRY(state_->tables->verify_copy(table.number, to.directory() + "/" + place + name));
             }
         if constexpr (P::expires)
             if (has_format(manifest_.formats, expiry_format)) {
@@ -89,13 +94,20 @@ private:
     }
 
     void add_segment(SegmentNumber number) {
-        LogCursor cursor{.number = number};
-        const LogRecord* const first = state_->log->next(cursor);
-        if (first == nullptr) return; // it has only a seal
-        const std::size_t offset = cursor.offset - first->bytes();
-        const auto end = static_cast<std::uint32_t>(state_->log->used_bytes(number));
-        segments_.push_back({number, end, reinterpret_cast<const char*>(first) - offset});
+        const Bytes contents = state_->log->contents(number);
+        if (contents.size() <= FileHeader::bytes + Frame::header_bytes) return; // it has only a seal
+        const auto end = static_cast<std::uint32_t>(contents.size());
+        segments_.push_back({number, end, contents.data()});
         manifest_.log.sealed.push_back({number, end});
+    }
+
+    Result<void> verify(const Segment& segment) const {
+        if (!FileHeader::read({segment.begin, segment.end}, "log"))
+            return failure(Errc::corruption, "back up",
+                           state_->disk.directory + ": the header of WAL segment " + std::to_string(segment.number) +
+                               " is damaged" + damage_cure);
+        KVILT_TRY(state_->log->verify_frames({segment.number, 0}, segment.end));
+        return {};
     }
 
     // A segment grows from one backup to the next. So it is stored in parts, each of which has its offset in its name,

@@ -24,6 +24,10 @@ public:
     static constexpr std::uint32_t version = 3;             // the newest one: see version_of()
     static constexpr std::uint64_t rewrite_bytes = 8 << 20; // a longer manifest is replaced by a new one
 
+    // A copy of a store keeps the identity, on which the checksums depend. This file tells it from the original, so
+    // that their backups do not displace each other. docs/formats/backup.md
+    static constexpr const char* lineage_name = "/LINEAGE";
+
     // The file that names the present manifest. Every store has one.
     static std::string current_path(const std::string& directory) { return directory + "/CURRENT"; }
     static Result<bool> exists(FileSystem& files, const std::string& directory) {
@@ -49,10 +53,17 @@ public:
         return manifest;
     }
 
+    // Whether the directory is a backup or an unfinished copy.
+    static bool is_marked(Bytes current) noexcept { return current == unfinished || current == backup; }
+
     // Marks the directory as unfinished: it does not open as a store, whatever it contains, until create() has
-    // succeeded.
+    // succeeded. Every copy of a store begins with this call, so it also gets its lineage here.
     static Result<void> mark_unfinished(const Environment& environment, const std::string& directory) {
-        return Manifest(environment, directory).write_current(std::string(unfinished));
+        KVILT_TRY(Manifest(environment, directory).write_current(std::string(unfinished)));
+        KVILT_TRY_ASSIGN(file, environment.files->open(directory + lineage_name, OpenMode::create));
+        KVILT_TRY(file->write_at(0, std::to_string(environment.random->next()) + "\n"));
+        KVILT_TRY(file->sync());
+        return environment.files->sync_directory(directory);
     }
     // The same for a backup, which may share files with others: nothing may write to them.
     static Result<void> mark_backup(const Environment& environment, const std::string& directory) {
@@ -149,7 +160,8 @@ private:
             return failure(Errc::incompatible, "open store",
                            directory_ + " is a backup: restore it to a new directory, and open that");
         const auto number = parse_current({text, count});
-        if (!number) return failure(Errc::corruption, "open store", current + " does not name a manifest");
+        if (!number)
+            return failure(Errc::corruption, "open store", current + " does not name a manifest" + damage_cure);
         return *number;
     }
 
@@ -161,8 +173,7 @@ private:
             for (const std::string& name : *names)
                 if (name.starts_with("log-") || name.starts_with("table-"))
                     return failure(Errc::corruption, "open store",
-                                   directory_ + "/CURRENT is missing, but " + name +
-                                       " is there; restore it from a copy");
+                                   directory_ + "/CURRENT is missing, but " + name + " is there" + damage_cure);
         return failure(Errc::not_found, "open store",
                        directory_ + " holds no store; one is created only with {.create = true, .read_only = false}");
     }
@@ -221,7 +232,8 @@ private:
     }
 
     Result<void> damaged(std::uint64_t offset, const std::string& why) const {
-        return failure(Errc::corruption, "open store", path() + " at offset " + std::to_string(offset) + ": " + why);
+        return failure(Errc::corruption, "open store",
+                       path() + " at offset " + std::to_string(offset) + ": " + why + damage_cure);
     }
 
     // Reserves space after the last edit, so that edits that free something can be written when the device is full.

@@ -7,6 +7,7 @@
 #include <kvilt/core/exceptions.hpp>
 #include <kvilt/core/result.hpp>
 
+#include <cerrno>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -164,6 +165,16 @@ public:
 inline bool is_within(std::string_view path, std::string_view directory) noexcept {
     return path.starts_with(directory) &&
            (path.size() == directory.size() || path[directory.size()] == '/' || directory.ends_with('/'));
+}
+
+/// Removes a file, or a directory with everything in it. A symbolic link is removed itself and never followed: only a
+/// path that remove() refuses as a non-empty directory is listed. `path` must not end with a slash.
+inline Result<void> remove_tree(FileSystem& files, const std::string& path) {
+    auto removed = files.remove(path);
+    if (removed || (removed.error().os_code != ENOTEMPTY && removed.error().os_code != EEXIST)) return removed;
+    KVILT_TRY_ASSIGN(names, files.list(path));
+    for (const std::string& name : names) KVILT_TRY(remove_tree(files, path + "/" + name));
+    return files.remove(path);
 }
 
 // For destructors: errors are ignored. A file that could not be removed is found and removed at the next opening.

@@ -11,8 +11,10 @@
 
 #include <doctest/doctest.h>
 
+#include "../env/temporary_directory.hpp"
 #include <map>
 #include <string>
+#include <unistd.h>
 #include <vector>
 
 using namespace kvilt;
@@ -127,7 +129,7 @@ TEST_CASE("without tables, a backup writes only the log segments that have chang
     Backups backups("backups", world.environment());
     for (int key = 0; key < keys; ++key) store.put(std::to_string(key), std::string(100, 'x')).value();
     std::optional snapshot(store.snapshot()); // so that newer versions have links to the older ones
-    for (int key = 0; key < keys; ++key) store.put(std::to_string(key), "newer").value();
+    for (int key = 0; key < keys; ++key) store.put(std::to_string(key), std::string(100, 'n')).value();
     const Backup first = backups.add(store).value();
     snapshot.reset();
     store.close().value();
@@ -252,9 +254,11 @@ TEST_CASE("a store that was set back shares no file that has the same name and s
         store.close().value();
     };
     write("store", "one");
-    write("store", "two");
-    backups.restore("again", 1).value();
-    write("again", "six");
+    for (const std::string value : {"two", "six"}) {
+        world.files().rename("store", "before " + value).value();
+        backups.restore("store", 1).value();
+        write("store", value);
+    }
     const auto last_of = [&](const std::string& backup) {
         return paths_in(world, backup, flushes ? "table-" : "log-").back().substr(backup.size());
     };
@@ -338,4 +342,98 @@ TEST_CASE_TEMPLATE("a new store in the place of a lost one does not drive out th
     check_refused(backups.add(store), Errc::exists, "backups/000001 is a backup of another store");
     backups.add(lost).value();
     CHECK(backups.list().value().size() == 2);
+}
+
+TEST_CASE("a damaged SSTable is not backed up, so the last good backup stays") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    Tree store = Tree::open("store", {}, world.environment()).value();
+    Backups backups("backups", world.environment());
+    Content content;
+    change(store, content, keys, 0);
+    store.flush().value();
+    backups.add(store).value();
+    world.flip(paths_in(world, "store", "table-").front(), 5000, 1).value();
+    check_refused(backups.add(store), Errc::corruption, "store/table-");
+    backups.keep_last(1).value();
+    CHECK(restored<Tree>(backups, world, 0) == content);
+}
+
+TEST_CASE("a backup does not share a file that has gone bad in the last one") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    Tree store = Tree::open("store", {}, world.environment()).value();
+    Backups backups("backups", world.environment());
+    Content content;
+    change(store, content, keys, 0);
+    store.flush().value();
+    change(store, content, 20, 1);
+    backups.add(store).value();
+    for (const char* kind : {"table-", "log-"})
+        world.flip(paths_in(world, "backups/000001", kind).front(), 500, 1).value();
+    backups.add(store).value();
+    CHECK(restored<Tree>(backups, world, 2) == content);
+}
+
+TEST_CASE("keep_last() removes nothing if all backups that would stay are damaged") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    Tree store = Tree::open("store", {}, world.environment()).value();
+    Backups backups("backups", world.environment());
+    Content content;
+    for (int round = 0; round < 3; ++round) {
+        change(store, content, 50, round);
+        store.flush().value();
+        backups.add(store).value();
+    }
+    const std::string newest = paths_in(world, "backups/000003", "table-").back();
+    world.flip(newest, 500, 1).value();
+    SUBCASE("since they were made") {}
+    SUBCASE("from the start, as version 0.6.0 allowed") {
+        auto list = engine::BackupList::read(world.environment(), "backups/000003");
+        for (engine::BackupFile& file : list.files)
+            if (newest.ends_with(file.path)) file.hash = hash_key(world.contents(newest).value());
+        world.replace("backups/000003/FILES", list.encode()).value();
+    }
+    check_refused(backups.keep_last(0), Errc::invalid_argument, "keep at least one");
+    check_refused(backups.keep_last(1), Errc::corruption, "none was removed");
+    CHECK(backups.list().value().size() == 3);
+    backups.keep_last(2).value();
+    CHECK(backups.list().value().front().number == 2);
+    check_refused(backups.restore("copy"), Errc::corruption, "backup 3 cannot be restored");
+    check_refused(backups.verify(), Errc::corruption, "backup 3 cannot be restored");
+}
+
+TEST_CASE_TEMPLATE("a clone never displaces the backups of its original", S, Tree, Shards) {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    S store = S::open("store", {}, world.environment()).value();
+    Backups backups("backups", world.environment());
+    backups.add(store).value();
+    SUBCASE("restored") { backups.restore("clone").value(); }
+    SUBCASE("a checkpoint") { store.checkpoint("clone").value(); }
+    S clone = S::open("clone", {}, world.environment()).value();
+    check_refused(backups.add(clone), Errc::exists, "another copy of this store that still exists");
+
+    world.files().rename("store", "on another machine").value();
+    for (int night = 0; night < 3; ++night) {
+        backups.add(clone).value();
+        backups.keep_last(1).value();
+    }
+    const std::vector<Backup> left = backups.list().value();
+    REQUIRE(left.size() == 2);
+    CHECK(left[0].source == "store");
+    CHECK(left[1].source == "clone");
+    CHECK(left[1].number == 4);
+}
+
+TEST_CASE("removing a backup follows no symbolic link") {
+    const TemporaryDirectory directory;
+    Tree store = Tree::open(directory / "store").value();
+    store.put("key", "value").value();
+    Backups backups(directory / "backups");
+    for (int night = 0; night < 2; ++night) backups.add(store).value();
+    for (const char* link : {"backups/000001/source", "backups/000007.incomplete"})
+        REQUIRE(::symlink((directory / "store").c_str(), (directory / link).c_str()) == 0);
+    backups.add(store).value();
+    backups.keep_last(1).value();
+    CHECK(backups.list().value().size() == 1);
+    store.close().value();
+    CHECK(Tree::open(directory / "store").value().get("key").value() == "value");
 }

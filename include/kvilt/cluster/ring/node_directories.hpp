@@ -145,7 +145,7 @@ private:
     // All names that an engine gives to its files. Some have a suffix for a moment.
     static bool is_file_of_node(const std::string& name) noexcept {
         for (const char* begin :
-             {"log-", "table-", "manifest-", "history-", "HISTORY", "CURRENT", "LOCK", "CLOCK", "ballast"})
+             {"log-", "table-", "manifest-", "history-", "HISTORY", "CURRENT", "LOCK", "CLOCK", "LINEAGE", "ballast"})
             if (name.starts_with(begin)) return true;
         return MembersFile::is_its_name(name) || name.starts_with(NodeOwner::file_name);
     }
