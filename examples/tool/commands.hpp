@@ -24,6 +24,13 @@ kvilt::Result<void> import_rows(const std::string& store, const std::string& col
 kvilt::Result<void> copy(const std::string& from, const std::string& to);
 // Removes what was erased or overwritten.
 kvilt::Result<void> compact(const std::string& store);
+struct SalvageChoices {
+    std::string older_copy{};    // see kvilt::SalvageOptions
+    bool without_tables = false; // the composition of a store whose manifests are all lost
+    bool without_log = false;
+};
+// Copies what is readable of a damaged store to a new directory, and prints what is lost.
+kvilt::Result<void> salvage(const std::string& store, const std::string& to, const SalvageChoices& choices);
 // Measures a temporary store in this directory.
 kvilt::Result<void> bench(const std::string& directory, std::uint64_t rows, std::size_t value_bytes);
 // `backups` is a directory of backups, of which the newest `keep` stay; 0: all.

@@ -46,6 +46,7 @@ public:
             ->check(not_empty);
         add("compact", "Removes what was erased or overwritten", [this] { return tool::compact(store_); });
         add_backups();
+        add_salvage();
         add_bench();
     }
 
@@ -94,6 +95,17 @@ private:
         list->callback([this] { chosen = [this] { return tool::list_backups(backups_, verified_); }; });
     }
 
+    void add_salvage() {
+        CLI::App* const salvage = add("salvage", "Copies what is readable of a damaged store, and says what is lost",
+                                      [this] { return tool::salvage(store_, to_, salvage_); });
+        salvage->add_option("TO", to_, "A new directory")->required()->check(not_empty);
+        salvage->add_option("--older-copy", salvage_.older_copy,
+                            "A restored backup, for the list of maps and tables if that is lost");
+        salvage->add_flag("--no-tables", salvage_.without_tables, "If the manifest is lost: the store has table::None")
+            ->excludes(salvage->add_flag("--no-log", salvage_.without_log,
+                                         "If the manifest is lost: the store has log::None"));
+    }
+
     void add_bench() {
         CLI::App* const bench = app.add_subcommand("bench", "Measures how fast a store is on a disk");
         bench->add_option("DIRECTORY", store_, "Where to make a temporary store; without it, here");
@@ -114,6 +126,7 @@ private:
     std::uint64_t rows_ = 1'000'000;
     std::size_t value_bytes_ = 100;
     bool verified_ = false;
+    tool::SalvageChoices salvage_{};
 };
 
 int run(int count, char** words) {

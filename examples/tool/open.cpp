@@ -44,23 +44,6 @@ std::size_t count_shards(const std::string& layout, const std::vector<std::strin
     return count;
 }
 
-// Returns 0 for a store that is not sharded.
-Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& directory, const Formats& formats) {
-    if (format_of(formats, "partition") == "single") return std::size_t{0};
-    KVILT_TRY_ASSIGN(names, files.list(directory));
-    const auto any = [&](const char* begin) {
-        return std::any_of(names.begin(), names.end(), [&](const auto& name) { return name.starts_with(begin); });
-    };
-    if (any("log-") || any("table-"))
-        return refuse(Errc::incompatible,
-                      directory + " is one shard of a store: name the directory of the whole store");
-    if (!any("shard-"))
-        return refuse(Errc::incompatible, directory + " has its shards in directories that its program has chosen, and "
-                                                      "does not say where: read a checkpoint of the store, which has "
-                                                      "all of them in one directory");
-    return count_shards(format_of(formats, "partition layout"), names);
-}
-
 // The tool writes tables without compression and with the usual filter. If the program has chosen something else, it
 // would have to write them again.
 Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory) {
@@ -102,6 +85,22 @@ Result<void> check_writable(kvilt::FileSystem& files, const std::string& directo
 }
 
 } // namespace
+
+Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& directory, const Formats& formats) {
+    if (format_of(formats, "partition") == "single") return std::size_t{0};
+    KVILT_TRY_ASSIGN(names, files.list(directory));
+    const auto any = [&](const char* begin) {
+        return std::any_of(names.begin(), names.end(), [&](const auto& name) { return name.starts_with(begin); });
+    };
+    if (any("log-") || any("table-"))
+        return refuse(Errc::incompatible,
+                      directory + " is one shard of a store: name the directory of the whole store");
+    if (!any("shard-"))
+        return refuse(Errc::incompatible, directory + " has its shards in directories that its program has chosen, and "
+                                                      "does not say where: read a checkpoint of the store, which has "
+                                                      "all of them in one directory");
+    return count_shards(format_of(formats, "partition layout"), names);
+}
 
 Result<void> Store::apply(const std::vector<std::string>& erased, const std::vector<Pair>& put) {
     kvilt::Batch batch;

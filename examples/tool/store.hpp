@@ -15,12 +15,16 @@
 
 namespace kvilt {
 class Backups;
+class FileSystem;
 struct Backup;
 } // namespace kvilt
 
 namespace tool {
 
 using Formats = std::vector<std::pair<std::string, std::string>>; // slot, format
+
+// The number of shards of the store in `directory`; 0 if it is not sharded.
+kvilt::Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& directory, const Formats& formats);
 
 // `compact`: to write files anew, but no rows.
 enum class Access : std::uint8_t { read, write, compact };

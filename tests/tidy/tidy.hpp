@@ -75,7 +75,7 @@ inline bool may_include_in_cluster(Text header, Text other) {
 inline bool may_include(Text header, Text other) {
     const Text from = folder_of(header);
     const Text to = folder_of(other);
-    if (from.empty() || one_of(from, {"sim", "laws"})) return true;
+    if (from.empty() || one_of(from, {"sim", "laws", "salvage"})) return true;
     if (from == "cluster" && to == "cluster") return may_include_in_cluster(header, other);
     if (to == "core" || to == from) return true;
     if (from == "core" || from == "typed") return false;

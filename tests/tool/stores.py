@@ -79,6 +79,16 @@ def check_rows(tool, stores):
     need(lines(tool, "scan", tables, "readings", "--limit", "3") == readings[:3], "--limit ends a scan")
 
 
+def check_salvage(tool, store):
+    """An intact store is salvaged without a loss, whichever version and compression wrote it."""
+    before, saved = files(store), store.with_name("salvaged")
+    code, out, err = run(tool, "salvage", store, saved)
+    need(code == 0 and files(store) == before, f"salvage of {store} says {err}")
+    need(lines(tool, "scan", saved, "-") == lines(tool, "scan", store, "-"), f"salvage of {store} says {out}")
+    need(run(tool, "stats", saved) == run(tool, "stats", store), f"salvage of {store} has changed its collections")
+    shutil.rmtree(saved)
+
+
 def check_refusals(tool, stores):
     """What needs another state of the directory than the page can show."""
 
@@ -102,7 +112,14 @@ def check_refusals(tool, stores):
     data = bytearray(table.read_bytes())
     data[100] ^= 1
     table.write_bytes(data)
-    refused(tree, "table-000002", "restore the file from a copy")
+    refused(tree, "table-000002", "kvilt salvage")
+    for manifest in tree.glob("manifest-*"):
+        manifest.rename(stores / manifest.name)
+    code, out, err = run(tool, "salvage", tree, stores / "saved")
+    need(code == 0 and "table-000002 at offset 0: unreadable blocks" in out and "no manifest" in out, out + err)
+    need(run(tool, "verify", stores / "saved")[0] == 0, "the salvaged store has no damage")
+    for manifest in stores.glob("manifest-*"):
+        manifest.rename(tree / manifest.name)
     code, _, err = run(tool, "backup", tree, stores / "backups")
     need(code == 1 and not (stores / "backups").exists(), f"a damaged store gets no backup, but: {err}")
     code, _, err = run(tool, "backup", stores / "present/maps", stores / "present/maps/copy")
@@ -125,6 +142,8 @@ def main():
         expected = sorted(stores.glob("*/*.txt"))
         need(len(expected) >= 11, "the golden stores are not there")
         pairs = sum(check_store(tool, path.with_suffix(""), path) for path in expected)
+        for path in expected:
+            check_salvage(tool, path.with_suffix(""))
         check_rows(tool, stores)
         check_refusals(tool, stores)
     print(f"{len(expected)} stores with {pairs} pairs are shown as they are, and are as they were")

@@ -1,0 +1,62 @@
+// Salvages a damaged store.
+#include <kvilt/conflict/overwrite.hpp>
+#include <kvilt/log/mapped.hpp>
+#include <kvilt/partition/single.hpp>
+#include <kvilt/salvage/salvager.hpp>
+#include <kvilt/table/lsm.hpp>
+#include <kvilt/table/none.hpp>
+
+#include "any_compression.hpp"
+#include "commands.hpp"
+#include "store.hpp"
+#include <filesystem>
+#include <iostream>
+
+namespace tool {
+
+namespace {
+
+// For a store whose manifests are all lost. Salvage refuses these formats if the files contradict them.
+Formats assumed_formats(const SalvageChoices& choices) {
+    Formats formats;
+    if (!choices.without_log) formats.emplace_back("log", kvilt::log::Mapped::format);
+    formats.emplace_back("table", choices.without_tables ? kvilt::table::None::format : kvilt::table::Lsm<>::format);
+    formats.emplace_back("partition", kvilt::partition::Single::format);
+    formats.emplace_back("conflict", kvilt::conflict::Overwrite::format);
+    return formats;
+}
+
+} // namespace
+
+kvilt::Result<void> salvage(const std::string& store, const std::string& to, const SalvageChoices& choices) {
+    using namespace kvilt::salvaging;
+    const kvilt::SalvageOptions options{.older_copy = choices.older_copy};
+    kvilt::FileSystem& files = *options.environment.files;
+    const std::string from = std::filesystem::weakly_canonical(files.absolute(store)).string();
+    KVILT_TRY_ASSIGN(there, files.exists(from));
+    if (!there) return kvilt::failure(kvilt::Errc::not_found, "salvage", from + " does not exist");
+
+    KVILT_TRY_ASSIGN(stored, stored_formats(options.environment, from));
+    if (kvilt::engine::has_format(stored, "replication"))
+        return kvilt::failure(kvilt::Errc::incompatible, "salvage",
+                              from + " belongs to a ring, whose program replaces a damaged node from the other "
+                                     "replicas, with repair() or rebuild()");
+    Layout layout{.formats = stored.empty() ? assumed_formats(choices) : stored,
+                  .decompressor = Decompressor::of<AnyCompression>()};
+    KVILT_TRY_ASSIGN(shards, find_shards(files, from, layout.formats));
+    layout.shard_directories.resize(shards);
+    if (shards != 0) {
+        const StoredPartition::Map map({kvilt::salvaging::format_of(stored, "partition layout"), shards});
+        layout.catalogue_shard = map.shard_of(kvilt::map_catalogue_key);
+    }
+    const std::string target = std::filesystem::weakly_canonical(files.absolute(to)).string();
+    KVILT_TRY_ASSIGN(report, Salvager(std::move(layout), options).run(from, target));
+    std::cout << report.to_string();
+    if (stored.empty())
+        std::cout << "no manifest says how the store was composed, so the copy has "
+                  << (choices.without_log ? "no log" : "a log") << " and "
+                  << (choices.without_tables ? "no SSTables" : "SSTables") << "; see kvilt salvage --help\n";
+    return {};
+}
+
+} // namespace tool

@@ -1,0 +1,57 @@
+// Reads a file of a damaged store, for salvage.
+#pragma once
+
+#include <kvilt/env/file_system.hpp>
+
+#include <algorithm>
+#include <cerrno>
+#include <memory>
+#include <string>
+
+namespace kvilt::salvaging {
+
+// Sectors that the device cannot read come back as zeros, which no checksum accepts, and a missing file is empty. Other
+// errors, such as a lack of permission, say nothing about the data and are returned. Nothing is mapped, because a bad
+// sector would then raise SIGBUS.
+class DamagedFile {
+public:
+    static Result<DamagedFile> open(FileSystem& files, const std::string& path) {
+        DamagedFile opened;
+        auto file = files.open(path, OpenMode::read);
+        if (!file && (file.error() == Errc::not_found || file.error().os_code == EIO)) return opened;
+        if (!file) return std::unexpected(std::move(file).error());
+        opened.file_ = std::move(*file);
+        KVILT_TRY_ASSIGN(bytes, opened.file_->size());
+        opened.size_ = bytes;
+        return opened;
+    }
+
+    std::uint64_t size() const noexcept { return size_; }
+
+    // Returns fewer than `count` bytes only at the end of the file.
+    Result<std::string> read(std::uint64_t offset, std::uint64_t count) const {
+        constexpr std::size_t sector_bytes = 512;
+        std::string bytes(static_cast<std::size_t>(std::min(count, size_ - std::min(size_, offset))), '\0');
+        if (bytes.empty() || file_->read_at(offset, bytes.data(), bytes.size())) return bytes;
+        for (std::size_t at = 0, piece = 0; at < bytes.size(); at += piece) {
+            piece = std::min<std::size_t>(sector_bytes - (offset + at) % sector_bytes, bytes.size() - at);
+            auto got = file_->read_at(offset + at, bytes.data() + at, piece);
+            if (!got && got.error().os_code != EIO) return std::unexpected(std::move(got).error());
+            if (!got) std::fill_n(bytes.data() + at, piece, '\0');
+        }
+        return bytes;
+    }
+
+private:
+    std::unique_ptr<File> file_{};
+    std::uint64_t size_ = 0;
+};
+
+// The first `bytes_max` bytes of a file. The default is the most that a WAL segment or a manifest can address.
+inline Result<std::string> read_file(FileSystem& files, const std::string& path,
+                                     std::uint64_t bytes_max = 0xffff'fff0) {
+    KVILT_TRY_ASSIGN(file, DamagedFile::open(files, path));
+    return file.read(0, bytes_max);
+}
+
+} // namespace kvilt::salvaging
