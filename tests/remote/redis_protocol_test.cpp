@@ -5,14 +5,17 @@
 #include <doctest/doctest.h>
 
 #include "../from_environment.hpp"
+#include "server_process.hpp"
 #include <atomic>
 #include <functional>
 #include <map>
+#include <mutex>
 #include <random>
 #include <thread>
 
 using namespace kvilt;
 using namespace kvilt::remote::redis;
+using namespace std::chrono_literals;
 
 namespace {
 
@@ -60,6 +63,7 @@ public:
     }
 
     std::string endpoint{};
+    std::atomic<bool> trickles = false; // keeps sending bytes behind each answer
 
 private:
     void serve(int client) const {
@@ -69,10 +73,12 @@ private:
             commands.feed({bytes, static_cast<std::size_t>(got)});
             while (commands.next() == true) {
                 const std::string& command = commands.reply().elements.at(0).text;
-                const std::string answer = command == "CLUSTER" ? "-ERR no cluster\r\n"
-                                           : command == "ROLE"  ? "*1\r\n$6\r\nmaster\r\n"
-                                                                : answer_(command);
-                (void)::send(client, answer.data(), answer.size(), 0);
+                const bool is_unknown = command == "CLUSTER" || command == "INFO" || command == "CONFIG";
+                const std::string answer = is_unknown          ? "-ERR unknown command\r\n"
+                                           : command == "ROLE" ? "*1\r\n$6\r\nmaster\r\n"
+                                                               : answer_(command);
+                (void)::send(client, answer.data(), answer.size(), MSG_NOSIGNAL);
+                while (trickles && ::send(client, "x", 1, MSG_NOSIGNAL) == 1) std::this_thread::sleep_for(5ms);
             }
         }
         ::close(client);
@@ -108,6 +114,103 @@ TEST_CASE("a value is not copied without its deadline because the server was not
     const auto use = [&](std::size_t, const Record& record) { deadline = DeadlineStamp::read(record.cell); };
     kvilt::detail::NodeAccess::node(store).view_records(std::span<const Bytes>(keys), use).value();
     CHECK(deadline != no_deadline);
+}
+
+TEST_CASE("a reply of the wrong type is an error for every command, and an unknown outcome for every write") {
+    std::mutex mutex;
+    std::string next;
+    PretendedServer server([&](const std::string&) {
+        const std::lock_guard lock(mutex);
+        return next;
+    });
+    auto store = assemble<remote::Redis>::open({.endpoints = {server.endpoint}, .call_time_max = 120s}).value();
+    auto& node = kvilt::detail::NodeAccess::node(store);
+    remote::TaggedBatch batch("tag");
+    batch.put("a", "1");
+    const Bytes keys[] = {"a"};
+    const auto code = [](const auto& result) { return result ? std::nullopt : std::optional(result.error().code); };
+    struct Command {
+        std::string fitting; // the names of the replies that it accepts
+        Errc error;
+        std::function<std::optional<Errc>()> call;
+    };
+    const Command commands[] = {
+        {"text nil", Errc::corruption, [&] { return code(store.get("a")); }},
+        {"text nil", Errc::corruption, [&] { return code(store.get_many({"a", "b"})); }},
+        {"one seven", Errc::corruption, [&] { return code(store.time_left("a")); }},
+        {"", Errc::corruption, [&] { return code(node.view_records(keys, [](std::size_t, const Record&) {})); }},
+        {"", Errc::corruption, [&] { return code(node.for_each_key([](Bytes) { return Visit::more; })); }},
+        {"ok", Errc::unknown, [&] { return code(store.put("a", "1")); }},
+        {"ok nil", Errc::unknown, [&] { return code(store.put_if_absent("a", "1")); }},
+        {"one", Errc::unknown, [&] { return code(store.erase("a")); }},
+        {"one", Errc::unknown, [&] { return code(store.compare_and_set("a", "1", "2")); }},
+        {"one", Errc::unknown, [&] { return code(store.apply(batch)); }},
+    };
+    const std::map<std::string, std::string> replies{
+        {"text", "$2\r\nOK\r\n"}, {"nil", "$-1\r\n"},  {"ok", "+OK\r\n"},    {"queued", "+QUEUED\r\n"},
+        {"one", ":1\r\n"},        {"seven", ":7\r\n"}, {"minus", ":-3\r\n"}, {"array", "*2\r\n:1\r\n:1\r\n"}};
+    const auto answer_with = [&](const std::string& reply) {
+        const std::lock_guard lock(mutex);
+        next = reply;
+    };
+    for (const auto& [name, reply] : replies) {
+        answer_with(reply);
+        for (const Command& command : commands) {
+            INFO("reply " << name << " to command " << &command - commands);
+            CHECK(command.call() == (command.fitting.contains(name) ? std::nullopt : std::optional(command.error)));
+        }
+    }
+    answer_with("-NOSCRIPT no such script\r\n");
+    for (const Command& command : commands) CHECK(command.call() == Errc::io);
+
+    answer_with("$1\r\na\r\n$7\r\nsurplus\r\n");
+    CHECK(store.get("a").value() == "a");
+    CHECK(store.get("a").value() == "a");
+}
+
+TEST_CASE("a reply that never ends does not keep a call from returning") {
+    PretendedServer server([&](const std::string&) {
+        server.trickles = true;
+        return "$100000000\r\n";
+    });
+    auto store = until_answered(
+        [&] { return assemble<remote::Redis>::open({.endpoints = {server.endpoint}, .call_time_max = 300ms}); });
+    CHECK(store.put("a", "1").error() == Errc::unknown);
+    CHECK(store.get("a").error() == Errc::unavailable);
+}
+
+TEST_CASE("a reply is refused as soon as it declares too much, and takes memory only for what has arrived") {
+    const std::string refused[] = {"*1000000\r\n*1000000\r\n", "*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n", "$1001\r\n",
+                                   "*2\r\n$600\r\n" + std::string(600, 'x') + "\r\n$600\r\n",
+                                   "+" + std::string(ReplyReader::line_bytes_max, 'x')};
+    for (const std::string& text : refused) {
+        ReplyReader reader(1'000);
+        REQUIRE(reader.feed(text));
+        CHECK(!reader.next());
+    }
+    ReplyReader reader;
+    REQUIRE(reader.feed("*1000000\r\n:1\r\n"));
+    CHECK(reader.next() == false);
+    CHECK(reader.reply().elements.capacity() < 10);
+}
+
+TEST_CASE("malformed slot maps and redirections are rejected") {
+    const auto slots = [](const std::string& text) {
+        ReplyReader reader;
+        REQUIRE((reader.feed(text) && reader.next() == true));
+        return parse_slots(reader.reply());
+    };
+    const auto entry = [](int first, int last, int port) {
+        return "*3\r\n:" + std::to_string(first) + "\r\n:" + std::to_string(last) +
+               "\r\n*2\r\n$1\r\nh\r\n:" + std::to_string(port) + "\r\n";
+    };
+    CHECK(slots("*2\r\n" + entry(0, 5, 1) + entry(6, 16'383, 2)).value().at(1).nodes.at(0).endpoint.text() == "h:2");
+    CHECK(!slots("*2\r\n" + entry(0, 5, 1) + entry(5, 6, 2)));
+    for (const std::string& wrong : {entry(-1, 5, 1), entry(6, 5, 1), entry(0, 16'384, 1), entry(0, 5, 70'000)})
+        CHECK(!slots("*1\r\n" + wrong));
+    const auto target = [](const char* text) { return parse_redirection({.type = Reply::Type::error, .text = text}); };
+    CHECK(target("MOVED 1 ::1:6379") == remote::Endpoint{"::1", "6379"});
+    for (const char* wrong : {"MOVED", "MOVED 1 host", "ASK 1 host:0", "ASK 1 host:12x"}) CHECK(!target(wrong));
 }
 
 TEST_CASE("a reply is the same however the network has cut it") {

@@ -84,17 +84,13 @@ void check_collections(Sessions& sessions) {
     CHECK(table_names(sessions).value() == std::vector<std::string>{"orders"});
 }
 
-void check_fork(Sessions& sessions) {
+void check_fork(Sessions& sessions, const Sessions::Options& options) {
     auto links = Map<std::string, std::string>::open(sessions, "links").value();
-    const pid_t child = ::fork();
-    if (child == 0) { // it must not write into the connections of its parent
-        const bool refused = sessions.get("a").error() == Errc::closed && links.get("a").error() == Errc::closed &&
-                             links.put("a", "b").error() == Errc::closed;
-        ::_exit(refused ? 0 : 1);
-    }
-    int status = -1;
-    CHECK(::waitpid(child, &status, 0) == child);
-    CHECK(status == 0);
+    CHECK(holds_in_child([&] { // it must not write into the connections of its parent, but may open its own
+        return sessions.get("a").error() == Errc::closed && links.get("a").error() == Errc::closed &&
+               links.put("a", "b").error() == Errc::closed && Sessions::open(options).value().put("child", "here");
+    }));
+    CHECK(sessions.get("child").value() == "here");
 }
 
 // What <kvilt/copy.hpp> uses.
@@ -133,7 +129,7 @@ TEST_CASE("a store on Redis answers as one on this machine does, with a cluster 
         auto other =
             Sessions::open({.endpoints = servers.endpoints(), .prefix = "other/", .call_time_max = patience}).value();
         check_list_of_keys(sessions, other);
-        check_fork(sessions);
+        check_fork(sessions, {.endpoints = servers.endpoints(), .prefix = "shop/", .call_time_max = patience});
         CHECK(sessions.stats().redirections == 0);
         CHECK(sessions.stats().errors == 0);
         sessions.close().value();

@@ -82,6 +82,21 @@ auto until_answered(Call call) {
     }
 }
 
+// Runs `holds` in a forked child, and returns its result.
+inline bool holds_in_child(const std::function<bool()>& holds) {
+    const pid_t child = ::fork();
+    if (child == 0) {
+        ::alarm(static_cast<unsigned>(patience.count()));
+        try {
+            ::_exit(holds() ? 0 : 1);
+        } catch (...) { // must not return into the test runner
+            ::_exit(2);
+        }
+    }
+    int status = -1;
+    return ::waitpid(child, &status, 0) == child && status == 0;
+}
+
 // A directory with the files of some servers, and these servers. The destructor kills them and removes the directory.
 // If the test itself is killed, a shell that waits for its end does so.
 class ServerProcesses {

@@ -4,6 +4,7 @@
 
 #include <kvilt/core/level.hpp>
 
+#include <cstdint>
 #include <string>
 
 namespace kvilt::remote {
@@ -21,6 +22,18 @@ struct Tls {
 struct Credentials {
     std::string user{};
     std::string password{};
+};
+
+/// How the name of a key on the server is formed from `.prefix` and the key. docs/formats/remote.md
+enum class KeyLayout : std::uint8_t {
+    /// Plain if the prefix is empty or ends with '/' or ':', or if the store already has plain keys; otherwise
+    /// terminated. The first open() records the choice on the server.
+    automatic,
+    /// The prefix, then the key, as in kvilt 0.6.0. If you set this explicitly, the store owns every name that starts
+    /// with its prefix, including those of stores with longer prefixes.
+    plain,
+    /// The prefix, "#kvilt:keys/", then the key. The store shares no key with a store that has another prefix.
+    terminated,
 };
 
 // How many replicas a read asks. Level::standard is what the engine promises by default.

@@ -66,9 +66,11 @@ public:
     Transfer receive(char* to, std::size_t bytes_max) noexcept {
         return transfer([&] { return ::recv(descriptor_, to, bytes_max, MSG_DONTWAIT); });
     }
-    // Waits as long as set_wait() says.
+    // Waits at most as long as set_wait() says. A signal ends the wait: restarting it would also restart the timeout.
     Transfer receive_or_wait(char* to, std::size_t bytes_max) noexcept {
-        return transfer([&] { return ::recv(descriptor_, to, bytes_max, 0); });
+        const ssize_t bytes = ::recv(descriptor_, to, bytes_max, 0);
+        if (bytes >= 0) return {static_cast<std::size_t>(bytes), 0};
+        return {0, errno == EINTR ? EAGAIN : errno};
     }
     void set_wait(TimeLimit::Clock::duration duration) noexcept {
         const auto us = std::chrono::ceil<std::chrono::microseconds>(duration).count();

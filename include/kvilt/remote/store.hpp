@@ -14,6 +14,7 @@
 #include <kvilt/front/single_key_calls.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/remote/concept.hpp>
+#include <kvilt/remote/forked.hpp>
 #include <kvilt/remote/options.hpp>
 
 #include <initializer_list>
@@ -50,8 +51,8 @@ public:
     template <Capability one>
     static constexpr bool has = provides.has(one);
 
-    // Connects to the servers in `options`. Errc: invalid_option, unavailable, io (with os_code EACCES: the servers
-    // refuse the user).
+    // Connects to the servers in `options`. Errc: invalid_option (also: the endpoints belong to different clusters),
+    // unavailable, io (with os_code EACCES: the servers refuse the user; with ENOTSUP: a forked child cannot use etcd).
     [[nodiscard]] static Result<RemoteStore> open(const Options& options = {}) {
         detail::count_forks();
         KVILT_TRY_ASSIGN(node, Node::open(options));
@@ -215,7 +216,7 @@ private:
 
     Result<void> check_usable() const { return check_not_forked(); }
     Result<void> check_not_forked() const {
-        KVILT_TRY(node_.creator().check_is_current());
+        KVILT_TRY(remote::check_connected_here(node_.creator()));
         if (node_.get() != nullptr) [[likely]]
             return {};
         return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");

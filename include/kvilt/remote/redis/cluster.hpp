@@ -2,24 +2,65 @@
 // Redis Cluster Specification, redis.io.
 #pragma once
 
+#include <kvilt/remote/redis/identity.hpp>
 #include <kvilt/remote/redis/server.hpp>
 #include <kvilt/remote/redis/server_error.hpp>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
 namespace kvilt::remote::redis {
 
 // Thread-safe. Servers are never forgotten, so pointers to them stay valid.
+//
+// The first server that answers defines the identity of the deployment. Invariants:
+//  1. connect() returns only connections whose server has matched that identity on this very connection.
+//  2. A slot map is taken only from a server that matches it.
+//  3. Each matching server replaces the identity with its own, so the client follows gradual membership changes.
 class Cluster {
 public:
-    Cluster(std::vector<Endpoint> endpoints, Access access)
-        : access_(std::move(access)), endpoints_(std::move(endpoints)) {}
+    Cluster(std::vector<Endpoint> endpoints, Access access, IdentityCheck check)
+        : access_(std::move(access)), endpoints_(std::move(endpoints)), check_(check) {}
+
+    /// Returns a connection on which commands may be sent. After an error, no command has been sent.
+    /// @retval Errc::unavailable The server cannot be reached, or is unrelated to the servers of this store.
+    /// @retval Errc::io The server refuses the user, or its certificate is not accepted.
+    Result<Lease> connect(Server& server, bool replica_reads, const TimeLimit& until) {
+        KVILT_TRY_ASSIGN(connection, server.connect(replica_reads, until));
+        if (!connection->is_verified()) [[unlikely]]
+            KVILT_TRY(verify(*connection, server, until));
+        return connection;
+    }
+
+    /// Checks that all reachable endpoints of the options belong together. Call it after the first refresh().
+    /// @retval Errc::invalid_option They do not.
+    Result<void> check_endpoints(const TimeLimit& until) {
+        if (endpoints_.size() == 1 || check_ == IdentityCheck::off) return {};
+        for (const Endpoint& endpoint : endpoints_) {
+            std::unique_lock lock(mutex_);
+            Server& one = server(endpoint);
+            lock.unlock();
+            const Result<Lease> connection = one.connect(false, until);
+            if (!connection || (*connection)->is_verified()) continue;
+            const Result<ServerReport> report = ServerProbe(**connection, endpoint, until).run();
+            if (!report) continue;
+            lock.lock();
+            // Two servers that run at the same time are not a restart of each other.
+            if (!identity_->matches(report->identity, IdentityCheck::strict))
+                return failure(Errc::invalid_option, "open store",
+                               endpoint.text() + " is unrelated to another server in .endpoints: name nodes of one "
+                                                 "cluster, or one primary and its replicas");
+            (*connection)->set_verified(true);
+        }
+        return {};
+    }
 
     // The primary of a slot, or a null pointer if the cluster has none.
     Server* primary_of(std::size_t slot) const noexcept { return primaries_[slot].load(std::memory_order_acquire); }
@@ -35,7 +76,7 @@ public:
 
     // For the address in an answer of `from`, whose host may be empty: then it is the host of `from`.
     Server& server(Endpoint endpoint, const Server& from) {
-        if (endpoint.host.empty() || endpoint.host == "?") endpoint.host = from.endpoint().host;
+        if (endpoint.host.empty()) endpoint.host = from.endpoint().host;
         const std::lock_guard lock(mutex_);
         return server(std::move(endpoint));
     }
@@ -47,16 +88,6 @@ public:
 
     // False for a single server that is in no cluster.
     bool has_slots() const noexcept { return has_slots_.load(std::memory_order_relaxed); }
-
-    // Returns true once a minute: there may be new replicas, of which no answer tells this client.
-    bool may_have_new_replicas() {
-        constexpr std::chrono::seconds interval(60);
-        const std::lock_guard lock(mutex_);
-        const auto now = TimeLimit::Clock::now();
-        if (now - replicas_since_ <= interval) return false;
-        replicas_since_ = now;
-        return true;
-    }
 
     // Changes with each refresh(). Read it before you use what may be out of date.
     std::uint64_t version() const noexcept { return version_.load(std::memory_order_acquire); }
@@ -72,9 +103,7 @@ public:
         if (first != nullptr) candidates.insert(candidates.begin(), first);
         for (Server* const candidate : candidates) {
             if (until.passed()) break;
-            // A server that does not answer must not take the whole time of the call.
-            constexpr std::chrono::milliseconds answer_max(500);
-            Result<void> asked = ask(*candidate, until.at_most(answer_max));
+            Result<void> asked = ask(*candidate, until);
             if (asked) {
                 version_.fetch_add(1, std::memory_order_acq_rel);
                 return {};
@@ -118,61 +147,52 @@ private:
         return candidates;
     }
 
+    Result<ServerReport> verify(Connection& connection, const Server& server, const TimeLimit& until) {
+        connection.set_verified(false);
+        KVILT_TRY_ASSIGN(report, ServerProbe(connection, server.endpoint(), until).run());
+        const std::lock_guard lock(mutex_);
+        if (identity_ && !identity_->matches(report.identity, check_))
+            return failure(Errc::unavailable, "connect",
+                           server.endpoint().text() + " is unrelated to the servers that this store was opened on: if "
+                                                      "they were replaced on purpose, open the store again");
+        identity_ = report.identity;
+        connection.set_verified(true);
+        return report;
+    }
+
     Result<void> ask(Server& server, const TimeLimit& until) {
-        KVILT_TRY_ASSIGN(connection, server.connect(false, until));
-        const auto exchange = [&](std::initializer_list<Bytes> words) -> Result<void> {
-            std::string request;
-            CommandWriter writer(request, words.size());
-            for (const Bytes word : words) writer.add(word);
-            if (connection->exchange(request, until) == Delivery::answered) return {};
-            return failure(Errc::unavailable, "ask for slots", server.endpoint().text(), connection->error());
-        };
-        KVILT_TRY(exchange({"CLUSTER", "SLOTS"}));
-        const Reply& reply = connection->reply();
-        if (reply.type == Reply::Type::array && !reply.elements.empty()) return take_slots(reply, server);
-        if (!reply.is_error())
-            return failure(Errc::unavailable, "ask for slots", server.endpoint().text() + " knows no slots yet");
-        if (!reply.is_error("ERR")) return server_failure("ask for slots", reply);
-        KVILT_TRY(exchange({"ROLE"})); // it is in no cluster
-        if (reply.type != Reply::Type::array || reply.elements.empty() || reply.elements[0].text != "master")
-            return failure(Errc::unavailable, "ask for slots", server.endpoint().text() + " is a replica");
-        for (std::size_t slot = 0; slot < slot_count; ++slot) set_primary(slot, server);
-        has_slots_.store(false, std::memory_order_relaxed);
+        constexpr std::chrono::milliseconds connect_max(500); // leaves time to ask another server if this one hangs
+        KVILT_TRY_ASSIGN(connection, server.connect(false, until.at_most(connect_max)));
+        KVILT_TRY_ASSIGN(report, verify(*connection, server, until));
+        has_slots_.store(report.identity.is_cluster, std::memory_order_relaxed);
+        if (!report.identity.is_cluster) report.slots = {{0, slot_count - 1, {{server.endpoint(), {}}}}};
+        take_slots(report.slots, server);
         return {};
     }
 
-    // Each element has the first and the last slot, the primary and the replicas.
-    Result<void> take_slots(const Reply& reply, const Server& from) {
+    void take_slots(const std::vector<SlotRange>& ranges, const Server& from) {
         std::vector<Server*> primaries(slot_count);
         std::vector<Server*> members;
         Replicas replicas;
-        for (const Reply& range : reply.elements) {
-            if (range.elements.size() < 3) return failure(Errc::unavailable, "ask for slots", "unknown answer");
+        for (const SlotRange& range : ranges) {
             std::vector<Server*> servers;
-            for (std::size_t n = 2; n < range.elements.size(); ++n) {
-                const std::vector<Reply>& node = range.elements[n].elements;
-                if (node.size() < 2) return failure(Errc::unavailable, "ask for slots", "unknown answer");
-                const bool has_host = node[0].type == Reply::Type::text;
-                servers.push_back(&server({has_host ? node[0].text : "", std::to_string(node[1].integer)}, from));
-            }
-            const auto last = static_cast<std::size_t>(range.elements[1].integer);
-            for (auto slot = static_cast<std::size_t>(range.elements[0].integer); slot <= last && slot < slot_count;)
-                primaries[slot++] = servers[0];
-            for (Server* const one : servers)
-                if (std::find(members.begin(), members.end(), one) == members.end()) members.push_back(one);
+            for (const SlotRange::Node& node : range.nodes) servers.push_back(&server(node.endpoint, from));
+            for (std::size_t slot = range.first; slot <= range.last; ++slot) primaries[slot] = servers[0];
+            members.insert(members.end(), servers.begin(), servers.end());
             replicas[servers[0]].assign(servers.begin() + 1, servers.end());
         }
+        std::sort(members.begin(), members.end(), std::less<>());
+        members.erase(std::unique(members.begin(), members.end()), members.end());
         for (std::size_t slot = 0; slot < slot_count; ++slot)
             primaries_[slot].store(primaries[slot], std::memory_order_release);
         const std::lock_guard lock(mutex_);
         members_ = std::move(members);
         replicas_ = std::move(replicas);
-        replicas_since_ = TimeLimit::Clock::now();
-        return {};
     }
 
     const Access access_;
     const std::vector<Endpoint> endpoints_; // of the options
+    const IdentityCheck check_;
     std::array<std::atomic<Server*>, slot_count> primaries_{};
     std::atomic<std::uint64_t> version_{0};
     std::atomic<bool> has_slots_{true};
@@ -181,7 +201,7 @@ private:
     std::map<std::string, std::unique_ptr<Server>> servers_{};
     std::vector<Server*> members_{};
     Replicas replicas_{};
-    TimeLimit::Clock::time_point replicas_since_{};
+    std::optional<Identity> identity_{};
     std::size_t turn_ = 0;
 };
 

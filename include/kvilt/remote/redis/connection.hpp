@@ -16,7 +16,8 @@ namespace kvilt::remote::redis {
 struct Access {
     Credentials credentials{};
     std::optional<TlsContext> tls{};
-    TimeLimit::Clock::duration timeout{};
+    TimeLimit::Clock::duration timeout{}; // of one blocking read; with less time left, a call uses poll()
+    std::size_t reply_bytes_max = ReplyReader::default_text_bytes_max;
 };
 
 // A write that was not answered may have happened if the whole command has left this process.
@@ -29,7 +30,7 @@ public:
     // Errc: unavailable; io with EACCES: the server refuses the user.
     static Result<std::unique_ptr<Connection>> open(const Endpoint& to, const Access& access, bool replica_reads,
                                                     const TimeLimit& until) {
-        std::unique_ptr<Connection> made(new Connection);
+        std::unique_ptr<Connection> made(new Connection(access.reply_bytes_max));
         KVILT_TRY_ASSIGN(socket, Socket::connect(to, until));
         made->socket_ = std::move(socket);
         made->socket_.set_wait(access.timeout);
@@ -79,13 +80,14 @@ public:
 
     // Waits for the next reply.
     bool receive(const TimeLimit& until) {
-        for (;;) {
+        for (bool has_read = false;; has_read = true) {
             const std::optional<bool> complete = reader_.next();
             if (!complete) return fail(EPROTO);
             if (*complete) {
                 --replies_due_;
                 return true;
             }
+            if (has_read && until.passed()) return fail(ETIMEDOUT); // a server that keeps sending never makes us wait
             char bytes[buffer_bytes];
             const Transfer got = receive_some(bytes, until);
             if (got.error != 0) return fail(got.would_block() ? ETIMEDOUT : got.error);
@@ -98,9 +100,16 @@ public:
     const Reply& reply() const noexcept { return reader_.reply(); }
     int error() const noexcept { return error_; }
 
-    // Whether another call can use this connection.
-    bool reusable() const noexcept { return !broken_ && replies_due_ == 0; }
-    // The same after a time without calls, in which the server may have closed it. A request that is sent to a server
+    // Whether another call can use this connection. It would take surplus bytes for its own reply.
+    bool reusable() const noexcept { return !broken_ && replies_due_ == 0 && !reader_.has_unread_bytes(); }
+    // After a reply that does not fit its command: later replies may be out of step, too.
+    void abandon() noexcept { broken_ = true; }
+
+    // Whether the server at the other end has passed the identity check.
+    bool is_verified() const noexcept { return verified_; }
+    void set_verified(bool verified) noexcept { verified_ = verified; }
+
+    // Whether it is reusable after a time without calls, in which the server may have closed it. A request to a server
     // that is gone has an unknown outcome, so it is worth asking the system first.
     bool still_open() {
         const Socket::Pending pending = socket_.pending();
@@ -113,7 +122,7 @@ public:
 private:
     static constexpr std::size_t buffer_bytes = 16 * 1024;
 
-    Connection() = default;
+    explicit Connection(std::size_t reply_bytes_max) : reader_(reply_bytes_max) {}
 
     // No error contains what the server says: it may repeat the password.
     Result<void> log_in(const Endpoint& to, const Credentials& credentials, const TimeLimit& until) {
@@ -133,7 +142,7 @@ private:
 
     // Usually enough time is left, and one call to the system waits and reads.
     Transfer receive_some(char (&to)[buffer_bytes], const TimeLimit& until) {
-        if (!tls_ && until.left() > wait_ / 8 * 7) {
+        if (!tls_ && until.left() > wait_) {
             const Transfer got = socket_.receive_or_wait(to, buffer_bytes);
             if (!got.would_block()) return got;
         }
@@ -152,11 +161,12 @@ private:
 
     Socket socket_{};
     std::optional<TlsStream> tls_{};
-    ReplyReader reader_{};
+    ReplyReader reader_;
     TimeLimit::Clock::duration wait_{};
     std::size_t replies_due_ = 0;
     int error_ = 0;
     bool broken_ = false;
+    bool verified_ = false;
 };
 
 } // namespace kvilt::remote::redis

@@ -51,7 +51,9 @@ private:
         std::vector<Request> requests;
         for (std::size_t slot = begin; slot < end; ++slot) {
             requests.push_back(keys_in(slot));
-            CommandWriter(requests.emplace_back(Request{.slot = slot}).text, 2).add("EXISTS").add(names[slot]);
+            CommandWriter(requests.emplace_back(Request{.reply_type = ReplyType::flag, .slot = slot}).text, 2)
+                .add("EXISTS")
+                .add(names[slot]);
         }
         Keys keys;
         Keys found;
@@ -74,7 +76,7 @@ private:
     // While a slot moves, a key is on the old server or on the new one, and it never goes back. So we ask the old one
     // first. The second request follows redirections, because it has a key.
     Result<void> list_moving(std::size_t slot, Bytes name, Keys& keys) const {
-        static const Script script("return redis.call('CLUSTER', 'GETKEYSINSLOT', ARGV[1], ARGV[2])",
+        static const Script script("return redis.call('CLUSTER', 'GETKEYSINSLOT', ARGV[1], ARGV[2])", ReplyType::names,
                                    Request::Kind::read);
         keys.clear();
         KVILT_TRY_ASSIGN(old_server, client_.call("list keys", keys_in(slot)));
@@ -86,7 +88,7 @@ private:
     }
 
     static Request keys_in(std::size_t slot) {
-        Request request{.slot = slot};
+        Request request{.reply_type = ReplyType::names, .slot = slot};
         CommandWriter(request.text, 4).add("CLUSTER").add("GETKEYSINSLOT").add(slot).add(keys_max);
         return request;
     }
@@ -111,13 +113,12 @@ private:
     Result<void> scan(Visitor& visit) const {
         std::string cursor = "0";
         do {
-            Request request;
+            Request request{.reply_type = ReplyType::page_of_scan};
             CommandWriter(request.text, 4).add("SCAN").add(cursor).add("COUNT").add(1000);
             Keys keys;
             {
                 KVILT_TRY_ASSIGN(answer, client_.call("list keys", request));
                 const std::vector<Reply>& parts = answer->reply().elements;
-                if (parts.size() != 2) return failure(Errc::io, "list keys", "unknown answer");
                 cursor = parts[0].text;
                 KVILT_TRY(take(parts[1], keys));
             }

@@ -4,7 +4,8 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/deadline.hpp>
 #include <kvilt/core/write_options.hpp>
-#include <kvilt/env/fork_guard.hpp>
+#include <kvilt/remote/forked.hpp>
+#include <kvilt/remote/key_prefix.hpp>
 #include <kvilt/remote/redis/client.hpp>
 #include <kvilt/remote/redis/key_list.hpp>
 #include <kvilt/remote/redis/script.hpp>
@@ -31,8 +32,13 @@ public:
                 Errc::invalid_option, "open store",
                 "the prefix \"" + options.prefix +
                     "\" has a brace, which Redis would take for the beginning of a hash tag: choose another");
+        KVILT_TRY(check_prefix(options.prefix));
         KVILT_TRY_ASSIGN(client, Client::open(options));
-        return std::unique_ptr<Node>(new Node(options, std::move(client)));
+        std::unique_ptr<Node> node(new Node(options, std::move(client)));
+        const auto list = [&](auto visit) { return KeyList(*node->client_, options.prefix).for_each(visit); };
+        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*node, list).choose(options.prefix, options.key_layout));
+        node->prefix_ = std::move(prefix);
+        return node;
     }
 
     // ---- writing
@@ -41,7 +47,7 @@ public:
         KVILT_TRY(check_write("put", key, value, options.sync));
         const Expiry expiry(options);
         if (expiry.passed()) return erase(key, {.sync = options.sync});
-        Request request{.kind = Request::Kind::write};
+        Request request{.reply_type = ReplyType::ok, .kind = Request::Kind::write};
         CommandWriter writer = begin(request, "SET", key, 1 + expiry.arguments(), value.size());
         writer.add(value);
         expiry.add_to(writer);
@@ -51,7 +57,7 @@ public:
 
     Result<void> erase(Bytes key, const WriteOptions& options = {}) {
         KVILT_TRY(check_write("erase", key, {}, options.sync));
-        Request request{.kind = Request::Kind::write};
+        Request request{.reply_type = ReplyType::flag, .kind = Request::Kind::write};
         begin(request, "DEL", key);
         KVILT_TRY_ASSIGN(answer, client_->call("erase", request));
         return confirm("erase", answer, options.sync);
@@ -72,7 +78,8 @@ public:
         }
         if (!expiry.given()) arguments.push_back("KEEPTTL");
         if (expiry.arguments() != 0) arguments.insert(arguments.end(), {expiry.name(), expiry.count()});
-        KVILT_TRY_ASSIGN(answer, compare_and_set_script().run(*client_, operation, prefix_, {&key, 1}, arguments));
+        KVILT_TRY_ASSIGN(answer,
+                         compare_and_set_script().run(*client_, operation, prefix_.bytes, {&key, 1}, arguments));
         if (answer->reply().integer == 0) return false;
         KVILT_TRY(confirm(operation, answer, options.sync));
         return true;
@@ -97,7 +104,7 @@ public:
             arguments.insert(arguments.end(),
                              {write.erases ? "-" : "+", write.value, write.expiry.name(), write.expiry.count()});
         }
-        KVILT_TRY_ASSIGN(answer, batch_script().run(*client_, operation, prefix_, keys, arguments));
+        KVILT_TRY_ASSIGN(answer, batch_script().run(*client_, operation, prefix_.bytes, keys, arguments));
         return confirm(operation, answer, options.sync);
     }
 
@@ -138,7 +145,8 @@ public:
             if (valid) valid = check_write("copy", record.key(), record.value(), false);
             const Expiry expiry(options_of(record));
             const bool puts = record.kind() == Kind::put && !expiry.passed();
-            Request& request = requests.emplace_back(Request{.kind = Request::Kind::write});
+            Request& request = requests.emplace_back(
+                Request{.reply_type = puts ? ReplyType::ok : ReplyType::flag, .kind = Request::Kind::write});
             CommandWriter writer = begin(request, puts ? "SET" : "DEL", record.key(), puts ? 1 + expiry.arguments() : 0,
                                          record.value().size());
             if (puts) expiry.add_to(writer.add(record.value()));
@@ -155,11 +163,11 @@ public:
     }
     template <class Use>
     Result<void> view_records(std::span<const Bytes> keys, Use&& use) const {
-        KVILT_TRY(creator_.check_is_current());
-        std::vector<Request> requests(2 * keys.size());
-        for (std::size_t n = 0; n < keys.size(); ++n) {
-            begin(requests[2 * n], "PTTL", keys[n]);
-            begin(requests[2 * n + 1], "GET", keys[n]);
+        KVILT_TRY(check_connected_here(creator_));
+        std::vector<Request> requests;
+        for (const Bytes key : keys) {
+            begin(requests.emplace_back(Request{.reply_type = ReplyType::ttl}), "PTTL", key);
+            begin(requests.emplace_back(Request{.reply_type = ReplyType::value}), "GET", key);
         }
         std::optional<std::chrono::microseconds> left;
         bool left_is_known = false;
@@ -190,13 +198,15 @@ public:
     // means nothing. Keys that are written or erased meanwhile may be missing, and others may come twice.
     template <class Visitor>
     Result<void> for_each_key(Visitor visit) const {
-        KVILT_TRY(creator_.check_is_current());
-        return KeyList(*client_, prefix_).for_each(visit);
+        KVILT_TRY(check_connected_here(creator_));
+        const auto visit_own = [&](Bytes key) { return prefix_.owns(key) ? visit(key) : Visit::more; };
+        return KeyList(*client_, prefix_.bytes).for_each(visit_own);
     }
 
     Result<std::optional<std::chrono::microseconds>> time_left(Bytes key) const {
-        KVILT_TRY(creator_.check_is_current());
-        Request request;
+        KVILT_TRY(check_connected_here(creator_));
+        KVILT_TRY(prefix_.check_owns(key));
+        Request request{.reply_type = ReplyType::ttl};
         begin(request, "PTTL", key);
         KVILT_TRY_ASSIGN(answer, client_->call("time left", request));
         return time_of(answer->reply().integer);
@@ -211,7 +221,7 @@ public:
 
 private:
     Node(const Options& options, std::unique_ptr<Client> client)
-        : prefix_(options.prefix), replicas_min_(options.replicas_min), replicas_time_max_(options.replicas_time_max),
+        : prefix_{options.prefix}, replicas_min_(options.replicas_min), replicas_time_max_(options.replicas_time_max),
           value_bytes_max_(options.value_bytes_max), client_(std::move(client)) {}
 
     // What PTTL answers.
@@ -231,15 +241,16 @@ private:
 
     // Writes the name of a command and its key. `more` arguments follow the key.
     CommandWriter begin(Request& request, Bytes command, Bytes key, std::size_t more = 0, std::size_t bytes = 0) const {
-        request.text.reserve(prefix_.size() + key.size() + bytes + 128);
+        request.text.reserve(prefix_.bytes.size() + key.size() + bytes + 128);
         CommandWriter writer(request.text, 2 + more);
         writer.add(command);
-        request.slot = writer.add_key(prefix_, key);
+        request.slot = writer.add_key(prefix_.bytes, key);
         return writer;
     }
 
     Result<void> check_write(const char* operation, Bytes key, Bytes value, bool sync) const {
-        KVILT_TRY(creator_.check_is_current());
+        KVILT_TRY(check_connected_here(creator_));
+        KVILT_TRY(prefix_.check_owns(key));
         if (key.size() > key_bytes_max)
             return failure(Errc::invalid_argument, operation,
                            "the key has " + std::to_string(key.size()) + " bytes; the limit is " +
@@ -254,7 +265,7 @@ private:
 
     // Before the first such write, because afterwards it would be too late to refuse it.
     Result<void> check_can_sync(const char* operation, Bytes key) const {
-        Request request{.slot = slot_of(name_of(prefix_, key))};
+        Request request{.reply_type = ReplyType::two_counts, .slot = slot_of(name_of(prefix_.bytes, key))};
         CommandWriter(request.text, 4).add("WAITAOF").add(1).add(0).add(1);
         const Result<Lease> answer = client_->call(operation, request);
         if (answer) {
@@ -267,7 +278,7 @@ private:
     }
 
     Result<bool> put_if_absent(Bytes key, Bytes value, const Expiry& expiry, bool sync) {
-        Request request{.kind = Request::Kind::write};
+        Request request{.reply_type = ReplyType::ok_or_nil, .kind = Request::Kind::write};
         CommandWriter writer = begin(request, "SET", key, 2 + expiry.arguments(), value.size());
         writer.add(value).add("NX");
         expiry.add_to(writer);
@@ -284,23 +295,28 @@ private:
             std::string request;
             const std::chrono::milliseconds time_max = client_->call_time_max();
             CommandWriter(request, 4).add("WAITAOF").add(1).add(0).add(std::uint64_t(time_max.count()));
-            KVILT_TRY(wait(operation, written, request, 1, time_max, "has not synced it in time"));
+            KVILT_TRY(
+                wait(operation, written, request, ReplyType::two_counts, 1, time_max, "has not synced it in time"));
         }
         if (replicas_min_ == 0) return {};
         std::string request;
         CommandWriter(request, 3).add("WAIT").add(replicas_min_).add(std::uint64_t(replicas_time_max_.count()));
-        return wait(operation, written, request, replicas_min_, replicas_time_max_, "too few replicas have it in time");
+        return wait(operation, written, request, ReplyType::count, replicas_min_, replicas_time_max_,
+                    "too few replicas have it in time");
     }
 
     // Redis waits for all writes of a connection, so the one that has written must ask.
-    Result<void> wait(const char* operation, Lease& written, Bytes request, std::size_t wanted,
+    Result<void> wait(const char* operation, Lease& written, Bytes request, ReplyType type, std::size_t wanted,
                       std::chrono::milliseconds time_max, const char* otherwise) const {
         const TimeLimit until(time_max + client_->call_time_max());
         if (written->exchange(request, until) != Delivery::answered)
             return failure(Errc::unknown, operation, "the server has the write, but is gone now", written->error());
         const Reply& reply = written->reply();
         const Reply& count = reply.elements.empty() ? reply : reply.elements[0];
-        if (count.type == Reply::Type::integer && count.integer >= static_cast<std::int64_t>(wanted)) return {};
+        if (!has_type(reply, type))
+            written->abandon();
+        else if (static_cast<std::uint64_t>(count.integer) >= wanted)
+            return {};
         return failure(Errc::unknown, operation,
                        std::string("the primary has the write, but ")
                            .append(reply.is_error() ? "says: " + shown_text(reply) : otherwise));
@@ -308,8 +324,9 @@ private:
 
     template <class Use>
     Result<bool> view(Bytes key, Request::Kind kind, Use& use) const {
-        KVILT_TRY(creator_.check_is_current());
-        Request request{.kind = kind};
+        KVILT_TRY(check_connected_here(creator_));
+        KVILT_TRY(prefix_.check_owns(key));
+        Request request{.reply_type = ReplyType::value, .kind = kind};
         begin(request, "GET", key);
         KVILT_TRY_ASSIGN(answer, client_->call("get", request));
         if (answer->reply().type == Reply::Type::nil) return false;
@@ -319,8 +336,9 @@ private:
 
     template <class Use>
     Result<void> view_some(std::span<const Bytes> keys, const Use& use) const {
-        KVILT_TRY(creator_.check_is_current());
-        std::vector<Request> requests(keys.size());
+        KVILT_TRY(check_connected_here(creator_));
+        for (const Bytes key : keys) KVILT_TRY(prefix_.check_owns(key));
+        std::vector<Request> requests(keys.size(), Request{.reply_type = ReplyType::value});
         for (std::size_t n = 0; n < keys.size(); ++n) begin(requests[n], "GET", keys[n]);
         return client_->call_many(requests, [&](std::size_t n, const Reply* reply) -> Result<void> {
             if (reply == nullptr || reply->is_error()) { // follows redirections, and tries again
@@ -332,7 +350,7 @@ private:
         });
     }
 
-    const std::string prefix_;
+    KeyPrefix prefix_; // constant once open() has returned
     const std::size_t replicas_min_;
     const std::chrono::milliseconds replicas_time_max_;
     const std::size_t value_bytes_max_;

@@ -6,10 +6,24 @@
 #include <kvilt/remote/endpoint.hpp>
 #include <kvilt/remote/options.hpp>
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
 namespace kvilt::remote::redis {
+
+/// Which servers the client accepts on a new connection. It never sends a key to a server that fails the check.
+enum class IdentityCheck : std::uint8_t {
+    /// A cluster node must know a node that the client knows. A single server must be the same process, a promoted
+    /// replica of it, or a new process in the same data directory. A single server can be checked only if the user may
+    /// call INFO.
+    standard,
+    /// Like `standard`, but a restarted single server is refused until the store is opened again. For containers, in
+    /// which all servers have the same directory.
+    strict,
+    /// Any server is accepted. For caches that are re-created at the same address.
+    off,
+};
 
 struct Options {
     // Some servers of the cluster, which know the others: "10.0.0.1:6379". Or a single server that is in no cluster.
@@ -26,6 +40,13 @@ struct Options {
 
     // Of a value. Redis refuses more by default: proto-max-bulk-len.
     std::size_t value_bytes_max = std::size_t{512} << 20;
+
+    KeyLayout key_layout = KeyLayout::automatic;
+    IdentityCheck identity_check = IdentityCheck::standard;
+
+    /// How often a background thread fetches the slot map of a cluster, so that an idle client learns of failovers and
+    /// new nodes. Each refresh costs two small requests to one node. 0: no thread; only errors trigger a refresh.
+    Timeout refresh_interval{3'000};
 };
 
 } // namespace kvilt::remote::redis

@@ -4,6 +4,7 @@
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/exceptions.hpp>
 
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <hiredis/read.h>
@@ -29,12 +30,21 @@ struct Reply {
     }
 };
 
-// For one thread at a time. Reuses the memory of the last reply.
+/// Parses the replies of one connection. For one thread at a time. Reuses the memory of the last reply.
+///
+/// Memory grows with the bytes that have arrived, never with a declared size. A reply is refused as soon as it declares
+/// more than `text_bytes_max` bytes of strings, `elements_max` elements or `depth_max` levels.
 class ReplyReader {
 public:
-    ReplyReader() : reader_(::redisReaderCreateWithFunctions(&functions())) {
+    static constexpr std::size_t default_text_bytes_max = std::size_t{512} << 20; // Redis' proto-max-bulk-len
+    static constexpr std::size_t elements_max = 1 << 20;     // in all arrays; a list of keys has at most a million
+    static constexpr std::size_t depth_max = 5;              // of arrays; CLUSTER SLOTS and ROLE have at most four
+    static constexpr std::size_t line_bytes_max = 64 * 1024; // of a status, an error or a number
+
+    explicit ReplyReader(std::size_t text_bytes_max = default_text_bytes_max)
+        : reader_(::redisReaderCreateWithFunctions(&functions())), text_bytes_max_(text_bytes_max) {
         if (reader_ == nullptr) kvilt::detail::throw_bad_alloc();
-        reader_->privdata = &reply_;
+        reader_->privdata = this;
     }
     ReplyReader(const ReplyReader&) = delete;
     ReplyReader& operator=(const ReplyReader&) = delete;
@@ -47,8 +57,12 @@ public:
     std::optional<bool> next() noexcept {
         void* root = nullptr;
         if (::redisReaderGetReply(reader_.get(), &root) != REDIS_OK) return std::nullopt;
-        return root != nullptr;
+        if (root == nullptr) return may_complete() ? std::optional(false) : std::nullopt;
+        text_bytes_ = elements_ = 0;
+        return true;
     }
+    /// Whether bytes have arrived behind the last complete reply.
+    bool has_unread_bytes() const noexcept { return reader_->pos != reader_->len; }
 
     // Gives back the memory of a large reply.
     void shrink() noexcept {
@@ -61,48 +75,60 @@ private:
     struct Free {
         void operator()(redisReader* reader) const noexcept { ::redisReaderFree(reader); }
     };
-    static constexpr std::size_t elements_max = 1 << 20; // no reply to our commands has as many
 
-    // The place of the object that hiredis has just read: the whole reply, or an element of an array.
-    static Reply& place(const redisReadTask* task) noexcept {
-        if (task->parent == nullptr) {
-            Reply& whole = *static_cast<Reply*>(task->privdata);
-            whole.elements.clear(); // of the last reply
-            return whole;
-        }
-        return static_cast<Reply*>(task->parent->obj)->elements[static_cast<std::size_t>(task->idx)];
+    // hiredis buffers an incomplete item without limit. The item is an unterminated line, or a bulk string that starts
+    // with its declared length.
+    bool may_complete() const noexcept {
+        const Bytes item(reader_->buf + reader_->pos, reader_->len - reader_->pos);
+        const std::size_t line_end = item.substr(0, line_bytes_max).find("\r\n");
+        if (line_end == Bytes::npos) return item.size() < line_bytes_max;
+        std::size_t declared = 0;
+        return std::from_chars(item.data(), item.data() + line_end, declared).ec == std::errc() &&
+               declared <= text_bytes_max_ - text_bytes_;
     }
 
-    // hiredis is C, so no exception may leave these functions. A null pointer says that memory has run out.
-    static void* create_text(const redisReadTask* task, char* bytes, std::size_t size) noexcept {
-        Reply& reply = place(task);
-        KVILT_TRY_BLOCK { reply.text.assign(bytes, size); }
+    static ReplyReader& self(const redisReadTask* task) noexcept { return *static_cast<ReplyReader*>(task->privdata); }
+
+    // Adds the object that hiredis has just read: the whole reply, or the next element of an array. Growing an array
+    // moves only its complete elements, to which hiredis keeps no pointers.
+    // hiredis is C, so no exception may leave this function. A null pointer makes it refuse the reply.
+    static Reply* create(const redisReadTask* task, Reply::Type type, Bytes text = {}) noexcept {
+        KVILT_TRY_BLOCK {
+            Reply& reply = task->parent == nullptr ? self(task).reply_
+                                                   : static_cast<Reply*>(task->parent->obj)->elements.emplace_back();
+            reply.type = type;
+            reply.integer = 0;
+            reply.text.assign(text);
+            reply.elements.clear();
+            return &reply;
+        }
         KVILT_CATCH(...) { return nullptr; }
-        reply.type = task->type == REDIS_REPLY_ERROR    ? Reply::Type::error
-                     : task->type == REDIS_REPLY_STATUS ? Reply::Type::status
-                                                        : Reply::Type::text;
-        return &reply;
+    }
+
+    static void* create_text(const redisReadTask* task, char* bytes, std::size_t size) noexcept {
+        ReplyReader& reader = self(task);
+        if (size > reader.text_bytes_max_ - reader.text_bytes_) return nullptr;
+        reader.text_bytes_ += size;
+        const Reply::Type type = task->type == REDIS_REPLY_ERROR    ? Reply::Type::error
+                                 : task->type == REDIS_REPLY_STATUS ? Reply::Type::status
+                                                                    : Reply::Type::text;
+        return create(task, type, {bytes, size});
     }
     template <class Size> // int before hiredis 1.0
     static void* create_array(const redisReadTask* task, Size size) noexcept {
-        Reply& reply = place(task);
-        if (static_cast<std::size_t>(size) > elements_max) return nullptr;
-        KVILT_TRY_BLOCK { reply.elements.resize(static_cast<std::size_t>(size)); }
-        KVILT_CATCH(...) { return nullptr; }
-        reply.type = Reply::Type::array;
-        return &reply;
+        ReplyReader& reader = self(task);
+        std::size_t depth = 0;
+        for (const redisReadTask* outer = task; outer != nullptr; outer = outer->parent) ++depth;
+        if (depth > depth_max || static_cast<std::size_t>(size) > elements_max - reader.elements_) return nullptr;
+        reader.elements_ += static_cast<std::size_t>(size);
+        return create(task, Reply::Type::array);
     }
     static void* create_integer(const redisReadTask* task, long long value) noexcept {
-        Reply& reply = place(task);
-        reply.type = Reply::Type::integer;
-        reply.integer = value;
-        return &reply;
+        Reply* const reply = create(task, Reply::Type::integer);
+        if (reply != nullptr) reply->integer = value;
+        return reply;
     }
-    static void* create_nil(const redisReadTask* task) noexcept {
-        Reply& reply = place(task);
-        reply.type = Reply::Type::nil;
-        return &reply;
-    }
+    static void* create_nil(const redisReadTask* task) noexcept { return create(task, Reply::Type::nil); }
 
     template <class Functions>
     static Functions make_functions() noexcept {
@@ -125,6 +151,9 @@ private:
     }
 
     std::unique_ptr<redisReader, Free> reader_;
+    const std::size_t text_bytes_max_;
+    std::size_t text_bytes_ = 0; // of the reply that is being read
+    std::size_t elements_ = 0;   // that it has declared
     Reply reply_{};
 };
 

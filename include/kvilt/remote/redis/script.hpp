@@ -12,7 +12,8 @@ namespace kvilt::remote::redis {
 
 class Script {
 public:
-    explicit Script(Bytes text, Request::Kind kind = Request::Kind::write) : text_(text), kind_(kind) {
+    Script(Bytes text, ReplyType reply_type, Request::Kind kind = Request::Kind::write)
+        : text_(text), reply_type_(reply_type), kind_(kind) {
         unsigned char digest[SHA_DIGEST_LENGTH];
         ::SHA1(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest);
         for (const unsigned char byte : digest) {
@@ -25,7 +26,7 @@ public:
     Result<Lease> run(Client& client, const char* operation, Bytes prefix, std::span<const Bytes> keys,
                       std::span<const Bytes> arguments) const {
         for (const bool whole : {false, true}) {
-            Request request{.kind = kind_};
+            Request request{.reply_type = reply_type_, .kind = kind_, .names_a_script = true};
             CommandWriter writer(request.text, 3 + keys.size() + arguments.size());
             writer.add(whole ? "EVAL" : "EVALSHA").add(whole ? text_ : Bytes(hash_)).add(keys.size());
             for (const Bytes key : keys) request.slot = writer.add_key(prefix, key);
@@ -38,6 +39,7 @@ public:
 
 private:
     Bytes text_;
+    ReplyType reply_type_;
     Request::Kind kind_;
     std::string hash_{};
 };
@@ -47,18 +49,24 @@ private:
 inline const Script& compare_and_set_script() {
     static const Script script("if redis.call('GET', KEYS[1]) ~= (ARGV[1] == '+' and ARGV[2]) then return 0 end "
                                "if ARGV[3] == '+' then redis.call('SET', KEYS[1], ARGV[4], unpack(ARGV, 5)) "
-                               "else redis.call('DEL', KEYS[1]) end return 1");
+                               "else redis.call('DEL', KEYS[1]) end return 1",
+                               ReplyType::flag);
     return script;
 }
 
 // Arguments for each key: "+" and the value, or "-" and nothing to erase it; an option of SET with its argument, or two
-// empty ones. Nothing in it can fail once it has written a key.
+// empty ones. Redis does not roll a script back. So if a command fails after the first one, for example because an ACL
+// allows SET but not DEL, the error starts with PARTIAL.
 inline const Script& batch_script() {
     static const Script script("for n = 1, #KEYS do local a = 4 * n - 3 "
-                               "if ARGV[a] == '-' then redis.call('DEL', KEYS[n]) "
-                               "elseif ARGV[a + 2] == '' then redis.call('SET', KEYS[n], ARGV[a + 1]) "
-                               "else redis.call('SET', KEYS[n], ARGV[a + 1], ARGV[a + 2], ARGV[a + 3]) end end "
-                               "return 1");
+                               "local call = n == 1 and redis.call or redis.pcall local r "
+                               "if ARGV[a] == '-' then r = call('DEL', KEYS[n]) "
+                               "elseif ARGV[a + 2] == '' then r = call('SET', KEYS[n], ARGV[a + 1]) "
+                               "else r = call('SET', KEYS[n], ARGV[a + 1], ARGV[a + 2], ARGV[a + 3]) end "
+                               "if type(r) == 'table' and r.err then "
+                               "return redis.error_reply('PARTIAL a part of the batch is written: ' .. r.err) end "
+                               "end return 1",
+                               ReplyType::one);
     return script;
 }
 

@@ -30,6 +30,7 @@ public:
 
     explicit operator bool() const noexcept { return connection_ != nullptr; }
     Connection* operator->() const noexcept { return connection_.get(); }
+    Connection& operator*() const noexcept { return *connection_; }
 
 private:
     Server* server_ = nullptr;
@@ -44,7 +45,7 @@ public:
 
     const Endpoint& endpoint() const noexcept { return endpoint_; }
 
-    // Errc::unavailable: there is no connection, so nothing was sent.
+    // Only for Cluster, which checks the identity of the server. Errc::unavailable: there is no connection.
     Result<Lease> connect(bool replica_reads, const TimeLimit& until) {
         while (std::unique_ptr<Connection> idle = take_idle(replica_reads))
             if (idle->still_open()) return Lease(*this, replica_reads, std::move(idle));

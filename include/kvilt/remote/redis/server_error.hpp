@@ -5,6 +5,7 @@
 #include <kvilt/remote/redis/reply.hpp>
 
 #include <algorithm>
+#include <cerrno>
 #include <string>
 #include <utility>
 
@@ -38,6 +39,7 @@ inline std::string shown_text(const Reply& reply) {
 
 inline Errc errc_of(const Reply& reply) noexcept {
     const auto says = [&](Bytes text) { return reply.text.find(text) != std::string::npos; }; // also from a script
+    if (reply.is_error("PARTIAL")) return Errc::unknown;                                      // see batch_script()
     if (says("OOM ")) return Errc::full;
     if (says("WRONGTYPE ")) return Errc::incompatible;
     if (says("invalid bulk length") || says("exceeds maximum allowed size")) return Errc::invalid_argument;

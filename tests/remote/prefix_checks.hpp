@@ -1,0 +1,91 @@
+// What every engine promises for stores whose prefixes start alike.
+#pragma once
+
+#include <kvilt/collections/copy_rows.hpp>
+#include <kvilt/remote/store.hpp>
+
+#include <doctest/doctest.h>
+
+#include "server_process.hpp"
+#include <set>
+#include <string>
+#include <vector>
+
+namespace kvilt {
+
+// The servers must be empty. `Store` is a store on etcd or on Redis.
+template <class Store>
+class PrefixChecks {
+public:
+    using Keys = std::set<std::string>;
+    using KeyLayout = remote::KeyLayout;
+
+    explicit PrefixChecks(std::vector<std::string> endpoints) : endpoints_(std::move(endpoints)) {}
+
+    Store open(std::string prefix, KeyLayout layout = KeyLayout::automatic) const {
+        return Store::open({.endpoints = endpoints_,
+                            .prefix = std::move(prefix),
+                            .call_time_max = patience,
+                            .key_layout = layout})
+            .value();
+    }
+
+    // As a copy would find them.
+    static Keys keys_of(Store& store) {
+        Keys keys;
+        const auto add = [&](Bytes key) { return keys.emplace(key), Visit::more; };
+        collections::StoreKeys<Store>::visit(store, all(), add).value();
+        return keys;
+    }
+
+    void run() const {
+        check_new_stores("shop", "shop2");
+        check_new_stores("cart2", "cart");
+        check_new_stores("bank2/", "bank");
+        check_store_of_0_6();
+        CHECK(Store::open({.endpoints = endpoints_, .prefix = "shop#kvilt:keys/"}).error() == Errc::invalid_option);
+    }
+
+private:
+    void check_new_stores(const std::string& first_prefix, const std::string& second_prefix) const {
+        CAPTURE(first_prefix);
+        Store first = open(first_prefix);
+        for (const char* key : {"x", "2x", "2/x"}) first.put(key, "first").value();
+        Store second = open(second_prefix);
+        CHECK(keys_of(second).empty());
+        for (const char* key : {"x", "2x", "2/x"}) second.put(key, "second").value();
+        for (const char* key : {"x", "2x", "2/x"}) {
+            CHECK(open(first_prefix).get(key).value() == "first");
+            CHECK(open(second_prefix).get(key).value() == "second");
+        }
+        CHECK(keys_of(first) == Keys{"x", "2x", "2/x"});
+        CHECK(keys_of(second) == Keys{"x", "2x", "2/x"});
+    }
+
+    // kvilt 0.6.0 wrote the prefix and the key, and no layout record.
+    void check_store_of_0_6() const {
+        Store raw = open("");
+        raw.put("olda", "1").value();
+        Store old = open("old");
+        CHECK(old.get("a").value() == "1");
+        Store longer = open("old2");
+        longer.put("b", "2").value();
+        CHECK(keys_of(old) == Keys{"a"});
+        CHECK(old.put("2#kvilt:keys/b", "3").error() == Errc::invalid_argument);
+        CHECK(old.get("2#kvilt:keys/b").error() == Errc::invalid_argument);
+
+        old.erase("a").value(); // it stays plain while it is empty, for the clients that still have it open
+        open("old").put("c", "3").value();
+        CHECK(raw.get("oldc").value() == "3");
+
+        raw.erase("old2" + std::string(remote::layout_key)).value(); // as if it were evicted
+        raw.put("old2 of another program", "").value();
+        CHECK(open("old2").get("b").value() == "2");
+        CHECK(keys_of(longer) == Keys{"b"});
+        CHECK(open("old2", KeyLayout::plain).get(" of another program").value() == "");
+    }
+
+    std::vector<std::string> endpoints_;
+};
+
+} // namespace kvilt

@@ -1,0 +1,135 @@
+// A store on Redis whose surroundings change: unrelated servers, new nodes, restricted users and neighbouring stores.
+#include <kvilt/redis.hpp>
+
+#include <doctest/doctest.h>
+
+#include "prefix_checks.hpp"
+#include "redis_servers.hpp"
+#include <cerrno>
+#include <string>
+#include <vector>
+
+using namespace kvilt;
+using namespace std::chrono_literals;
+
+namespace {
+
+using Sessions = assemble<remote::Redis>;
+using remote::redis::IdentityCheck;
+
+Sessions open_hurried(std::vector<std::string> endpoints, IdentityCheck check = IdentityCheck::standard) {
+    return until_answered([&] {
+        return Sessions::open(
+            {.endpoints = endpoints, .call_time_max = 500ms, .identity_check = check, .refresh_interval = 0s});
+    });
+}
+
+// Kills a node and starts an empty, unrelated server at its address: a single one, or a cluster that has all slots.
+void replace_by_stranger(RedisServers& servers, std::size_t n, bool cluster) {
+    const std::size_t stranger = servers.size() + cluster;
+    for (const std::size_t previous : {n, servers.size()})
+        if (previous == n || cluster) servers.kill(previous);
+    servers.processes().start(stranger, {"redis-server", "--port", std::to_string(servers.address(n).port), "--bind",
+                                         servers.address(n).host, "--dir", servers.processes().directory_of(stranger),
+                                         "--protected-mode", "no", "--save", "", "--cluster-enabled",
+                                         cluster ? "yes" : "no", "--cluster-port", std::to_string(free_port())});
+    servers.processes().wait_for(stranger, [&] { return servers.ask(n, "PING").starts_with("PONG"); });
+    if (!cluster) return;
+    REQUIRE(servers.ask(n, "CLUSTER ADDSLOTSRANGE 0 16383").starts_with("OK"));
+    REQUIRE(wait_until([&] { return servers.ask(n, "CLUSTER INFO").contains("cluster_state:ok"); }));
+}
+
+} // namespace
+
+TEST_CASE("writes reach the cluster when an unrelated server takes over the address of a dead primary") {
+    if (!RedisServers::installed()) return;
+    RedisServers servers({.masters = 1});
+    Sessions first = open_hurried(servers.endpoints());
+    Sessions second = open_hurried(servers.endpoints());
+    servers.kill(0);
+    REQUIRE(servers.ask(1, "CLUSTER FAILOVER TAKEOVER").starts_with("OK"));
+    for (const bool cluster : {false, true}) {
+        replace_by_stranger(servers, 0, cluster);
+        const std::string value = cluster ? "second" : "first";
+        until_answered([&] { return (cluster ? second : first).put("key", value); });
+        CHECK(servers.ask(1, "GET key").starts_with(value));
+        CHECK(servers.ask(0, "DBSIZE").starts_with("0"));
+        CHECK(Sessions::open({.endpoints = servers.endpoints(), .call_time_max = patience}).error() ==
+              Errc::invalid_option);
+    }
+}
+
+TEST_CASE("a store on a single server accepts its restart, but not an unrelated server") {
+    if (!RedisServers::installed()) return;
+    RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
+    Sessions standard = open_hurried(servers.endpoints());
+    Sessions strict = open_hurried(servers.endpoints(), IdentityCheck::strict);
+    Sessions unchecked = open_hurried(servers.endpoints(), IdentityCheck::off);
+    const auto is_refused = [](Sessions& sessions) {
+        return wait_until([&] {
+            const Result<void> put = sessions.put("a", "1");
+            REQUIRE(!put);
+            return put.error() == Errc::unavailable && put.error().subject.contains("is unrelated");
+        });
+    };
+    servers.kill(0);
+    servers.start(0);
+    until_answered([&] { return standard.put("a", "1"); });
+    CHECK(is_refused(strict));
+    replace_by_stranger(servers, 0, false);
+    CHECK(is_refused(standard));
+    CHECK(!standard.get_many({"a", "b"}));
+    CHECK(servers.ask(0, "DBSIZE").starts_with("0"));
+    until_answered([&] { return unchecked.put("a", "1"); });
+}
+
+TEST_CASE("an idle client learns of a failover") {
+    if (!RedisServers::installed()) return;
+    RedisServers servers({.masters = 1});
+    Sessions sessions =
+        Sessions::open({.endpoints = {servers.address(0).text()}, .call_time_max = patience, .refresh_interval = 20ms})
+            .value();
+    const auto slot_maps_from = [&](std::size_t n) {
+        const std::string stats = servers.ask(n, "INFO commandstats");
+        const std::string name = "cluster|slots:calls=";
+        return stats.contains(name) ? std::stoi(stats.substr(stats.find(name) + name.size())) : 0;
+    };
+    servers.ask(0, "SET key old"); // the slot map omits a replica that has nothing
+    REQUIRE(wait_until([&] { return slot_maps_from(1) > 0; }));
+    servers.pause(0); // its connections stay open, so a write to it would have an unknown outcome
+    REQUIRE(servers.ask(1, "CLUSTER FAILOVER TAKEOVER").starts_with("OK"));
+    const int before = slot_maps_from(1);
+    REQUIRE(wait_until([&] { return slot_maps_from(1) > before + 1; }));
+    CHECK(sessions.put("key", "new"));
+}
+
+TEST_CASE("a user needs no dangerous commands, and learns which other right is missing") {
+    if (!RedisServers::installed()) return;
+    for (const bool cluster : {false, true}) {
+        CAPTURE(cluster);
+        RedisServers servers({.masters = 1, .replicas = 0, .cluster = cluster});
+        const auto open_with = [&](const std::string& rights) {
+            REQUIRE(servers.ask(0, "ACL SETUSER shop reset on >word ~shop* " + rights).starts_with("OK"));
+            return Sessions::open({.endpoints = servers.endpoints(),
+                                   .prefix = "shop",
+                                   .credentials = {"shop", "word"},
+                                   .call_time_max = patience});
+        };
+        CHECK(open_with("+@all -@dangerous").value().put("a", "1"));
+        const auto without_cluster = open_with("+@read +@write -@dangerous");
+        CHECK((cluster ? without_cluster.error().os_code == EACCES : without_cluster->get("a").value() == "1"));
+
+        Sessions sessions = open_with("+@all -del").value();
+        remote::TaggedBatch batch("ann");
+        batch.put("written", "1");
+        batch.erase("refused");
+        CHECK(sessions.apply(batch).error() == Errc::unknown);
+        CHECK(sessions.get("{ann}written").value() == "1");
+    }
+}
+
+TEST_CASE("stores on Redis whose prefixes start alike do not see each other's keys") {
+    if (!RedisServers::installed()) return;
+    const RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
+    PrefixChecks<Sessions>(servers.endpoints()).run();
+}
