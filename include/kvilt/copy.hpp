@@ -197,8 +197,8 @@ private:
     Result<void> pass_on_known() {
         std::string end;
         if constexpr (!knows_more) {
-            KVILT_TRY_ASSIGN(present, follow(parts_.from()));
-            end = present.position();
+            KVILT_TRY_ASSIGN(present, feed_->current_end());
+            end = std::move(present);
         }
         for (bool all = false; !all;) KVILT_TRY(pass_on(all, end));
         return {};

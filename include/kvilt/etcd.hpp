@@ -51,12 +51,14 @@ struct CanBeFollowed<RemoteStore<remote::Etcd>> {
 
 // Follows the changes of a store from `position` on, or from now on if it is empty. Each put, erase, batch and
 // transaction is one commit, in the order of the cluster. A value that expires is erased some seconds later.
-// Errc::gap, also from next(): etcd has compacted changes since the position, or it belongs to another cluster. Then
-// call copy_and_follow().
+// Reads the whole store once, to check that its content at the position is what the subscriber has seen.
+// Errc::gap, also from next(): etcd has compacted changes since the position, or was restored from a backup, or the
+// position belongs to another cluster. Then call copy_and_follow().
 [[nodiscard]] inline Result<remote::etcd::ChangeFeed> follow(RemoteStore<remote::Etcd>& store, Bytes position = {}) {
     KVILT_TRY(detail::NodeAccess::check(store));
-    const remote::etcd::Node& node = detail::NodeAccess::node(store);
-    KVILT_TRY_ASSIGN(seen, position.empty() ? node.keys().present() : remote::etcd::ChangeFeed::decode(position));
+    using remote::etcd::ChangeFeed;
+    const remote::etcd::KeySpace& keys = detail::NodeAccess::node(store).keys();
+    KVILT_TRY_ASSIGN(seen, position.empty() ? ChangeFeed::current_position(keys) : ChangeFeed::decode(position));
     return remote::etcd::ChangeFeed::open(detail::NodeAccess::ref(store), seen);
 }
 
@@ -68,14 +70,15 @@ template <class Use>
     constexpr std::size_t part_bytes = 256_KiB;
     KVILT_TRY(detail::NodeAccess::check(store));
     const remote::etcd::Node& node = detail::NodeAccess::node(store);
-    KVILT_TRY_ASSIGN(seen, node.keys().present());
+    KVILT_TRY_ASSIGN(seen, remote::etcd::ChangeFeed::current_position(node.keys()));
+    const Deadline now = node.now();
     Batch records;
-    auto rows = node.scan(all(), remote::etcd::SnapshotMark{.revision = seen.revision, .now = node.now()});
-    while (rows.next()) {
-        records.add({.key = rows.key(), .cell = rows.cell()});
-        if (records.bytes().size() >= part_bytes) KVILT_TRY(pass_on(records, {}, use));
-    }
-    KVILT_TRY(rows.status());
+    const auto copy_pair = [&](remote::etcd::Scan& rows) -> Result<void> {
+        if (remote::etcd::deadline_of(rows.stored().lease) > now) records.add({.key = rows.key(), .cell = rows.cell()});
+        return records.bytes().size() >= part_bytes ? pass_on(records, {}, use) : Result<void>();
+    };
+    KVILT_TRY_ASSIGN(digest, remote::etcd::ChangeFeed::read_content(node.keys(), seen.revision, copy_pair));
+    seen.digest = digest;
     KVILT_TRY(pass_on(records, remote::etcd::ChangeFeed::encode(seen), use));
     return remote::etcd::ChangeFeed::open(detail::NodeAccess::ref(store), seen);
 }

@@ -85,7 +85,7 @@ TEST_CASE("a follower of a store on etcd") {
         const auto old = config.snapshot();
         for (const char* value : {"4", "5", "6"}) config.put("a", value).value();
         CHECK(old.get("a").value() == "3");
-        servers.etcdctl({"compact", "6"});
+        servers.etcdctl({"compact", std::to_string(remote::etcd::ChangeFeed::decode(position).value().revision + 5)});
         CHECK(follow(config, position).error() == Errc::gap);
         CHECK(old.get("a").error() == Errc::gap);
         CHECK(config.get("a").value() == "6");

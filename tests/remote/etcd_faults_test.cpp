@@ -6,6 +6,7 @@
 #include "etcd_servers.hpp"
 #include <cerrno>
 #include <string>
+#include <thread>
 #include <vector>
 
 using namespace kvilt;
@@ -34,6 +35,19 @@ TEST_CASE("a store on three members of etcd") {
         until_answered([&] { return config.put("a", "3"); });
         CHECK(config.get("a").value() == "3");
         CHECK(member_of(config) != killed);
+    }
+
+    SUBCASE("discovers the other members, and goes on when the only endpoint is killed") {
+        remote::etcd::Options options{
+            .endpoints = {servers.address(0).text()}, .prefix = "a/", .call_time_max = patience};
+        Config discovering = Config::open(options).value();
+        options.discover_members = false;
+        options.call_time_max = 2s;
+        Config pinned = until_answered([&] { return Config::open(options); });
+        servers.kill(0);
+        CHECK(discovering.get("a").value() == "1");
+        CHECK(member_of(discovering) != 0);
+        CHECK(pinned.get("a").error() == Errc::unavailable);
     }
 
     SUBCASE("goes on when the leader is killed, and says if a write is unknown") {
@@ -149,14 +163,28 @@ TEST_CASE("a store may have a password before etcd asks for one") {
     CHECK(config.put("a", "2"));
 }
 
-TEST_CASE("a full etcd refuses writes with a cure, and still answers reads") {
+TEST_CASE("a full etcd returns Errc::full only for writes that it has not executed, and still answers reads") {
     if (!EtcdServers::installed()) return;
-    EtcdServers servers({.members = 1, .quota_bytes = 8 << 20});
+    EtcdServers servers({.members = 1, .quota_bytes = 4 << 20});
     Config config = Config::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
-    const std::string value(1'000'000, 'x');
-    Result<void> written;
-    // etcd counts what it wrote some time later.
-    for (int n = 0; n < 500 && written; ++n) written = config.put("key " + std::to_string(n), value);
+    const std::string value(50'000, 'x');
+    config.put("key 0", value).value();
+    // etcd executes the writes that are under way when it reaches its quota, and then reports that they have failed.
+    const auto fill = [&](int thread) {
+        for (int n = 0; n < 2'000; ++n) {
+            const std::string key = std::to_string(thread) + " " + std::to_string(n);
+            const Result<void> put = config.put(key, value);
+            if (put) continue;
+            CHECK((put.error() == Errc::unknown || (put.error() == Errc::full && !config.get(key).value())));
+            CHECK(put.error().message().find("--quota-backend-bytes") != std::string::npos);
+            return;
+        }
+    };
+    std::vector<std::thread> threads;
+    for (int thread = 0; thread < 16; ++thread) threads.emplace_back(fill, thread);
+    for (std::thread& thread : threads) thread.join();
+    const Result<void> written = config.put("one more", value);
+    REQUIRE(!written);
     CHECK(written.error() == Errc::full);
     CHECK(written.error().message().find("--quota-backend-bytes") != std::string::npos);
     CHECK(config.get("key 0").value() == value);

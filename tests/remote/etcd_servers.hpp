@@ -113,6 +113,20 @@ public:
         return *found;
     }
 
+    // These two are for a cluster of one member. The restored cluster keeps its ID unless `token` is another one.
+    void save_backup() { etcdctl({"snapshot", "save", processes_.directory() + "/backup"}); }
+    void restore_backup(const std::string& token = "etcd-cluster") {
+        kill(0);
+        const std::string data = processes_.directory_of(0) + "/data";
+        const std::string peers = "http://" + members_[0].peers.text();
+        processes_.run({"rm", "-rf", data});
+        etcdctl({"snapshot", "restore", processes_.directory() + "/backup", "--data-dir=" + data, "--name=m0",
+                 "--initial-cluster=m0=" + peers, "--initial-advertise-peer-urls=" + peers,
+                 "--initial-cluster-token=" + token});
+        start(0);
+        wait_until_healthy();
+    }
+
     // Runs etcd's own client, before users are needed. Throws if it fails.
     void etcdctl(const std::vector<std::string>& arguments) {
         std::vector<std::string> command{"env", "ETCDCTL_API=3", "etcdctl", "--command-timeout=60s",

@@ -6,6 +6,7 @@
 #include <kvilt/remote/etcd/rpc.hpp>
 
 #include <array>
+#include <atomic>
 #include <cstdio>
 #include <grpc/grpc_security.h>
 #include <memory>
@@ -18,14 +19,29 @@
 
 namespace kvilt::remote::etcd {
 
-enum class Method : std::uint8_t { range, put, erase, transaction, grant_lease, authenticate, status, watch, count_ };
+enum class Method : std::uint8_t {
+    range,
+    put,
+    erase,
+    transaction,
+    grant_lease,
+    authenticate,
+    status,
+    watch,
+    member_list,
+    count_
+};
 
 inline constexpr const char* method_paths[] = {"/etcdserverpb.KV/Range",           "/etcdserverpb.KV/Put",
                                                "/etcdserverpb.KV/DeleteRange",     "/etcdserverpb.KV/Txn",
                                                "/etcdserverpb.Lease/LeaseGrant",   "/etcdserverpb.Auth/Authenticate",
-                                               "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Watch/Watch"};
+                                               "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Watch/Watch",
+                                               "/etcdserverpb.Cluster/MemberList"};
 
 // Connects when it is first used, and again after a failure. Thread-safe.
+//
+// After a failure, the same address may lead to another cluster. gRPC reconnects only when a call starts, and the
+// client calls is_verified() before each call, so a verification never outlasts its TCP connection.
 class Connection {
 public:
     Connection(const std::string& endpoint, grpc_channel_credentials* credentials, const grpc_channel_args& arguments)
@@ -40,7 +56,12 @@ public:
     grpc_channel* channel() const noexcept { return channel_; }
     void* method(Method one) const noexcept { return methods_[static_cast<std::size_t>(one)]; }
 
-    bool is_ready() const { return grpc_channel_check_connectivity_state(channel_, 0) == GRPC_CHANNEL_READY; }
+    // Whether it is connected to a server that has shown the right cluster ID.
+    bool is_verified() noexcept {
+        if (grpc_channel_check_connectivity_state(channel_, 0) != GRPC_CHANNEL_READY) set_verified(false);
+        return verified_.load();
+    }
+    void set_verified(bool verified) noexcept { verified_.store(verified); }
     bool has_failed() const {
         return grpc_channel_check_connectivity_state(channel_, 0) == GRPC_CHANNEL_TRANSIENT_FAILURE;
     }
@@ -48,10 +69,12 @@ public:
 private:
     grpc_channel* channel_;
     std::array<void*, static_cast<std::size_t>(Method::count_)> methods_{};
+    std::atomic<bool> verified_{false};
 };
 
 struct Server {
     std::string endpoint{};
+    bool discovered = false; // otherwise it is in Options::endpoints
     std::vector<std::unique_ptr<Connection>> connections{};
 };
 
@@ -95,8 +118,8 @@ inline Result<ChannelCredentials> make_credentials(const Tls& tls) {
                                                              key.empty() ? nullptr : &pair, nullptr, nullptr));
 }
 
-inline Result<std::vector<Server>> make_servers(const Options& options) {
-    KVILT_TRY_ASSIGN(credentials, make_credentials(options.tls));
+inline std::shared_ptr<Server> make_server(const std::string& endpoint, bool discovered, const Options& options,
+                                           const ChannelCredentials& credentials) {
     std::vector<grpc_arg> arguments;
     const auto set = [&](const char* name, int value) {
         grpc_arg one{};
@@ -124,16 +147,10 @@ inline Result<std::vector<Server>> make_servers(const Options& options) {
         arguments.push_back(one);
     }
     const grpc_channel_args all{arguments.size(), arguments.data()};
-    std::vector<Server> servers;
-    for (const std::string& endpoint : options.endpoints) {
-        if (!Endpoint::parse(endpoint))
-            return failure(Errc::invalid_option, "open store",
-                           "write an endpoint as HOST:PORT, and not as " + endpoint + "; .tls encrypts");
-        Server& server = servers.emplace_back(Server{endpoint, {}});
-        while (server.connections.size() < options.connections)
-            server.connections.push_back(std::make_unique<Connection>(endpoint, credentials.get(), all));
-    }
-    return servers;
+    auto server = std::make_shared<Server>(Server{endpoint, discovered, {}});
+    while (server->connections.size() < options.connections)
+        server->connections.push_back(std::make_unique<Connection>(endpoint, credentials.get(), all));
+    return server;
 }
 
 } // namespace kvilt::remote::etcd

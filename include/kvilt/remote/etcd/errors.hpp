@@ -16,6 +16,7 @@ enum class Outcome : std::uint8_t {
     refused,     // for a reason that remains
     not_begun,   // the server has done nothing, and may do it later
     needs_token, // the server has done nothing, because it does not know this client any more
+    over_quota,  // etcd checks its quota before and after it executes a write, and reports both failures alike
     unknown,     // the request may have been executed, or may still be
 };
 
@@ -42,18 +43,21 @@ inline constexpr ServerError server_errors[] = {
     {"required revision has been compacted", Outcome::refused, Errc::gap,
      "etcd has compacted this older version: take a new snapshot, or let the servers keep versions for longer "
      "(--auto-compaction-retention)"},
+    {"required revision is a future revision", Outcome::refused, Errc::gap,
+     "etcd does not have this version, so it was probably restored from a backup: take a new snapshot"},
     {"request is too large", Outcome::refused, Errc::invalid_argument,
      "the servers take at most 1.5 MiB at once: split the value or the batch, or raise --max-request-bytes"},
     {"received message larger than max", Outcome::refused, Errc::invalid_argument,
      "the servers take at most 1.5 MiB at once: split the value or the batch, or raise --max-request-bytes"},
     {"too many operations in txn request", Outcome::refused, Errc::invalid_argument,
      "the servers take at most some 70,000 writes and reads at once: split the batch, or raise --max-txn-ops"},
-    {"database space exceeded", Outcome::refused, Errc::full,
-     "etcd has reached its quota, and the last write may have been its last: compact and defragment it, then call "
+    {"database space exceeded", Outcome::over_quota, Errc::full,
+     "etcd has reached its quota: compact and defragment it, then call "
      "etcdctl alarm disarm, or raise --quota-backend-bytes"},
     {"requested lease not found", Outcome::refused, Errc::not_found, "the lease of this value has ended"},
     {"key not found", Outcome::refused, Errc::conflict, "another write has changed what this one depends on"},
     {"lease already exists", Outcome::refused, Errc::exists, "the lease exists already"},
+    {"corrupt cluster", Outcome::refused, Errc::corruption, "the data of the members differs: restore the cluster"},
     {"too many requests", Outcome::not_begun, Errc::unavailable, "the servers have too much to do"},
     {"no leader", Outcome::not_begun, Errc::unavailable, "most servers of the cluster cannot be reached"},
     {"rpc not supported for learner", Outcome::not_begun, Errc::unavailable, "the server is still learning the data"},
@@ -76,7 +80,6 @@ inline Outcome outcome_of(grpc_status_code status, std::string_view message) {
     case GRPC_STATUS_FAILED_PRECONDITION:
     case GRPC_STATUS_OUT_OF_RANGE:
     case GRPC_STATUS_UNIMPLEMENTED:
-    case GRPC_STATUS_DATA_LOSS:
         return Outcome::refused;
     default:
         return Outcome::unknown;

@@ -6,6 +6,7 @@
 #include <kvilt/remote/etcd/deadline.hpp>
 #include <kvilt/remote/etcd/snapshot_mark.hpp>
 #include <kvilt/remote/etcd/transaction_request.hpp>
+#include <kvilt/remote/key_prefix.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -50,23 +51,27 @@ void visit_parts(const std::string& prefix, const Range& range, MapRows rows, Vi
 class KeySpace {
 public:
     KeySpace(const Options& options, std::unique_ptr<Client> client)
-        : prefix_(options.prefix),
+        : prefix_{options.prefix},
           clock_(options.clock == nullptr ? conflict::Expiring::system_clock() : *options.clock),
           client_(std::move(client)) {}
 
-    const std::string& prefix() const noexcept { return prefix_; }
+    // Only while the store is being opened.
+    void set_prefix(KeyPrefix prefix) noexcept { prefix_ = std::move(prefix); }
+
+    const std::string& prefix() const noexcept { return prefix_.bytes; }
+    bool owns(Bytes key) const noexcept { return prefix_.owns(key); }
     Client& client() const noexcept { return *client_; }
     Deadline now() const { return clock_.wall_us(); }
 
-    StoredKey stored(Bytes key) const noexcept { return {prefix_, key}; }
+    StoredKey stored(Bytes key) const noexcept { return {prefix(), key}; }
 
     Result<void> check_key(Bytes key) const {
         if (key.size() > key_bytes_max)
             return failure(Errc::invalid_argument, "use key",
                            "the key has " + std::to_string(key.size()) + " bytes; the limit is " +
                                std::to_string(key_bytes_max));
-        if (!key.empty() || !prefix_.empty()) [[likely]]
-            return {};
+        if (!key.empty() || !prefix().empty()) [[likely]]
+            return prefix_.check_owns(key);
         return failure(Errc::invalid_argument, "use key",
                        "etcd has no empty key: open the store with a .prefix, or use another key");
     }
@@ -93,26 +98,42 @@ public:
         const auto write = [&](pbf_writer& to) { write_get(to, stored(key), options); };
         KVILT_TRY_ASSIGN(reply, send(Method::range, "get", write, false, !options.serializable));
         bool found = false;
-        KVILT_TRY_ASSIGN(read, parse(reply.bytes(), [&](pbf_reader message) {
-                             return read_range_reply(message, [&](const KeyValue& one) {
+        KVILT_TRY_ASSIGN(header, parse(reply.bytes(), [&](pbf_reader message) {
+                             return read_get_reply(message, stored(key), [&](const KeyValue& one) {
                                  const Deadline deadline = deadline_of(one.lease);
                                  found = deadline == no_deadline || deadline > (at ? at->now : now());
                                  if (at) at->note(one, key, deadline);
                                  if (found) use(one);
                              });
                          }));
-        if (at) at->note(read.header.revision);
+        if (at) at->note(header.revision);
         return found;
     }
 
     // Asks where the servers are.
-    Result<Header> present() const {
-        const auto write = [&](pbf_writer& to) {
-            write_get(to, {prefix_, prefix_.empty() ? no_end : Bytes()}, {.count_only = true});
-        };
-        KVILT_TRY_ASSIGN(reply, send(Method::range, "read revision", write, false));
-        return parse(reply.bytes(),
-                     [](pbf_reader message) { return read_range_reply(message, [](const KeyValue&) {}).header; });
+    Result<Header> present() const { return client_->present(); }
+
+    // Calls visit(Bytes key) for each name in the range, in order, until it returns Visit::stop. This includes the keys
+    // of other stores, and reads no snapshot.
+    template <class Visitor>
+    Result<void> for_each_name(const Range& range, Visitor visit) const {
+        constexpr std::int64_t page_keys = 8'192;
+        std::optional<StoredRange> rest;
+        visit_stored(prefix(), range, [&](StoredRange all) { rest = std::move(all); });
+        while (rest) {
+            const auto write = [&](pbf_writer& to) { write_range(to, *rest, {.limit = page_keys, .keys_only = true}); };
+            KVILT_TRY_ASSIGN(reply, send(Method::range, "list keys", write, false));
+            std::vector<Bytes> names;
+            KVILT_TRY_ASSIGN(page, parse(reply.bytes(), [&](pbf_reader message) {
+                                 return read_page_reply(message, *rest, false,
+                                                        [&](const KeyValue& one) { names.push_back(one.key); });
+                             }));
+            for (const Bytes name : names)
+                if (visit(name.substr(prefix().size())) == Visit::stop) return {};
+            if (!page.more) break;
+            rest->from = std::string(names.back()) + '\0';
+        }
+        return {};
     }
 
     // ---- writing
@@ -152,10 +173,13 @@ public:
             granted = deadline;
             add_write(request, key, record->value(), lease_of(deadline));
         }
-        for (const Range& range : operations.ranges())
-            visit_stored(prefix_, range, [&](const StoredRange& stored) {
-                request.then(Operation::erase, [&](pbf_writer& to) { write_range(to, stored); });
-            });
+        for (const Range& range : operations.ranges()) {
+            KVILT_TRY_ASSIGN(parts, own_parts(range));
+            for (const Range& part : parts)
+                visit_stored(prefix(), part, [&](const StoredRange& stored) {
+                    request.then(Operation::erase, [&](pbf_writer& to) { write_range(to, stored); });
+                });
+        }
         return {};
     }
 
@@ -168,12 +192,13 @@ public:
             if (reply.error() == Errc::conflict) return false; // see TransactionRequest
             return std::unexpected(std::move(reply).error());
         }
-        KVILT_TRY_ASSIGN(result, parse(reply->bytes(), [&](pbf_reader message) {
-                             return read_transaction_reply(message, [&](bool succeeded, std::size_t n, pbf_reader one) {
-                                 if (!succeeded) use(n, one);
-                             });
-                         }));
-        return result.succeeded;
+        const auto result = parse(reply->bytes(), [&](pbf_reader message) {
+            return read_transaction_reply(message, [&](bool succeeded, std::size_t n, pbf_reader one) {
+                if (!succeeded) use(n, one);
+            });
+        });
+        if (result) return result->succeeded;
+        return failure(Errc::unknown, "commit", "the reply is malformed, so the commit may have been executed");
     }
 
     // Commits a batch if the comparisons hold that add(TransactionRequest&) adds. Returns whether it did.
@@ -181,7 +206,7 @@ public:
     Result<bool> commit_batch(const Batch& batch, Add add) const {
         const BatchOperations operations(batch);
         for (;;) {
-            TransactionRequest request(prefix_);
+            TransactionRequest request(prefix());
             add(request);
             KVILT_TRY(add_writes(request, operations));
             if (request.operation_count() == 0) return true;
@@ -201,7 +226,7 @@ public:
         const std::int64_t usual_lease = first && *first != no_deadline ? lease_of(*first) : 0;
         std::vector<KeyValue> present; // without keys and values
         for (;;) {
-            TransactionRequest request(prefix_);
+            TransactionRequest request(prefix());
             for (std::size_t n = 0; n < expected.size(); ++n) {
                 const auto& [key, value] = expected[n];
                 const auto compare = [&](Target target, std::int64_t wanted) {
@@ -220,19 +245,64 @@ public:
             KVILT_TRY(add(request, present.empty() ? usual_lease : present.front().lease));
             present.assign(expected.size(), {});
             bool same = true;
-            bool read = false;
+            std::size_t read = 0;
             const auto take = [&](std::size_t n, pbf_reader message) {
+                require(n < expected.size());
                 same = read_expected(message, expected[n], n == 0 ? first : std::nullopt, present[n]) && same;
-                read = true;
+                ++read;
             };
             auto committed = commit(request, take);
             if (!committed || *committed) return committed;
-            if (!read) KVILT_TRY(get_all(expected, take)); // a large request does not say what is there
+            if (read != expected.size())
+                KVILT_TRY(get_all(expected, take)); // a large request does not say what is there
             if (!same) return false;
         }
     }
 
 private:
+    // Returns the parts of a range that may be erased: it leaves out terminated stores whose prefixes start with ours.
+    // Errc::incompatible: the range contains a plain store, whose keys cannot be told from ours.
+    Result<std::vector<Range>> own_parts(const Range& range) const {
+        const bool is_within_rows = is_row_key(range.from) && range.to && *range.to <= behind_rows;
+        if (!prefix_.shared || is_within_rows) return std::vector<Range>{range};
+        std::vector<Range> parts;
+        std::optional<std::string> from = range.from; // of the next part
+        while (from) {
+            std::optional<std::string> foreign;
+            KVILT_TRY(for_each_name({*from, range.to}, [&](Bytes key) {
+                if (!owns(key) || nested_prefix_of(key)) foreign = key;
+                return foreign ? Visit::stop : Visit::more;
+            }));
+            if (!foreign) break;
+            KVILT_TRY_ASSIGN(skipped, keys_to_skip(*foreign));
+            parts.push_back({std::move(*from), std::move(skipped.from)});
+            from = std::move(skipped.to);
+        }
+        if (from) parts.push_back({std::move(*from), range.to});
+        return parts;
+    }
+
+    // Returns the range around a name that belongs to another store, or that is our layout record.
+    Result<Range> keys_to_skip(Bytes key) const {
+        if (const std::size_t at = key.find(reserved_word); at != Bytes::npos)
+            return kvilt::prefix(key.substr(0, at + reserved_word.size()));
+        const Range only_this = between(key, key);
+        if (key == layout_key) return only_this;
+        const std::string longer = prefix() + std::string(nested_prefix_of(key).value_or(key));
+        const auto write = [&](pbf_writer& to) { write_get(to, {longer, layout_key}); };
+        KVILT_TRY_ASSIGN(reply, send(Method::range, "erase range", write, false));
+        bool terminated = false;
+        KVILT_TRY(parse(reply.bytes(), [&](pbf_reader message) {
+            return read_get_reply(message, {longer, layout_key},
+                                  [&](const KeyValue& one) { terminated = one.value == terminated_layout; });
+        }));
+        if (terminated) return only_this;
+        return failure(Errc::incompatible, "erase range",
+                       "the range contains the store with the prefix \"" + longer +
+                           "\": erase smaller ranges, or open this store with .key_layout = KeyLayout::plain to "
+                           "erase the keys of both");
+    }
+
     // Calls use(n, pbf_reader) with the reply for each key.
     template <class List, class Use>
     Result<void> get_all(const List& expected, Use use) const {
@@ -243,9 +313,8 @@ private:
             }
         };
         KVILT_TRY_ASSIGN(reply, send(Method::transaction, "commit", write, false));
-        KVILT_TRY(parse(reply.bytes(), [&](pbf_reader message) {
-            return read_transaction_reply(message, [&](bool, std::size_t n, pbf_reader one) { use(n, one); });
-        }));
+        KVILT_TRY(
+            parse(reply.bytes(), [&](pbf_reader message) { return read_gets_reply(message, expected.size(), use); }));
         return {};
     }
 
@@ -255,7 +324,7 @@ private:
                        KeyValue& present) const {
         const auto& [key, value] = expected;
         bool same = !value;
-        read_range_reply(message, [&](const KeyValue& one) {
+        read_get_reply(message, stored(key), [&](const KeyValue& one) {
             const Deadline deadline = deadline_of(one.lease);
             const bool expired = deadline <= now();
             present.changed_at = one.changed_at;
@@ -265,7 +334,7 @@ private:
         return same;
     }
 
-    const std::string prefix_;
+    KeyPrefix prefix_;
     const Clock& clock_;
     std::unique_ptr<Client> client_;
 };

@@ -12,6 +12,7 @@
 #include <protozero/pbf_writer.hpp>
 #include <string>
 #include <utility>
+#include <vector>
 
 namespace kvilt::remote::etcd {
 
@@ -25,6 +26,8 @@ using Revision = std::int64_t;
 struct StoredKey {
     Bytes prefix{};
     Bytes key{};
+
+    bool is(Bytes name) const noexcept { return name.starts_with(prefix) && name.substr(prefix.size()) == key; }
 };
 
 // A range of keys as etcd stores them. `end` is the first key behind it; without it this is a single key.
@@ -41,7 +44,19 @@ struct KeyValue {
     Bytes value{};
     Revision changed_at = 0; // `mod_revision`
     std::int64_t lease = 0;
+    std::int64_t version = 0; // how often the key was written since it was created
 };
+
+// Within parse(): rejects a reply that is valid as a message but impossible as an answer to its request.
+inline void require(bool holds) {
+    if (!holds) throw protozero::exception();
+}
+
+inline Revision read_revision(pbf_reader& message) {
+    const Revision revision = message.get_int64();
+    require(revision >= 0 && revision < Revision{1} << 62); // so that no later revision overflows
+    return revision;
+}
 
 // A field with this number, and a type as etcd sends it. A damaged message may have others.
 constexpr std::uint32_t text(protozero::pbf_tag_type number) noexcept {
@@ -61,7 +76,10 @@ inline KeyValue read_key_value(pbf_reader message) {
             one.key = to_bytes(message.get_view());
             break;
         case integer(3):
-            one.changed_at = message.get_int64();
+            one.changed_at = read_revision(message);
+            break;
+        case integer(4):
+            one.version = message.get_int64();
             break;
         case text(5):
             one.value = to_bytes(message.get_view());
@@ -80,6 +98,7 @@ inline KeyValue read_key_value(pbf_reader message) {
 struct Header {
     std::uint64_t cluster = 0;
     Revision revision = 0;
+    std::uint64_t member = 0;
 };
 inline Header read_header(pbf_reader message) {
     Header header;
@@ -88,8 +107,11 @@ inline Header read_header(pbf_reader message) {
         case integer(1):
             header.cluster = message.get_uint64();
             break;
+        case integer(2):
+            header.member = message.get_uint64();
+            break;
         case integer(3):
-            header.revision = message.get_int64();
+            header.revision = read_revision(message);
             break;
         default:
             message.skip();
@@ -183,7 +205,58 @@ void add_otherwise(pbf_writer& transaction, Operation kind, Write write) {
     write(message);
 }
 
-// ---- replies
+// ---- replies: call these functions within parse()
+
+// Every reply has a header.
+inline Header read_reply_header(pbf_reader message) {
+    require(message.next(1, protozero::pbf_wire_type::length_delimited));
+    return read_header(message.get_message());
+}
+
+// Returns the ID of the leader in a reply to Status, or 0.
+inline std::uint64_t read_leader(pbf_reader message) {
+    return message.next(4, protozero::pbf_wire_type::varint) ? message.get_uint64() : 0;
+}
+
+// Returns the token in a reply to Authenticate. It is sent back as a value of HTTP metadata.
+inline std::string read_token(pbf_reader message) {
+    std::string token = message.next(2, protozero::pbf_wire_type::length_delimited) ? message.get_string() : "";
+    for (const char one : token) require(one >= ' ' && one <= '~');
+    return token;
+}
+
+// Returns the number of erased keys in a reply to DeleteRange.
+inline std::int64_t read_erased_count(pbf_reader message) {
+    return message.next(2, protozero::pbf_wire_type::varint) ? message.get_int64() : 0;
+}
+
+struct Member {
+    std::uint64_t id = 0;
+    std::vector<std::string> client_urls{};
+    bool is_learner = false;
+};
+struct MemberList {
+    Header header{};
+    std::vector<Member> members{};
+};
+inline MemberList read_member_list(pbf_reader message) {
+    constexpr std::size_t count_max = 64; // of members, and of the URLs of one; etcd recommends at most 7 members
+    MemberList list{.header = read_reply_header(message)};
+    while (list.members.size() < count_max && message.next(2, protozero::pbf_wire_type::length_delimited)) {
+        Member& member = list.members.emplace_back();
+        for (pbf_reader fields = message.get_message(); fields.next();) {
+            if (fields.tag_and_type() == integer(1))
+                member.id = fields.get_uint64();
+            else if (fields.tag_and_type() == text(4) && member.client_urls.size() < count_max)
+                member.client_urls.push_back(fields.get_string());
+            else if (fields.tag_and_type() == integer(5))
+                member.is_learner = fields.get_uint64() != 0;
+            else
+                fields.skip();
+        }
+    }
+    return list;
+}
 
 // Calls use(const KeyValue&) for each pair of a reply to a range request.
 struct RangeReply {
@@ -203,7 +276,7 @@ RangeReply read_range_reply(pbf_reader message, Use&& use) {
             use(read_key_value(message.get_message()));
             break;
         case integer(3):
-            reply.more = message.get_bool();
+            reply.more = message.get_uint64() != 0;
             break;
         case integer(4):
             reply.count = message.get_int64();
@@ -215,23 +288,50 @@ RangeReply read_range_reply(pbf_reader message, Use&& use) {
     return reply;
 }
 
+// The same for a request for one key: calls `use` at most once, and only with that key.
+template <class Use>
+Header read_get_reply(pbf_reader message, const StoredKey& key, Use&& use) {
+    std::optional<KeyValue> found;
+    const RangeReply reply = read_range_reply(message, [&](const KeyValue& one) {
+        require(!found && key.is(one.key));
+        found = one;
+    });
+    if (found) use(*found);
+    return reply.header;
+}
+
+// The same for one page of a range. Its keys are in the range and in order, and a page that announces more is not
+// empty, so paging always makes progress.
+template <class Use>
+RangeReply read_page_reply(pbf_reader message, const StoredRange& range, bool descending, Use&& use) {
+    std::optional<Bytes> last;
+    const RangeReply reply = read_range_reply(message, [&](const KeyValue& one) {
+        require(one.key >= range.from && (range.end == no_end || one.key < range.end));
+        require(!last || (descending ? one.key < *last : one.key > *last));
+        last = one.key;
+        use(one);
+    });
+    require(last || !reply.more);
+    return reply;
+}
+
 // Calls use(succeeded, n, pbf_reader) with the reply to the operation number n of those that were executed.
 struct TransactionReply {
     bool succeeded = false;
+    std::size_t operations = 0;
 };
 template <class Use>
 TransactionReply read_transaction_reply(pbf_reader message, Use&& use) {
     TransactionReply reply;
-    std::size_t n = 0;
     while (message.next()) {
         switch (message.tag_and_type()) {
         case integer(2):
-            reply.succeeded = message.get_bool();
+            reply.succeeded = message.get_uint64() != 0;
             break;
         case text(3): {
             pbf_reader operation = message.get_message();
-            if (operation.next()) use(reply.succeeded, n, operation.get_message());
-            ++n;
+            require(operation.next() && operation.wire_type() == protozero::pbf_wire_type::length_delimited);
+            use(reply.succeeded, reply.operations++, operation.get_message());
             break;
         }
         default:
@@ -241,7 +341,39 @@ TransactionReply read_transaction_reply(pbf_reader message, Use&& use) {
     return reply;
 }
 
-// What a stream of changes returns. Calls use(const KeyValue&, bool erased) for each change.
+// The same for a transaction of `count` gets: calls use(n, pbf_reader) exactly once for each.
+template <class Use>
+TransactionReply read_gets_reply(pbf_reader message, std::size_t count, Use&& use) {
+    const TransactionReply reply = read_transaction_reply(message, [&](bool, std::size_t n, pbf_reader one) {
+        require(n < count);
+        use(n, one);
+    });
+    require(reply.operations == count);
+    return reply;
+}
+
+struct WatchEvent {
+    KeyValue pair{};
+    bool erased = false;
+    std::optional<KeyValue> previous{}; // absent if the key is new, or if etcd has compacted its previous version
+};
+inline WatchEvent read_watch_event(pbf_reader message) {
+    WatchEvent event;
+    while (message.next()) {
+        if (message.tag_and_type() == integer(1))
+            event.erased = message.get_enum() == 1;
+        else if (message.tag_and_type() == text(2))
+            event.pair = read_key_value(message.get_message());
+        else if (message.tag_and_type() == text(3))
+            event.previous = read_key_value(message.get_message());
+        else
+            message.skip();
+    }
+    return event;
+}
+
+// One message of a watch stream. Calls use(const WatchEvent&) for each change. Their keys start with `prefix`, and
+// their revisions are above `seen` and ascend.
 struct WatchReply {
     Header header{};
     bool created = false;
@@ -250,18 +382,19 @@ struct WatchReply {
     std::string reason{};   // of being canceled
 };
 template <class Use>
-WatchReply read_watch_reply(pbf_reader message, Use&& use) {
+WatchReply read_watch_reply(pbf_reader message, Bytes prefix, Revision seen, Use&& use) {
     WatchReply reply;
+    Revision least = seen + 1;
     while (message.next()) {
         switch (message.tag_and_type()) {
         case text(1):
             reply.header = read_header(message.get_message());
             break;
         case integer(3):
-            reply.created = message.get_bool();
+            reply.created = message.get_uint64() != 0;
             break;
         case integer(4):
-            reply.canceled = message.get_bool();
+            reply.canceled = message.get_uint64() != 0;
             break;
         case integer(5):
             reply.compacted = message.get_int64();
@@ -270,18 +403,10 @@ WatchReply read_watch_reply(pbf_reader message, Use&& use) {
             reply.reason = message.get_string();
             break;
         case text(11): {
-            pbf_reader event = message.get_message();
-            bool erased = false;
-            KeyValue pair;
-            while (event.next()) {
-                if (event.tag_and_type() == integer(1))
-                    erased = event.get_enum() == 1;
-                else if (event.tag_and_type() == text(2))
-                    pair = read_key_value(event.get_message());
-                else
-                    event.skip();
-            }
-            use(pair, erased);
+            const WatchEvent event = read_watch_event(message.get_message());
+            require(event.pair.key.starts_with(prefix) && event.pair.changed_at >= least);
+            least = event.pair.changed_at;
+            use(event);
             break;
         }
         default:

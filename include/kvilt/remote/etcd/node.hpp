@@ -24,9 +24,12 @@ public:
     using ScanCursor = Scan;
 
     static Result<std::unique_ptr<Node>> open(const Options& options) {
+        KVILT_TRY(check_prefix(options.prefix));
         KVILT_TRY_ASSIGN(client, Client::open(options));
         auto node = std::make_unique<Node>(options, std::move(client));
-        KVILT_TRY(node->keys_.present()); // the servers can be reached, and accept this user
+        const auto list = [&](auto visit) { return node->keys_.for_each_name(all(), visit); };
+        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*node, list).choose(options.prefix, options.key_layout));
+        node->keys_.set_prefix(std::move(prefix));
         return node;
     }
     Node(const Options& options, std::unique_ptr<Client> client) : keys_(options, std::move(client)) {}
@@ -163,8 +166,8 @@ public:
             };
             KVILT_TRY_ASSIGN(reply, keys_.send(Method::transaction, "get", write, false));
             KVILT_TRY(parse(reply.bytes(), [&](pbf_reader message) {
-                return read_transaction_reply(message, [&](bool, std::size_t n, pbf_reader got) {
-                    read_range_reply(got, [&](const KeyValue& one) {
+                return read_gets_reply(message, some.size(), [&](std::size_t n, pbf_reader got) {
+                    read_get_reply(got, keys_.stored(some[n]), [&](const KeyValue& one) {
                         if (etcd::deadline_of(one.lease) > (at ? at->now : now())) use(done + n, one.value);
                     });
                 });

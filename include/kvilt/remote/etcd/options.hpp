@@ -21,6 +21,11 @@ struct Options {
     Timeout call_time_max{5'000}; // a call returns by then, with all that it tries again
     std::size_t connections = 1;  // to one server. One serves many threads; more may help with large values
     const Clock* clock = nullptr; // for values that expire; null: that of the system
+    KeyLayout key_layout = KeyLayout::automatic;
+
+    /// Whether the client also uses the other members at the client URLs that they advertise. Turn it off if all
+    /// requests must pass through a proxy or a gateway.
+    bool discover_members = true;
 };
 
 struct Stats {

@@ -4,22 +4,66 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/core/exceptions.hpp>
+#include <kvilt/core/result.hpp>
 
 #include <array>
+#include <cerrno>
 #include <grpc/byte_buffer_reader.h>
 #include <grpc/grpc.h>
+#include <mutex>
+#include <pthread.h>
 #include <string>
 #include <utility>
 
 namespace kvilt::remote::etcd {
 
-// While one exists, the functions of gRPC may be called.
+/// While one exists, the functions of gRPC may be called.
+///
+/// gRPC's state is global. A child that is forked while gRPC is running has none of its threads, but shares its epoll
+/// instance with the parent: any call in the child would consume events that the parent waits for. gRPC keeps running
+/// for up to a few seconds after the last RpcLibrary is gone, until its reconnect timers have fired.
 class RpcLibrary {
 public:
-    RpcLibrary() { grpc_init(); }
+    /// @retval Errc::io With ENOTSUP: this process was forked while gRPC was running.
+    static Result<RpcLibrary> start() {
+        static const int registered = register_fork_handlers();
+        if (registered != 0) kvilt::detail::throw_bad_alloc();
+        if (!inherited_) return RpcLibrary();
+        return failure(Errc::io, "open store",
+                       "this process was forked while gRPC was running in its parent, and gRPC does not survive "
+                       "fork(): fork before the first store on etcd is opened, or call exec() in the child",
+                       ENOTSUP);
+    }
     RpcLibrary(const RpcLibrary&) : RpcLibrary() {}
     RpcLibrary& operator=(const RpcLibrary&) = default;
-    ~RpcLibrary() { grpc_shutdown(); }
+    ~RpcLibrary() {
+        const std::lock_guard lock(mutex_);
+        grpc_shutdown();
+    }
+
+private:
+    RpcLibrary() {
+        const std::lock_guard lock(mutex_);
+        grpc_init();
+    }
+
+    static int register_fork_handlers() {
+        (void)grpc_is_initialized(); // its first call may register fork handlers, which no fork handler may do
+        const auto before = [] {
+            mutex_.lock();
+            running_at_fork_ = inherited_ || grpc_is_initialized() != 0;
+        };
+        const auto in_child = [] {
+            inherited_ = running_at_fork_;
+            mutex_.unlock();
+        };
+        return ::pthread_atfork(before, [] { mutex_.unlock(); }, in_child);
+    }
+
+    static inline constinit std::mutex mutex_{}; // held across fork(), so that gRPC does not start or stop meanwhile
+    static inline constinit bool running_at_fork_ = false;
+    static inline constinit bool inherited_ = false; // changes only while the process has one thread
 };
 
 // Owns one reference to bytes that gRPC counts.

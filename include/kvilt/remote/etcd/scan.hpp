@@ -38,6 +38,7 @@ public:
         while (status_) {
             while (page_ != nullptr && page_->at < page_->pairs.size()) {
                 current_ = page_->pairs[page_->at++];
+                if (!keys_->owns(key())) continue;
                 const Deadline deadline = deadline_of(current_.lease);
                 at_->note(current_, key(), deadline);
                 if (deadline > at_->now) return true;
@@ -50,6 +51,7 @@ public:
 
     Bytes key() const noexcept { return current_.key.substr(keys_->prefix().size()); }
     Bytes value() const noexcept { return current_.value; }
+    const KeyValue& stored() const noexcept { return current_; }
     // The value with its deadline. Valid until the next step.
     Cell cell() {
         stamp_ = DeadlineStamp(deadline_of(current_.lease));
@@ -88,12 +90,13 @@ private:
         KVILT_TRY_ASSIGN(reply, keys_->send(Method::range, "scan", write, false));
         page->reply = std::move(reply);
         KVILT_TRY_ASSIGN(read, parse(page->reply.bytes(), [&](pbf_reader message) {
-                             return read_range_reply(message, [&](const KeyValue& one) { page->pairs.push_back(one); });
+                             return read_page_reply(message, ranges_.back(), reverse_,
+                                                    [&](const KeyValue& one) { page->pairs.push_back(one); });
                          }));
         at_->note(read.header.revision);
         pairs_left_ = static_cast<std::size_t>(read.count) - page->pairs.size();
         if (at_->reads == nullptr && at_->revision == 0) at_->revision = read.header.revision;
-        if (!read.more || page->pairs.empty()) {
+        if (!read.more) {
             ranges_.pop_back();
         } else {
             const Bytes last = page->pairs.back().key;
@@ -120,8 +123,10 @@ private:
             KVILT_TRY_ASSIGN(reply, keys_->send(Method::range, "scan", write, false));
             std::string last;
             KVILT_TRY_ASSIGN(read, parse(reply.bytes(), [&](pbf_reader message) {
-                                 return read_range_reply(message, [&](const KeyValue& one) { last = one.key; });
+                                 return read_page_reply(message, rest, false,
+                                                        [&](const KeyValue& one) { last = one.key; });
                              }));
+            if (read.more && last == rest.from) last.push_back('\0'); // a page of one key must make progress, too
             more = read.more;
             ranges_.push_back({rest.from, more ? last : rest.end});
             rest.from = std::move(last);
