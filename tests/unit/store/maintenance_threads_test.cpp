@@ -376,7 +376,7 @@ TEST_CASE("closing a store abandons a running compaction") {
     closing = true;
     closer.join();
     world.on_call({});
-    auto again = Many::open("store", {}, world.environment()).value();
+    auto again = Many::open("store", {.read_only = true}, world.environment()).value(); // or else open() compacts
     CHECK(again.stats().runs == 4);
     CHECK(again.get(name(99)).value() == std::string(500, 'v'));
 }
