@@ -161,7 +161,7 @@ private:
         const std::string directory = node_slot.record().directory;
         KVILT_TRY_ASSIGN(old, take_old_node(node));
         // In a ring with leaders, what no majority has was never acknowledged, unless other disks are lost.
-        auto done = old == nullptr || Ring::has_leader ? Result<void>() : salvage(node, *old, was_running, report);
+        auto done = old == nullptr || Ring::has_leader ? Result<void>() : rescue(node, *old, was_running, report);
         const bool unsaved = !done && done.error() == Errc::full && change_directory;
         if (done || unsaved) done = undo_moves_of(node);
         if (done && change_directory) done = change_directory(lost_);
