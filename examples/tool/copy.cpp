@@ -38,7 +38,7 @@ public:
     template <Capability one>
     static constexpr bool has = provides.has(one);
 
-    explicit Directory(std::unique_ptr<Store> store) : node_(new Node{std::move(store)}) {}
+    explicit Directory(std::unique_ptr<Store> store) : node_(std::make_unique<Node>(std::move(store))) {}
     Result<void> close() { return node_->store->close(); }
 
 private:
@@ -87,9 +87,11 @@ private:
         std::unique_ptr<Store> store;
     };
 
+    explicit Directory(kvilt::detail::NodeOwner<Node> node) : node_(std::move(node)) {} // for NodeAccess::borrow()
+
     Result<void> check_not_forked() const { return {}; }
 
-    std::unique_ptr<Node> node_;
+    kvilt::detail::NodeOwner<Node> node_;
 };
 
 struct Place {

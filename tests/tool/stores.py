@@ -80,7 +80,7 @@ def check_rows(tool, stores):
 
 
 def check_salvage(tool, store):
-    """An intact store is salvaged without a loss, whichever version and compression wrote it."""
+    """An intact store is salvaged without a loss, whichever version wrote it."""
     before, saved = files(store), store.with_name("salvaged")
     code, out, err = run(tool, "salvage", store, saved)
     need(code == 0 and files(store) == before, f"salvage of {store} says {err}")
