@@ -5,8 +5,8 @@
 
 #include <iostream>
 
-// An index in memory, a log, and sorted files: each is a choice.
-using Bank = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
+// A thread-safe memtable, a write-ahead log (WAL) and an LSM tree of SSTables: each is a choice.
+using Bank = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
 
 struct Account {
     std::string owner;
@@ -20,9 +20,11 @@ int main() {
     accounts.put(1, {"ann", 120}).value();                // survives a killed process
     accounts.put(2, {"bob", 77}, {.sync = true}).value(); // survives power loss
 
-    const auto pay = [&](auto& t) {
-        t.in(accounts).update(1, [](Account& ann) { ann.cents -= 20; }).value();
-        t.in(accounts).update(2, [](Account& bob) { bob.cents += 20; }).value();
+    const auto pay = [&](auto& t) -> kvilt::Result<void> {
+        const bool debited = t.in(accounts).update(1, [](Account& ann) { ann.cents -= 20; }).value();
+        const bool credited = t.in(accounts).update(2, [](Account& bob) { bob.cents += 20; }).value();
+        if (debited && credited) return {};
+        return kvilt::failure(kvilt::Errc::not_found, "pay", "no such account"); // an error rolls back
     };
     kvilt::transact(bank, pay).value(); // all or nothing, also across a crash
 
