@@ -1,9 +1,11 @@
 # Every test is found by its place:
+#   quick/*_test.cpp            every policy and preset, briefly: the core of the quick suite
 #   unit/<room>/*_test.cpp      one executable and one test a room
 #   golden/                     stores of each format version, and an independent reader of them
 #   compositions/*_test.cpp     one executable for each first word of their names, one test each
 #   simulation/*_test.cpp       the same
 #   remote/*_test.cpp           the same, with real servers; what needs a component is left out where that is missing
+#   fuzz/*_fuzz.cpp             libFuzzer targets; the test replays the corpus of each
 #   refusals/*.cpp              must not compile, and must say why
 #   tidy/                       the rules of the house, on the source text
 #   objects/                    what a composition compiles to
@@ -141,6 +143,26 @@ foreach(kind compositions simulation remote)
     foreach(executable IN LISTS executables)
         kvilt_test_executable(${executable} ${files_${executable}})
     endforeach()
+endforeach()
+
+# ---- The quick suite: the README's test command builds the target `quick_tests` and runs the label `quick`.
+
+# One executable per file, so that the files compile in parallel.
+kvilt_test_files(sources quick/*_test.cpp)
+set(quick_tests unit_golden unit_collections)
+foreach(source IN LISTS sources)
+    cmake_path(GET source STEM name)
+    string(REGEX REPLACE "^(.*)_test$" "quick_\\1" name ${name})
+    kvilt_test_executable(${name} ${source})
+    kvilt_test(${name} compositions 600 ${name})
+    list(APPEND quick_tests ${name})
+endforeach()
+add_custom_target(quick_tests)
+foreach(name IN LISTS quick_tests)
+    if(TARGET ${name})
+        add_dependencies(quick_tests ${name})
+        set_property(TEST ${name} APPEND PROPERTY LABELS quick)
+    endif()
 endforeach()
 
 # ---- The house itself.

@@ -115,6 +115,20 @@ inline Violations check_includes(Text header, Text text) {
 
 // ---- Sizes.
 
+// Returns names such as "log::Mapped" from the rows of a table that read "| [log](page) | `None`, `Mapped` | ... |".
+inline std::vector<std::string> policies_listed(Text page) {
+    std::vector<std::string> names;
+    for (const Text line : lines_of(page)) {
+        if (!line.starts_with("| [") || !line.contains("](docs/policies/")) continue;
+        const std::string slot(line.substr(3, line.find(']') - 3));
+        for (std::size_t at = line.find(" `"); at != Text::npos; at = line.find(" `", at + 1)) {
+            const Text name = line.substr(at + 2, line.find_first_of("<`", at + 2) - at - 2);
+            names.push_back(slot + "::" + std::string(name));
+        }
+    }
+    return names;
+}
+
 // Counts columns and not bytes: continuation bytes of UTF-8 do not count.
 inline Violations check_lines(Text path, Text text) {
     Violations violations;

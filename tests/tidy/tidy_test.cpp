@@ -377,6 +377,22 @@ TEST_SUITE("the repository follows the rules") {
         CHECK(readme.find("```cpp\n" + program.substr(code) + "```\n") != std::string::npos);
     }
 
+    TEST_CASE("the quick suite uses every preset and every policy that the README lists") {
+        std::string quick;
+        for (const File& file : files())
+            if (file.path.starts_with("tests/quick/")) quick += file.text;
+        std::vector<std::string> names = tidy::policies_listed(read_file(root / "README.md"));
+        for (const char* const header : {"include/kvilt/presets.hpp", "include/kvilt/ring_presets.hpp"}) {
+            const std::string text = read_file(root / header);
+            quick += text; // a policy also counts if a preset uses it
+            for (const tidy::Text line : tidy::lines_of(text))
+                if (line.starts_with("using "))
+                    names.push_back("presets::" + std::string(line.substr(6, line.find(" =") - 6)));
+        }
+        CHECK(names.size() > 35);
+        for (const std::string& name : names) CHECK_MESSAGE(quick.contains(name), name, " is not in tests/quick/");
+    }
+
     // Skipped until docs/policies/ exists.
     TEST_CASE("every slot has a page, and every page that a file names exists") {
         if (!fs::exists(root / "docs/policies") || fs::is_empty(root / "docs/policies")) {

@@ -1,0 +1,84 @@
+// Every policy and preset without replication, each in at least one composition, and a short crash simulation.
+#include <kvilt/expiry.hpp>
+#include <kvilt/kvilt.hpp>
+#include <kvilt/log/with_history.hpp>
+#include <kvilt/memtable/reference.hpp>
+#if __has_include(<lz4.h>)
+#include <kvilt/table/compression_lz4.hpp>
+#endif
+#if __has_include(<zstd.h>)
+#include <kvilt/table/compression_zstd.hpp>
+#endif
+
+#include "../simulation/campaign.hpp"
+#include "model.hpp"
+
+using namespace kvilt;
+using namespace std::chrono_literals;
+using quick::check_in_memory, quick::check_on_disk, quick::Scans;
+
+namespace {
+
+// The compression libraries are optional.
+#if __has_include(<lz4.h>)
+using Lz4IfInstalled = compression::Lz4;
+#else
+using Lz4IfInstalled = compression::None;
+#endif
+#if __has_include(<zstd.h>)
+using ZstdIfInstalled = compression::Zstd;
+#else
+using ZstdIfInstalled = compression::None;
+#endif
+
+} // namespace
+
+TEST_CASE("presets::Memcached keeps entries that fit") { check_in_memory<presets::Memcached>(); }
+
+TEST_CASE("presets::Bitcask answers like a map") {
+    check_on_disk<presets::Bitcask>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}});
+}
+
+TEST_CASE("presets::SimpleKv answers like a map") {
+    check_on_disk<presets::SimpleKv, Scans::yes>({.memtable = {.entries_max = 20}});
+}
+
+TEST_CASE("presets::LevelDb answers like a map") {
+    check_on_disk<presets::LevelDb, Scans::yes>({.memtable = {.entries_max = 20}});
+}
+
+TEST_CASE("range shards of skip lists over tiered, cached SSTables answer like a map") {
+    using Tables = table::Lsm<compaction::Tiered, filter::None, Lz4IfInstalled, reads::Cached>;
+    check_on_disk<Store<memtable::SkipList<>, log::Buffered, Tables, partition::Range>, Scans::yes>(
+        {.memtable = {.entries_max = 10}, .partition = {.splits = {"h", "p"}}});
+}
+
+TEST_CASE("hash tables over a WAL with history and compressed SSTables answer like a map") {
+    using Tables = table::Lsm<compaction::Lazy, filter::Locator, ZstdIfInstalled, reads::Cached>;
+    check_on_disk<
+        Store<memtable::Hash<>, log::WithHistory<log::Written>, Tables, partition::Single, replication::None>>(
+        {.memtable = {.entries_max = 20}});
+}
+
+TEST_CASE("every hash partitioning answers like a map") {
+    using Sharded = Store<memtable::Reference, log::None, table::None, partition::ScatterGather<partition::HashMod>>;
+    check_in_memory<Sharded, Scans::yes>({.partition = {.shards = 3}});
+    check_in_memory<assemble<memtable::Reference, partition::Jump<>>>({.partition = {.nodes = 3}});
+    check_in_memory<assemble<memtable::Reference, partition::Rendezvous<>>>({.partition = {.nodes = 3}});
+}
+
+TEST_CASE("conflict::Expiring hides a value once its TTL has passed") {
+    MemoryWorld world;
+    auto store = assemble<log::Written, conflict::Expiring>::open("store", {}, world.environment()).value();
+    store.put("session", "token", {.expires_in = 1s}).value();
+    CHECK(store.get("session").value() == "token");
+    world.clock().advance_us(2'000'000);
+    CHECK(store.get("session").value() == std::nullopt);
+}
+
+TEST_CASE("an LSM store keeps every synced write through simulated crashes") {
+    campaign::crash<Store<memtable::Art<>, log::Mapped, table::Lsm<reads::Mapped>>>(
+        {.store = {.memtable = {.entries_max = 24},
+                   .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB},
+                   .table = {.file_bytes_max = 8_KiB, .level_bytes_base = 16_KiB}}});
+}
