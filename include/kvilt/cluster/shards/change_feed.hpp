@@ -155,16 +155,22 @@ private:
         return {};
     }
 
-    // Returns the next commit of `shard`, or one that must come before it.
+    // Returns the next commit of `shard`, or one that must come before it. Commits depend only on earlier commits, so
+    // the search visits each shard at most once, unless the history is damaged.
     Result<Batch> take_from(std::size_t shard) {
-        for (;;) {
+        for (std::size_t visited = 0; visited < states_.size(); ++visited) {
             KVILT_TRY_ASSIGN(frame, (*readers_)[shard].peek(durable_[shard]));
             if (frame->kind != FrameKind::part) return take({&shard, 1}, false);
             const Bytes parts = descriptor_of(*frame);
             KVILT_TRY_ASSIGN(before, find_shard_to_read_first(parts));
-            if (!before) return join(parts);
+            if (!before) return join(parts, shard);
             shard = *before;
         }
+        return damaged_batch();
+    }
+
+    static std::unexpected<Error> damaged_batch() {
+        return engine::history_gap("a batch over several shards is damaged");
     }
 
     static Bytes descriptor_of(const Frame& part) noexcept { return first(part.records).value(); }
@@ -175,8 +181,7 @@ private:
         std::optional<std::size_t> late;
         std::optional<Error> error;
         const auto descriptor = BatchParts::parse(parts);
-        if (!descriptor || !descriptor->shard_count_fits(states_.size()))
-            return engine::history_gap("a batch over several shards is damaged");
+        if (!descriptor || !descriptor->shard_count_fits(states_.size())) return damaged_batch();
         descriptor->all_of([&](std::size_t shard, Sequence needed) {
             if ((*readers_)[shard].seen() >= needed) return true;
             const auto frame = (*readers_)[shard].peek(needed);
@@ -190,14 +195,17 @@ private:
         return late;
     }
 
-    // All shards of the batch have come to their parts.
-    Result<Batch> join(Bytes descriptor) {
+    // All shards of the batch have come to their parts. The descriptor was read from `origin`.
+    Result<Batch> join(Bytes descriptor, std::size_t origin) {
         const auto parts = BatchParts::parse(descriptor);
         std::vector<std::size_t> shards;
         parts->all_of([&](std::size_t shard, Sequence first) {
             if ((*readers_)[shard].seen() < first) shards.push_back(shard);
             return true;
         });
+        // Otherwise the feed would never pass this part, or would pass one part twice.
+        const auto occurs_once = [&](std::size_t shard) { return std::ranges::count(shards, shard) == 1; };
+        if (!occurs_once(origin) || !std::ranges::all_of(shards, occurs_once)) return damaged_batch();
         return take(shards, true);
     }
 
