@@ -145,6 +145,8 @@ foreach(kind compositions simulation remote)
     endforeach()
 endforeach()
 
+include(fuzz/fuzz.cmake)
+
 # ---- The quick suite: the README's test command builds the target `quick_tests` and runs the label `quick`.
 
 # One executable per file, so that the files compile in parallel.

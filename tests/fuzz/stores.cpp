@@ -1,0 +1,244 @@
+#include "stores.hpp"
+
+#include <kvilt/backup.hpp>
+#include <kvilt/changes.hpp>
+#include <kvilt/env/memory.hpp>
+#include <kvilt/expiry.hpp>
+#include <kvilt/kvilt.hpp>
+#if __has_include(<lz4.h>)
+#include <kvilt/table/compression_lz4.hpp>
+#endif
+
+#include <map>
+#include <memory>
+#include <vector>
+
+namespace fuzz {
+namespace {
+
+using namespace kvilt;
+
+#if __has_include(<lz4.h>)
+using Compression = compression::Lz4;
+#else
+using Compression = compression::None;
+#endif
+
+// Together these have every kind of frame, record, filter and block.
+using Sharded = assemble<log::WithHistory<log::Written>, table::Lsm<>, partition::Range, conflict::Expiring>;
+using Cached = assemble<log::Written, table::Lsm<filter::Bloom<10>, Compression, reads::Cached>>;
+using Bitcask = assemble<log::Mapped>;
+
+constexpr int keys = 24;
+constexpr std::size_t steps_max = 100'000; // far more entries or commits than any input can produce
+
+std::string key(int number) { return static_cast<char>('a' + number % keys) + std::string(" key"); }
+
+template <class S>
+Result<S> open(MemoryWorld& world) {
+    typename S::Options options;
+    options.log.segment_bytes_min = options.log.segment_bytes_max = 4_KiB;
+    options.log.spare_bytes_max = 0;
+    if constexpr (S::template has<Capability::tables>) options.table.block_bytes = 512;
+    if constexpr (S::template has<Capability::sharded>) options.partition.splits = {"m"};
+    return S::open("store", options, world.environment());
+}
+
+// The contents of all files below a directory, by path.
+class Files {
+public:
+    Files(MemoryWorld& world, const std::string& path) { add(world, path); }
+
+    std::vector<std::string*> named(std::initializer_list<std::string_view> prefixes) {
+        std::vector<std::string*> found;
+        for (auto& [path, bytes] : contents_)
+            for (const std::string_view prefix : prefixes)
+                if (path.compare(path.rfind('/') + 1, prefix.size(), prefix) == 0) found.push_back(&bytes);
+        return found;
+    }
+
+    void write_to(MemoryWorld& world) const {
+        for (const auto& [path, bytes] : contents_) {
+            world.files().create_directory(path.substr(0, path.rfind('/'))).value();
+            world.replace(path, bytes).value();
+        }
+    }
+
+    bool are_in(MemoryWorld& world) const {
+        return std::ranges::all_of(contents_,
+                                   [&](const auto& file) { return world.contents(file.first) == file.second; });
+    }
+
+private:
+    void add(MemoryWorld& world, const std::string& path) {
+        if (const auto bytes = world.contents(path)) {
+            if (!path.ends_with("/LOCK")) contents_[path] = *bytes;
+            return;
+        }
+        const auto names = world.files().list(path).value();
+        for (const std::string& name : names) add(world, path + "/" + name);
+    }
+
+    std::map<std::string, std::string> contents_{};
+};
+
+const MemoryWorld::Options small_world{.capacity_bytes = 64_MiB, .file_bytes_max = 4_MiB};
+
+// Writes every kind of commit.
+template <class S>
+void write_round(S& store, int round) {
+    for (int i = round; i < keys; i += 1 + round) store.put(key(i), std::string(std::size_t(2 * i), 'v')).value();
+    store.erase(key(round + 3)).value();
+    Batch batch;
+    for (const int i : {1, 2, 20}) batch.put(key(round + i), "batch");
+    store.apply(batch).value();
+    store.erase_range({key(round + 10), key(round + 14)}).value();
+    if constexpr (S::template has<Capability::expires>)
+        store.put(key(round), "expires", {.expires_in = std::chrono::hours(1)}).value();
+}
+
+// Leaves two sorted runs (or a cleaned log) and a WAL that was not closed.
+template <class S>
+void fill(S& store) {
+    for (int round = 0; round < 3; ++round) {
+        const auto keeps_old_versions = store.snapshot();
+        write_round(store, round);
+        if constexpr (S::template has<Capability::tables>) {
+            if (round < 2) store.flush().value();
+        }
+    }
+    if constexpr (!S::template has<Capability::tables>) store.compact().value();
+    write_round(store, 3);
+    store.sync().value();
+}
+
+template <class S>
+Files valid_files() {
+    MemoryWorld world(small_world);
+    S store = open<S>(world).value();
+    fill(store);
+    return {world, "store"};
+}
+
+// Returns whether every read succeeded.
+template <class S>
+bool read_everything(S& store) {
+    bool ok = true;
+    for (int i = 0; i < keys; ++i) ok &= store.get(key(i)).has_value();
+    for (const Range& range : {all(), Range{key(5), key(17)}}) {
+        std::size_t steps = 0;
+        ok &= store.scan(range, [&](Bytes, Bytes) { require(++steps < steps_max); }).has_value();
+        try {
+            for ([[maybe_unused]] const auto& entry : store.scan(range).reverse()) require(++steps < steps_max);
+        } catch (const Exception&) {
+            ok = false;
+        }
+    }
+    return ok & store.verify().has_value();
+}
+
+template <class S>
+void fuzz_files_of(Input& input, std::initializer_list<std::string_view> prefixes) {
+    static const Files valid = valid_files<S>();
+    Files files = valid;
+    const auto targets = files.named(prefixes);
+    if (targets.empty()) return;
+    const bool intact = input.empty();
+    input.edit(targets);
+    MemoryWorld world(small_world);
+    files.write_to(world);
+    for (int session = 0; session < 2; ++session) {
+        auto store = open<S>(world);
+        bool ok = store.has_value();
+        if (store) {
+            ok &= read_everything(*store);
+            ok &= store->put(key(session), "new").has_value();
+            if (session == 0) ok &= store->compact().has_value();
+            ok &= store->close().has_value();
+        }
+        require(ok || !intact);
+        if (!store) return;
+    }
+}
+
+} // namespace
+
+void store_files(Input input, std::initializer_list<std::string_view> prefixes) {
+    switch (input.number(1) % 3) {
+    case 0:
+        return fuzz_files_of<Sharded>(input, prefixes);
+    case 1:
+        return fuzz_files_of<Cached>(input, prefixes);
+    default:
+        return fuzz_files_of<Bitcask>(input, prefixes);
+    }
+}
+
+void history(Input input) {
+    static std::string start;
+    static const Files valid = [] {
+        MemoryWorld world(small_world);
+        Sharded store = open<Sharded>(world).value();
+        start = follow(store).value().position();
+        fill(store);
+        store.flush().value();
+        store.close().value();
+        return Files(world, "store");
+    }();
+    Files files = valid;
+    std::string position = start;
+    auto targets = files.named({"history-", "HISTORY"});
+    targets.push_back(&position);
+    const bool intact = input.empty();
+    input.edit(targets);
+    MemoryWorld world(small_world);
+    files.write_to(world);
+    Sharded store = open<Sharded>(world).value(); // damaged history never stops the store itself
+    auto feed = follow(store, position);
+    std::size_t commits = 0;
+    while (feed) {
+        const auto commit = feed->next();
+        require(commit.has_value() || !intact);
+        if (!commit || !*commit) break;
+        require(++commits < steps_max);
+        for (const Change& change : **commit) require(change.key.size() <= 64_KiB);
+    }
+    require(commits > keys || !intact);
+}
+
+void backup_lists(Input input) {
+    static const Files bystander = [] {
+        MemoryWorld world(small_world);
+        world.files().create_directory("other").value();
+        world.replace("other/file", "must not change").value();
+        return Files(world, "other");
+    }();
+    static const std::pair<Files, Files> valid = [] {
+        MemoryWorld world(small_world);
+        Sharded store = open<Sharded>(world).value();
+        Backups backups("backups", world.environment());
+        fill(store);
+        backups.add(store).value();
+        write_round(store, 4);
+        backups.add(store).value();
+        store.close().value();
+        return std::pair(Files(world, "store"), Files(world, "backups"));
+    }();
+    Files files = valid.second;
+    const bool intact = input.empty();
+    input.edit(files.named({"FILES"}));
+    MemoryWorld world(small_world);
+    for (const Files* one : {&valid.first, &bystander, &std::as_const(files)}) one->write_to(world);
+    Backups backups("backups", world.environment());
+    bool ok = backups.list().has_value();
+    ok &= backups.restore("restored").has_value();
+    ok &= backups.verify().has_value();
+    require(valid.first.are_in(world));
+    Sharded store = open<Sharded>(world).value();
+    ok &= backups.add(store).has_value();
+    ok &= backups.keep_last(1).has_value();
+    require(ok || !intact);
+    require(bystander.are_in(world) && read_everything(store));
+}
+
+} // namespace fuzz
