@@ -191,16 +191,16 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// If another write has changed something that the function has read, the function runs again, so it should have no
 /// other effects. If it returns an error or throws, nothing is written.
 ///
-/// | the function returns                   | transact() returns            | it commits              |
-/// | -------------------------------------- | ----------------------------- | ----------------------- |
-/// | nothing                                | `Result<void>`                | always                  |
-/// | a `T`, also `bool` or `std::optional`  | `Result<T>`                   | always, even on `false` |
-/// | `Result<T>`                            | `Result<T>`                   | unless it is an error   |
-/// | `std::expected<T, E>` with your own E  | `Result<std::expected<T, E>>` | unless it is an error   |
-/// | `Result<std::expected<T, E>>`          | the same                      | unless either is one    |
+/// | the function returns                  | transact() returns                         | it commits              |
+/// | ------------------------------------- | ------------------------------------------ | ----------------------- |
+/// | nothing                               | `Result<void>`                             | always                  |
+/// | a `T`, also `bool` or `std::optional` | `Result<T>`                                | always, even on `false` |
+/// | `Result<T>`                           | `Result<T>`                                | unless it is an error   |
+/// | `std::expected<T, E>` with your own E | `std::expected<T, std::variant<E, Error>>` | unless it is an error   |
 ///
-/// So the outer result has the errors of the store, and the inner one has yours. Types that may or may not be meant as
-/// an error, such as `std::error_code` or `std::optional<kvilt::Error>`, do not compile.
+/// So the result has a value exactly if the transaction has committed. A function that reports both kinds of error
+/// returns the type in the last row itself. Types that may or may not be meant as an error, such as `std::error_code`
+/// or `std::optional<kvilt::Error>`, do not compile.
 ///
 /// Progress: the first three attempts are optimistic and block nobody. The fourth, or the last if there are fewer, runs
 /// while the writes of other threads wait, so neither they nor an expiring TTL can make it fail. Reads never wait. The
@@ -219,7 +219,7 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 ///         is written.
 template <class S, class Function>
 [[nodiscard]] auto transact(S& store, Function&& function, const TransactionOptions& options = {})
-    -> detail::TransactResult<std::invoke_result_t<Function&, Transaction<S>&>> {
+    -> detail::TransactResult<std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>> {
     using Returned = std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>;
     using Outcome = typename detail::OutcomeOf<Returned>::type;
     static_cast<void>(detail::HasClearOutcome<Returned>());
@@ -237,14 +237,14 @@ template <class S, class Function>
             if constexpr (std::is_void_v<Returned>) {
                 function(transaction);
                 return {};
-            } else if constexpr (std::derived_from<Returned, Outcome> || detail::is_unexpected<Returned>) {
+            } else if constexpr (std::derived_from<Returned, Outcome>) {
                 return function(transaction);
             } else {
-                return Outcome(std::in_place, function(transaction));
+                return detail::flatten<Outcome, Returned>(function(transaction));
             }
         };
         Outcome outcome = run();
-        if (detail::holds_error(outcome)) return outcome;
+        if (!outcome) return outcome;
         KVILT_TRY_ASSIGN(committed, transaction.commit(options));
         if (committed) return outcome;
         if (attempt >= options.attempts_max) return detail::too_many_conflicts(attempt);

@@ -38,21 +38,23 @@ using Result = std::expected<T, Error>;
 /// On a temporary, value() and operator* return the value itself instead of a reference into the temporary. So
 /// `for (const auto& row : query.page().value().rows)` is safe with compilers that destroy the temporaries of a
 /// range-for statement before its first step (g++ before 15). operator-> cannot do that: see docs/errors.md.
-template <class T>
-class OwningResult : public Result<T> {
+template <class T, class E = Error>
+class OwningResult : public std::expected<T, E> {
+    using Base = std::expected<T, E>;
+
 public:
-    OwningResult(Result<T> result) : Result<T>(std::move(result)) {}            // NOLINT: as implicit as a Result
-    OwningResult(T value) : Result<T>(std::move(value)) {}                      // NOLINT
-    OwningResult(std::unexpected<Error> error) : Result<T>(std::move(error)) {} // NOLINT
+    OwningResult(Base result) : Base(std::move(result)) {}                 // NOLINT: as implicit as a Result
+    OwningResult(T value) : Base(std::move(value)) {}                      // NOLINT
+    OwningResult(std::unexpected<Error> error) : Base(std::move(error)) {} // NOLINT
     OwningResult() = default;
 
-    T& value() & { return Result<T>::value(); }
-    const T& value() const& { return Result<T>::value(); }
-    T value() && { return std::move(Result<T>::value()); }
+    T& value() & { return Base::value(); }
+    const T& value() const& { return Base::value(); }
+    T value() && { return std::move(Base::value()); }
 
-    T& operator*() & noexcept { return Result<T>::operator*(); }
-    const T& operator*() const& noexcept { return Result<T>::operator*(); }
-    T operator*() && { return std::move(Result<T>::operator*()); }
+    T& operator*() & noexcept { return Base::operator*(); }
+    const T& operator*() const& noexcept { return Base::operator*(); }
+    T operator*() && { return std::move(Base::operator*()); }
 };
 
 inline std::unexpected<Error> failure(Errc code, const char* operation, std::string subject = {}, int os_code = 0) {

@@ -8,6 +8,8 @@
 #include <expected>
 #include <system_error>
 #include <type_traits>
+#include <utility>
+#include <variant>
 
 namespace kvilt::detail {
 
@@ -18,17 +20,6 @@ concept ExpectedLike = requires(const T& outcome) {
     { outcome.has_value() } -> std::same_as<bool>;
     outcome.error();
 };
-
-// Whether there is an error at any level of nested expected values.
-template <class T>
-bool holds_error([[maybe_unused]] const T& outcome) {
-    if constexpr (!ExpectedLike<T>)
-        return false;
-    else if constexpr (std::is_void_v<typename T::value_type>)
-        return !outcome.has_value();
-    else
-        return !outcome.has_value() || holds_error(*outcome);
-}
 
 template <class T>
 inline constexpr bool is_unexpected = false;
@@ -45,7 +36,7 @@ concept ErrorLike = std::same_as<T, Error> || std::same_as<T, Errc> || std::same
                         { status.ok() } -> std::same_as<bool>;
                     };
 
-// Whether a T may carry an error that holds_error() does not see: by itself, or within an optional, variant, pair or
+// Whether a T may carry an error that flatten() does not see: by itself, or within an optional, variant, pair or
 // tuple. Containers are data, such as a list of the rows that an import has skipped.
 template <class T>
 struct HidesError : std::bool_constant<ErrorLike<T>> {};
@@ -66,20 +57,33 @@ struct HasClearOutcome {
                   "data, wrap it in a struct.");
 };
 
-// What transact() returns for a function that returns a T.
+// The error type that holds both the application's error E and the errors in `Others`.
+template <class E, class Others>
+struct JoinedError {
+    static_assert(std::same_as<Others, Error> || std::same_as<Others, std::variant<E, Error>>,
+                  "kvilt: the function of transact() returns two error types of its own. Return "
+                  "std::expected<T, YourError> with one.");
+    using type = std::variant<E, Error>;
+};
+template <class Others>
+struct JoinedError<Error, Others> {
+    using type = Others;
+};
+template <class E, class Others>
+struct JoinedError<std::variant<E, Error>, Others> : JoinedError<E, Others> {};
+
+// The outcome of a function that returns a T. It is never nested, so that one check tells whether the transaction has
+// committed.
 template <class T>
 struct OutcomeOf {
     using type = Result<T>;
 };
-template <class T>
-    requires(!std::same_as<T, std::remove_cvref_t<T>>)
-struct OutcomeOf<T> : OutcomeOf<std::remove_cvref_t<T>> {};
-template <class T>
-struct OutcomeOf<Result<T>> {
-    using type = Result<T>;
+template <ExpectedLike T>
+struct OutcomeOf<T> {
+    using Inner = typename OutcomeOf<std::remove_cv_t<typename T::value_type>>::type;
+    using Own = std::remove_cvref_t<decltype(std::declval<T&>().error())>;
+    using type = std::expected<typename Inner::value_type, typename JoinedError<Own, typename Inner::error_type>::type>;
 };
-template <class T>
-struct OutcomeOf<OwningResult<T>> : OutcomeOf<Result<T>> {};
 template <class E>
 struct OutcomeOf<std::unexpected<E>> { // rejected by HasClearOutcome, whose message should be the first error
     using type = Result<void>;
@@ -89,9 +93,24 @@ template <class T>
 concept IsContainer = requires { typename T::const_iterator; };
 
 // The return type of transact(): the outcome, in the form that a range-for loop may go over if it has a container.
-template <class Returned, class T = typename OutcomeOf<Returned>::type::value_type>
-using TransactResult =
-    std::conditional_t<std::same_as<std::remove_cvref_t<Returned>, OwningResult<T>> || IsContainer<T>, OwningResult<T>,
-                       Result<T>>;
+template <class Returned, class Outcome = typename OutcomeOf<Returned>::type, class T = typename Outcome::value_type>
+using TransactResult = std::conditional_t<std::same_as<Returned, OwningResult<T>> || IsContainer<T>,
+                                          OwningResult<T, typename Outcome::error_type>, Outcome>;
+
+// Converts the function's return value to the return type of transact().
+template <class Outcome, class T>
+Outcome flatten(T returned) {
+    if constexpr (is_unexpected<T>) {
+        return {};
+    } else if constexpr (!ExpectedLike<T>) {
+        return Outcome(std::in_place, std::move(returned));
+    } else {
+        if (!returned.has_value()) return Outcome(std::unexpect, std::move(returned).error());
+        if constexpr (std::is_void_v<typename T::value_type>)
+            return {};
+        else
+            return flatten<Outcome>(*std::move(returned));
+    }
+}
 
 } // namespace kvilt::detail

@@ -393,17 +393,27 @@ TEST_CASE("a function aborts with an error of its own, and the caller gets it ba
             return false;
         });
     };
-    CHECK(pay(false).value().error() == Refusal::no_funds);
+    REQUIRE(!pay(false)); // one check tells whether it has committed
+    CHECK(std::get<Refusal>(pay(false).error()) == Refusal::no_funds);
+
+    using Both = std::expected<int, std::variant<Refusal, Error>>;
+    const Both too_long = transact(store, [](auto& t) -> Both { return t.put(std::string(70'000, 'x'), 1), 1; });
+    CHECK(std::get<Error>(too_long.error()) == Errc::invalid_argument);
+
+    using Numbers = std::expected<std::vector<int>, Refusal>;
+    const auto list = [](auto&) -> Numbers { return std::vector{7}; };
+    static_assert(std::is_same_v<decltype(transact(store, list).value()), std::vector<int>>); // safe in a range-for
+    CHECK(transact(store, list).value() == std::vector{7});
 
     using MoveOnly = std::expected<void, std::unique_ptr<int>>;
-    const Result<MoveOnly> nested = transact(store, [](auto& t) -> Result<MoveOnly> {
+    const auto nested = transact(store, [](auto& t) -> Result<MoveOnly> {
         t.put("paid", 1);
         return MoveOnly(std::unexpect, std::make_unique<int>(7));
     });
-    CHECK(*nested->error() == 7);
+    CHECK(*std::get<std::unique_ptr<int>>(nested.error()) == 7);
     CHECK(!store.get("paid").value());
 
-    CHECK(pay(true).value().value() == false); // a bool is a value, and not a request to abort
+    CHECK(pay(true).value() == false); // a bool is a value, and not a request to abort
     CHECK(store.get("paid").value());
 
     struct Status {
