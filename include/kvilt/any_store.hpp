@@ -179,6 +179,11 @@ private:
         bool is_open() const { return cursor->is_open(); }
         bool next() { return cursor->next(); }
         void reverse() { cursor->reverse(); }
+        template <class Step>
+        void repeat(Step step) {
+            while (step(*cursor)) {
+            }
+        }
         Bytes key() const { return cursor->key(); }
         Bytes value() const { return cursor->value(); }
         Result<void> status() const { return cursor->status(); }

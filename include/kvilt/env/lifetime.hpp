@@ -171,6 +171,16 @@ public:
     }
     T* operator->() const { return std::addressof(**this); }
 
+    // Calls step(T&) until it returns false, or until it has caused the end of the lifetime. Cheaper than is_open() and
+    // unchecked() in a loop, because the compiler can keep the address in a register.
+    template <class Step>
+    [[gnu::always_inline]] void repeat(Step step) const {
+        Body* const body = body_;
+        if (body == nullptr) return;
+        while (body->lifetime != nullptr && step(body->value)) {
+        }
+    }
+
     // Requires is_open().
     T& unchecked() const noexcept { return body_->value; }
 

@@ -51,6 +51,12 @@ public:
     [[gnu::always_inline]] bool next() { return is_open() && lease_.unchecked().next(); }
     Result<void> status() const { return is_open() ? Result<void>(lease_.unchecked().status()) : lease_.check(); }
 
+    // Calls step(cursor) with the cursor inside, while that returns true and the store is open.
+    template <class Step>
+    [[gnu::always_inline]] void repeat(Step step) {
+        lease_.repeat(step);
+    }
+
     // Both require is_open().
     Bytes key() const noexcept { return lease_.unchecked().key(); }
     Bytes value() const noexcept { return lease_.unchecked().value(); }
@@ -132,15 +138,21 @@ public:
     template <class Visitor>
     Result<void> for_each(Visitor&& visit) {
         if (std::exchange(begun_, true)) return detail::scan_has_begun();
-        while (cursor_.next()) {
-            KVILT_TRY_ASSIGN(key, decode_key<Key>(cursor_.key()));
-            KVILT_TRY_ASSIGN(value, decode_value<Value>(cursor_.value()));
-            if constexpr (std::is_void_v<decltype(visit(std::move(key), std::move(value)))>)
-                visit(std::move(key), std::move(value));
-            else if (visit(std::move(key), std::move(value)) == Visit::stop)
-                return {};
-        }
-        return cursor_.status();
+        std::optional<Result<void>> stopped;
+        const auto stop = [&](Result<void> result) { return stopped = std::move(result), false; };
+        cursor_.repeat([&](auto& cursor) __attribute__((always_inline)) {
+            if (!cursor.next()) return false;
+            auto key = decode_key<Key>(cursor.key());
+            if (!key) return stop(std::unexpected(std::move(key).error()));
+            auto value = decode_value<Value>(cursor.value());
+            if (!value) return stop(std::unexpected(std::move(value).error()));
+            if constexpr (std::is_void_v<decltype(visit(std::move(*key), std::move(*value)))>)
+                visit(std::move(*key), std::move(*value));
+            else if (visit(std::move(*key), std::move(*value)) == Visit::stop)
+                return stop({});
+            return true;
+        });
+        return stopped ? std::move(*stopped) : cursor_.status();
     }
 
 private:
