@@ -55,7 +55,9 @@ public:
     // otherwise run out of its budget for inlining.
     [[gnu::always_inline]] bool next() {
         reads_.step();
-        return reverse_ ? next_backwards() : next_forwards();
+        if (runs_forwards_) [[likely]]
+            return next_forwards();
+        return reverse_ ? next_backwards() : first_forwards();
     }
 
     // Finds out how far erased and expired keys reach from one end of `range`. Stops at the first key that is present,
@@ -234,15 +236,14 @@ private:
     }
 
     [[gnu::always_inline]] bool next_forwards() {
-        if (!opened_) return first_forwards();
-        pass(record_->key);
-        return load() && (shows(record_->cell) || skip_erased_keys());
+        return pass(record_->key) && find_visible() && (shows(record_->cell) || skip_erased_keys());
     }
 
     // A queue asks for its first pair again and again. So a scan begins behind the empty range at its start, and
     // remembers how far that reaches now. The next scan passes only what was erased in between.
     [[gnu::noinline]] bool first_forwards() {
         open_sources();
+        runs_forwards_ = true;
         std::optional<std::string> bound;
         if (state_->empty_ranges.any()) bound = state_->empty_ranges.skip(range_.from, moment(), false);
         merge_.seek(bound ? *bound : range_.from);
@@ -260,10 +261,18 @@ private:
     }
 
     // Goes to the newest visible version of the next key that has one. Returns false at the end.
-    [[gnu::always_inline]] bool load() {
+    [[gnu::always_inline]] bool load() { return fetch() && find_visible(); }
+
+    // Points record_ at the current record of the merge. Returns false at the end.
+    [[gnu::always_inline]] bool fetch() {
+        if (!merge_.valid()) return false;
+        record_ = &merge_.record();
+        return true;
+    }
+
+    // The rest of load(), after fetch().
+    [[gnu::always_inline]] bool find_visible() {
         do {
-            if (!merge_.valid()) return false;
-            record_ = &merge_.record();
             if (record_->key.empty() || first_byte(record_->key) >= checked_from_) {
                 if (!range_.before_end(record_->key)) return false;
                 if (skip_rows(record_->key)) continue;
@@ -275,7 +284,8 @@ private:
             }
             if (record_->sequence <= at_) return true;
             merge_.next();
-        } while (true);
+        } while (fetch());
+        return false;
     }
 
     // Goes past the rows of maps if `key` is one of them and they are hidden.
@@ -313,15 +323,14 @@ private:
 
     [[gnu::always_inline]] bool shows(const Cell& cell) const noexcept { return state_->snapshots.shows(cell, at_); }
 
-    // Moves past all versions of `key`. The step may free the bytes of `key`.
-    [[gnu::always_inline]] void pass(Bytes key) {
-        if constexpr (!P::tables)
+    // Moves past all versions of `key`, and returns fetch(). The step may free the bytes of `key`.
+    [[gnu::always_inline]] bool pass([[maybe_unused]] Bytes key) {
+        if constexpr (P::tables) key_ = key;
+        do {
             merge_.next();
-        else {
-            key_ = key;
-            do merge_.next();
-            while (merge_.valid() && same(merge_.record().key, key_));
-        }
+            if (!fetch()) return false;
+        } while (P::tables && same(record_->key, key_));
+        return true;
     }
 
     // In reverse, the versions of a key come oldest first. The last one at or below the snapshot counts, and the merge
@@ -425,6 +434,7 @@ private:
     std::size_t keys_to_explore_ = 0; // if it only explores: how many more erased keys
     bool reverse_ = false;
     bool opened_ = false;
+    bool runs_forwards_ = false; // opened_ && !reverse_, so that a step tests only one flag
 };
 
 } // namespace kvilt::engine
