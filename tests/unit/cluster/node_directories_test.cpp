@@ -226,3 +226,14 @@ TEST_CASE("if a copy has overtaken a ring, following the advice of health() lose
     store.cluster().repair().value();
     check_complete(store);
 }
+
+TEST_CASE("the directories of nodes stay small if short-lived processes only read the ring") {
+    MemoryWorld world;
+    for (int run = 0; run < 60; ++run) {
+        auto store = Strict::open("ring", small<Strict>(3), world.environment()).value();
+        if (run == 0) store.put(key(0), value(0)).value();
+        REQUIRE(store.get(key(0)).value() == value(0));
+        if (run % 3 != 0) store.close().value();
+        REQUIRE(world.files().list("ring/node-0").value().size() <= 16);
+    }
+}

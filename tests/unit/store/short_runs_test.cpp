@@ -170,8 +170,7 @@ TEST_CASE("short runs share history files, and a subscriber misses none of their
     CHECK(world.files().list("store").value().size() <= 20);
 }
 
-TEST_CASE_TEMPLATE("a power loss at any call of a short run loses no earlier run and revives no torn commit", S, Tree,
-                   Cleaned) {
+TEST_CASE_TEMPLATE("a power loss at any call of a short run loses no earlier run", S, Tree, Cleaned) {
     const auto options = small_segments<S>();
     const auto value = [](std::uint64_t run) { return std::string(700, static_cast<char>('a' + run % 26)); };
     auto world = std::make_unique<MemoryWorld>();
@@ -211,6 +210,21 @@ TEST_CASE_TEMPLATE("a power loss at any call of a short run loses no earlier run
         }
         world = std::move(next);
     }
+}
+
+TEST_CASE("a commit behind a torn one does not return when a later run writes as many bytes as were torn") {
+    MemoryWorld world;
+    Tree first = open<Tree>(world);
+    for (const char* key : {"kept", "torn", "late"}) first.put(key, "1").value();
+    const auto crashed = world.kill();
+    crashed->flip("store/log-000001", crashed->contents("store/log-000001").value().find("torn"), 1).value();
+    Tree second = open<Tree>(*crashed);
+    REQUIRE_FALSE(second.get("late").value());
+    second.put("next", "1").value();
+    const auto killed = crashed->kill();
+    Tree third = open<Tree>(*killed);
+    CHECK(third.get("next").value() == "1");
+    CHECK_FALSE(third.get("late").value());
 }
 
 TEST_CASE("damage to a reopened segment is not mistaken for a torn tail or a clean close") {
