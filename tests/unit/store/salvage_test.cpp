@@ -183,7 +183,7 @@ using Accounts = Table<Account, PrimaryKey<&Account::id>, kvilt::Index<&Account:
 
 TEST_CASE_TEMPLATE("a flipped bit never gets a valid checksum, and salvage recovers every key outside its block", S,
                    Tree, Bitcask, Shards) {
-    const std::uint64_t flips = from_environment("KVILT_FLIPS", 12);
+    const std::uint64_t flips = from_environment("KVILT_FLIPS", 24);
     std::uint64_t noticed = 0;
     for (std::uint64_t flip = 0; flip < flips; ++flip) {
         MemoryWorld world(small_files);
