@@ -5,6 +5,7 @@
 #include <kvilt/env/memory.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/salvage.hpp>
 #if __has_include(<lz4.h>)
 #include <kvilt/table/compression_lz4.hpp>
 #endif
@@ -35,13 +36,18 @@ constexpr std::size_t steps_max = 100'000; // far more entries or commits than a
 std::string key(int number) { return static_cast<char>('a' + number % keys) + std::string(" key"); }
 
 template <class S>
-Result<S> open(MemoryWorld& world) {
+typename S::Options options_of() {
     typename S::Options options;
     options.log.segment_bytes_min = options.log.segment_bytes_max = 4_KiB;
     options.log.spare_bytes_max = 0;
     if constexpr (S::template has<Capability::tables>) options.table.block_bytes = 512;
     if constexpr (S::template has<Capability::sharded>) options.partition.splits = {"m"};
-    return S::open("store", options, world.environment());
+    return options;
+}
+
+template <class S>
+Result<S> open(MemoryWorld& world, const std::string& directory = "store") {
+    return S::open(directory, options_of<S>(), world.environment());
 }
 
 // The contents of all files below a directory, by path.
@@ -137,8 +143,17 @@ bool read_everything(S& store) {
     return ok & store.verify().has_value();
 }
 
+// Whatever salvage() has found, its result must be a sound store.
 template <class S>
-void fuzz_files_of(Input& input, std::initializer_list<std::string_view> prefixes) {
+bool salvage_and_read(MemoryWorld& world) {
+    if (!salvage<S>("store", "salvaged", options_of<S>(), {.environment = world.environment()})) return false;
+    S store = open<S>(world, "salvaged").value();
+    require(read_everything(store));
+    return true;
+}
+
+template <class S>
+void fuzz_files_of(Input& input, std::initializer_list<std::string_view> prefixes, bool salvages) {
     static const Files valid = valid_files<S>();
     Files files = valid;
     const auto targets = files.named(prefixes);
@@ -147,6 +162,7 @@ void fuzz_files_of(Input& input, std::initializer_list<std::string_view> prefixe
     input.edit(targets);
     MemoryWorld world(small_world);
     files.write_to(world);
+    if (salvages) return require((salvage_and_read<S>(world) || !intact) && files.are_in(world));
     for (int session = 0; session < 2; ++session) {
         auto store = open<S>(world);
         bool ok = store.has_value();
@@ -164,13 +180,15 @@ void fuzz_files_of(Input& input, std::initializer_list<std::string_view> prefixe
 } // namespace
 
 void store_files(Input input, std::initializer_list<std::string_view> prefixes) {
-    switch (input.number(1) % 3) {
+    const std::size_t choice = input.number(1);
+    const bool salvages = choice / 3 % 3 == 2;
+    switch (choice % 3) {
     case 0:
-        return fuzz_files_of<Sharded>(input, prefixes);
+        return fuzz_files_of<Sharded>(input, prefixes, salvages);
     case 1:
-        return fuzz_files_of<Cached>(input, prefixes);
+        return fuzz_files_of<Cached>(input, prefixes, salvages);
     default:
-        return fuzz_files_of<Bitcask>(input, prefixes);
+        return fuzz_files_of<Bitcask>(input, prefixes, salvages);
     }
 }
 

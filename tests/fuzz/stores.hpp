@@ -6,8 +6,8 @@
 
 namespace fuzz {
 
-// Edits the files whose names begin with one of `prefixes` in one of several stores, which it then opens, reads,
-// writes, compacts and reopens.
+// Edits the files whose names begin with one of `prefixes` in one of several stores, which it then either
+// salvages, or opens, reads, writes, compacts and reopens.
 void store_files(Input input, std::initializer_list<std::string_view> prefixes);
 
 // Edits the history files of a sharded store and a subscriber's position, then reads the change feed.
