@@ -1,4 +1,5 @@
-// Three versions of a program, and what each reads of the links that those before it have written.
+// Four versions of a program share a map of links, with a rollback and two migrations.
+// docs/migrations.md
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 
@@ -27,7 +28,7 @@ namespace second {
 struct Link {
     std::string url;
     std::string owner = "nobody"; // new: older links get this owner
-    std::int64_t hits = 0;        // was an int32_t
+    std::int32_t hits = 0;
 };
 
 void run(Shop& shop) {
@@ -39,6 +40,12 @@ void run(Shop& shop) {
 
 } // namespace second
 
+// The first version is started again after the second one.
+void roll_back(Shop& shop) {
+    auto links = kvilt::Map<std::string, first::Link>::open(shop, "links").value();
+    links.put("news", {"https://example.org/today"}).value(); // keeps the owner, which first::Link lacks
+}
+
 namespace third {
 
 using OldLink = second::Link;
@@ -49,17 +56,33 @@ struct Link {
     std::int64_t hits = 0;
 };
 
-Link convert(const OldLink& old) { return {.target = old.url, .owner = old.owner, .hits = old.hits}; }
+const auto rename_url = kvilt::migration<1>([](const OldLink& old) { return Link{old.url, old.owner, old.hits}; });
 
 void run(Shop& shop) {
-    auto links = kvilt::Map<std::string, Link>::open(shop, "links", convert).value();
+    auto links = kvilt::Map<std::string, Link>::open(shop, "links", rename_url).value();
     for (const auto& [name, link] : links.scan()) expect(!link.target.empty(), "links of both versions have a target");
-
-    links.convert_older_rows().value(); // writes all links as new ones
-    expect(kvilt::Map<std::string, Link>::open(shop, "links").has_value(), "and the function is no longer needed");
+    expect(links.get("news").value()->owner == "ann", "the rollback has lost nothing");
+    expect(!kvilt::Map<std::string, OldLink>::open(shop, "links"), "older versions are refused from now on");
 }
 
 } // namespace third
+
+namespace fourth {
+
+using third::Link;
+using third::rename_url;
+
+const auto drop_scheme = kvilt::migration<2>([](Link link) {
+    link.target.erase(0, std::string_view("https://").size());
+    return link;
+});
+
+void run(Shop& shop) {
+    auto links = kvilt::Map<std::string, Link>::open(shop, "links", rename_url, drop_scheme).value();
+    expect(links.get("docs").value()->target == "example.org/docs", "each link has passed each migration once");
+}
+
+} // namespace fourth
 
 // A value may contain itself.
 struct Json {
@@ -78,6 +101,9 @@ int main() {
     auto shop = Shop::open("shop").value();
     first::run(shop);
     second::run(shop);
+    roll_back(shop);
     third::run(shop);
+    fourth::run(shop);
+    fourth::run(shop);
     store_documents(shop);
 }

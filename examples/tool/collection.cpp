@@ -1,6 +1,6 @@
 #include "collection.hpp"
 
-#include <kvilt/collections/catalogue.hpp>
+#include <kvilt/collections/schema_history.hpp>
 
 #include "from_json.hpp"
 #include "to_json.hpp"
@@ -12,29 +12,64 @@ namespace {
 
 bool is_table(const Collection& collection) { return collection.kind == "table"; }
 
+namespace catalogue = kvilt::collections;
+
+// Also reads the list of kvilt 0.6.0, which is authoritative until its import is complete.
+kvilt::Result<std::vector<catalogue::CatalogueEntry>> entries_of(const Store& store) {
+    std::vector<catalogue::CatalogueEntry> entries;
+    const std::string key(kvilt::map_catalogue_key);
+    if (const auto found = store.scan(kvilt::between(key, key)); found->next()) {
+        KVILT_TRY_ASSIGN(root, catalogue::decode_root(found->value()));
+        KVILT_TRY_ASSIGN(list, catalogue::decode_legacy_list(root));
+        for (const catalogue::LegacyEntry& legacy : list.entries) {
+            KVILT_TRY_ASSIGN(entry, catalogue::import_entry(legacy));
+            entries.push_back(std::move(entry));
+        }
+        if (!root.importing.empty()) return entries;
+    } else {
+        KVILT_TRY(found->status());
+    }
+    const auto found = store.scan(kvilt::prefix(catalogue::entry_key_prefix));
+    while (found->next()) {
+        KVILT_TRY_ASSIGN(entry, catalogue::decode_entry(found->value()));
+        if (!entry.kind.empty()) entries.push_back(std::move(entry));
+    }
+    KVILT_TRY(found->status());
+    return entries;
+}
+
 } // namespace
 
 kvilt::Result<std::vector<Collection>> Collection::all_of(const Store& store) {
-    const std::string key(kvilt::map_catalogue_key);
-    const auto list = store.scan(kvilt::between(key, key));
+    KVILT_TRY_ASSIGN(entries, entries_of(store));
     std::vector<Collection> all;
-    if (!list->next()) {
-        KVILT_TRY(list->status());
-        return all;
-    }
-    KVILT_TRY_ASSIGN(catalogue, kvilt::ValueCodec<kvilt::collections::CatalogueList>::decode(list->value()));
-    for (const kvilt::collections::CatalogueEntry& entry : catalogue.entries) {
+    for (catalogue::CatalogueEntry& entry : entries) {
         Collection& one = all.emplace_back();
         one.name = entry.name;
         one.kind = entry.kind;
         one.key = entry.key;
-        one.value = entry.value;
-        one.older_values = entry.older_values;
-        one.prefix = kvilt::collections::rows_of(entry);
+        one.prefix = catalogue::rows_of(entry);
+        one.is_migrating = entry.staging != 0;
+        std::erase_if(entry.schemas,
+                      [](const auto& schema) { return schema.state == catalogue::SchemaState::retired; });
+        if (entry.schemas.empty()) return catalogue::damaged_catalogue();
+        std::stable_sort(entry.schemas.begin(), entry.schemas.end(),
+                         [](const auto& a, const auto& b) { return a.stage() < b.stage(); });
+        one.value = entry.schemas.back().shape;
+        for (const catalogue::CatalogueSchema& schema : entry.schemas) {
+            KVILT_TRY_ASSIGN(tree, kvilt::typed::ShapeTree::parse(schema.shape));
+            one.value_types_.insert(one.value_types_.begin(),
+                                    {catalogue::tag_of(schema.shape, schema.migration), std::move(tree)});
+            if (&schema != &entry.schemas.back()) one.older_values.push_back(schema.shape);
+            if (schema.stage() == entry.stage() &&
+                catalogue::fit_of(schema.shape, one.value) != catalogue::Fit::lossless)
+                one.has_other_fields = true;
+        }
         for (const auto& index : entry.indexes)
-            one.indexes.push_back({index.members, index.unique, index.complete,
-                                   kvilt::collections::row_prefix(index.number, kvilt::table_marker)});
-        KVILT_TRY(one.parse_shapes());
+            one.indexes.push_back({index.members, index.unique, index.state == catalogue::IndexState::readable,
+                                   catalogue::row_prefix(index.number, kvilt::table_marker)});
+        KVILT_TRY_ASSIGN(key_type, kvilt::typed::ShapeTree::parse(one.key));
+        one.key_type_ = std::move(key_type);
     }
     std::sort(all.begin(), all.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
     return all;
@@ -50,21 +85,6 @@ kvilt::Result<Collection> Collection::find(const Store& store, const std::string
     return kvilt::failure(kvilt::Errc::not_found, "read collection",
                           "the store has no map or table " + name + ", but " +
                               (names.empty() ? "only keys of its own, whose name is -" : names));
-}
-
-kvilt::Result<void> Collection::parse_shapes() {
-    KVILT_TRY_ASSIGN(type, kvilt::typed::ShapeTree::parse(key));
-    key_type_ = std::move(type);
-    const auto add = [&](const std::string& shape) -> kvilt::Result<void> {
-        kvilt::typed::SchemaHash schema;
-        schema += shape;
-        KVILT_TRY_ASSIGN(tree, kvilt::typed::ShapeTree::parse(shape));
-        value_types_.push_back({schema.value(), std::move(tree)});
-        return {};
-    };
-    KVILT_TRY(add(value));
-    for (const std::string& older : older_values) KVILT_TRY(add(older));
-    return {};
 }
 
 kvilt::Result<std::string> Collection::show(kvilt::Bytes stored_key, kvilt::Bytes stored_value) const {
@@ -95,11 +115,15 @@ bool Collection::show_value(kvilt::Bytes bytes, std::string& to) const {
         append_json_string(to, bytes);
         return true;
     }
-    kvilt::coding::Reader from(bytes);
-    const auto schema = from.fixed<std::uint32_t>();
+    const auto row = catalogue::TaggedRow::parse(bytes);
+    if (!row) return false;
+    if (!row->shape.empty()) {
+        const auto merged = kvilt::typed::ShapeTree::parse(std::string(row->shape));
+        return merged && JsonWriter<ValueParts>(row->body).write(merged->root(), to);
+    }
     const auto type = std::find_if(value_types_.begin(), value_types_.end(),
-                                   [&](const Shape& shape) { return shape.schema == schema; });
-    return from.ok() && type != value_types_.end() && JsonWriter<ValueParts>(from.rest()).write(type->type.root(), to);
+                                   [&](const Shape& shape) { return shape.schema == row->tag; });
+    return type != value_types_.end() && JsonWriter<ValueParts>(row->body).write(type->type.root(), to);
 }
 
 kvilt::Result<kvilt::Range> Collection::range_of(const std::string& text) const {

@@ -38,6 +38,8 @@ public:
     std::vector<std::string> older_values{}; // rows may still have these
     std::vector<IndexOfTable> indexes{};
     std::string prefix{}; // with which the keys of all rows begin
+    bool is_migrating = false;
+    bool has_other_fields = false; // rows may have fields that `value` lacks
 
     // A row of a map is {"key":...,"value":...}, that of a table the struct. Errc::corruption: it is no such row.
     kvilt::Result<std::string> show(kvilt::Bytes stored_key, kvilt::Bytes stored_value) const;
@@ -59,7 +61,6 @@ private:
         kvilt::typed::ShapeTree type;
     };
 
-    kvilt::Result<void> parse_shapes();
     bool show_key(kvilt::Bytes bytes, std::string& to) const;
     bool show_value(kvilt::Bytes bytes, std::string& to) const;
 

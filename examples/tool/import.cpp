@@ -28,6 +28,10 @@ Result<std::optional<std::string>> value_of(const Store& store, const std::strin
 }
 
 Result<void> check_writable(const Collection& collection) {
+    if (collection.is_migrating || collection.has_other_fields)
+        return refuse_import(Errc::incompatible,
+                             "only the program can write to " + collection.name +
+                                 ": a migration is in progress, or its rows have fields that its newest type lacks");
     if (collection.kind != "table") return {};
     const bool complete = std::all_of(collection.indexes.begin(), collection.indexes.end(),
                                       [](const IndexOfTable& index) { return index.complete; });

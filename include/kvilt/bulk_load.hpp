@@ -163,6 +163,9 @@ public:
     // Adds the puts of a batch. Errc::invalid_argument: it also erases something.
     void add(const Batch& batch) {
         add_one([&] { keep_error(batch.check_rows(node_.get())); });
+        add_one([&] {
+            for (const auto& fence : batch.fences()) pairs_.require(*fence);
+        });
         bool has_deadlines = false;
         batch.for_each([&](const LogRecord& record) { has_deadlines = has_deadlines || !record.stamp().empty(); });
         if (has_deadlines) add_one([&] { begin_deadlines(); });
@@ -282,6 +285,7 @@ private:
         Group group{.end = end, .one_value = !absent_.empty(), .in_order = in_order_};
         for (std::size_t shard = 0; shard < runs_.size(); ++shard)
             group.sequences.push_back(runs_[shard]->next_sequence(published(shard), last));
+        for (const auto& fence : pairs_.fences()) fences_.require(*fence);
         std::swap(group.pairs, pairs_);
         if (!error_ && (last || !hand_over(group))) keep_error(write(group));
         std::swap(group.pairs, pairs_);
@@ -384,6 +388,7 @@ private:
             Engine& engine = detail::engine_of(*node_, shard);
             for (bool installed = runs_[shard]->empty(); !installed;) {
                 KVILT_TRY(finish(shard));
+                KVILT_TRY(fences_.check_fences());
                 KVILT_TRY_ASSIGN(done, engine::RunInstaller(engine, *runs_[shard], absent_).install());
                 installed = done;
             }
@@ -406,6 +411,7 @@ private:
     std::size_t group_bytes_;                  // of the next group
     std::vector<std::unique_ptr<Run>> runs_{}; // one for each shard
     Batch pairs_{};                            // the next group
+    Batch fences_{};                           // of all groups so far; has no records
     std::size_t last_at_ = 0;                  // where its last pair begins; a row has entries behind it
     std::vector<std::string> absent_{};        // the beginnings of keys that must be new
     bool in_order_ = true;                     // all pairs so far

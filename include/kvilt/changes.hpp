@@ -13,6 +13,8 @@
 #pragma once
 
 #include <kvilt/cluster/shards/change_feed.hpp>
+#include <kvilt/collections/catalogue_entry.hpp>
+#include <kvilt/collections/collections_in_use.hpp>
 #include <kvilt/collections/node_access.hpp>
 #include <kvilt/front/erase_range.hpp>
 #include <kvilt/front/snapshot.hpp>
@@ -124,8 +126,8 @@ template <class S, class Use>
 
 // Makes the changes of a commit in another store, all or nothing, and keeps the position under `position_key` there:
 //     auto feed = kvilt::follow(shop, copy.get("followed up to").value().value());
-// The copy has the maps, tables and deadlines of the original. Write nothing else to it, and open its maps anew to see
-// those that were added.
+// The copy has the maps, tables and deadlines of the original. Write nothing else to it, and open its maps with
+// open_existing().
 template <class S, class Key>
 [[nodiscard]] Result<void> apply(S& copy, const Commit& commit, const Key& position_key) {
     KVILT_TRY(detail::NodeAccess::check(copy));
@@ -145,7 +147,13 @@ template <class S, class Key>
         records.erase(position_key);
     else
         records.put(position_key, commit.position());
-    return copy.apply(records);
+    const Result<void> applied = copy.apply(records);
+    bool changes_catalogue = false;
+    records.for_each(
+        [&](const LogRecord& record) { changes_catalogue |= collections::is_catalogue_key(record.key()); });
+    if (changes_catalogue && detail::NodeAccess::check(copy))
+        collections::CollectionsInUse::of(detail::NodeAccess::node(copy))->invalidate();
+    return applied;
 }
 
 } // namespace kvilt

@@ -73,7 +73,7 @@ public:
             for (std::size_t n = 0; n < keys.size(); ++n) {
                 if (!values[n].value) continue; // it has expired
                 values[n].add_to(records, keys[n]);
-                state.pairs += keys[n] != map_catalogue_key;
+                state.pairs += !collections::is_catalogue_key(keys[n]);
                 state.bytes += keys[n].size() + values[n].value->size();
             }
             keys.clear();

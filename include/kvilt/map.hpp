@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/collections/map.hpp>
+#include <kvilt/collections/rename_and_drop.hpp>
 
 #include <string>
 #include <string_view>
@@ -13,15 +14,16 @@ namespace kvilt {
 // The names of all maps of a store, sorted.
 template <class S>
 [[nodiscard]] OwningResult<std::vector<std::string>> map_names(S& store) {
+    static_cast<void>(collections::CanHoldMaps<S>());
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
     return catalogue.names("map");
 }
 
-// Gives a map another name. Open maps stay valid. Errc: not_found, exists.
+// Gives a map another name. Open maps stay valid. Errc: not_found, exists; incompatible on Redis and
+// through a DualStore, which cannot change both names atomically.
 template <class S>
 [[nodiscard]] Result<void> rename_map(S& store, std::string_view from, std::string_view to) {
-    KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-    return catalogue.rename("map", from, to);
+    return collections::rename(store, "map", from, to);
 }
 
 // Erases a map with all its pairs. Returns whether there was one with this name. Errc::locked: first destroy all
@@ -32,8 +34,7 @@ template <class S>
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: this store keeps its keys in no order, so it cannot find the pairs of one map. Erase them "
                   "one by one, or use memtable::Art or remote::Etcd.");
-    KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-    return catalogue.drop("map", name);
+    return collections::drop(store, "map", name);
 }
 
 } // namespace kvilt

@@ -14,20 +14,27 @@ namespace kvilt {
 // The names of all tables of a store, sorted.
 template <class S>
 [[nodiscard]] OwningResult<std::vector<std::string>> table_names(S& store) {
-    if constexpr (S::template has<Capability::replicated>) {
-        KVILT_TRY(detail::NodeAccess::check(store));
-        return collections::RingCatalogue(detail::NodeAccess::node(store)).names();
-    } else {
-        KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-        return catalogue.names("table");
+    static_cast<void>(collections::CanHoldTables<S>());
+    KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
+    // The tables of a ring of kvilt 0.6.0, or of its copy, are in no directory.
+    std::vector<std::string> unlisted;
+    if constexpr (S::template has<Capability::ordered_keys>) {
+        auto& node = detail::NodeAccess::node(store);
+        const Bytes first = collections::ring_entry_key_prefix;
+        const std::size_t shard = collections::shard_of(node, collections::catalogue_key(first, ""));
+        auto rows = collections::scan_shard(node, shard, prefix(first));
+        while (rows.next())
+            unlisted.emplace_back(rows.key().substr(first.size(), rows.key().size() - first.size() - 2));
+        KVILT_TRY(rows.status());
     }
+    return catalogue.names("table", std::move(unlisted));
 }
 
-// Gives a table another name. Open tables stay valid. Errc: not_found, exists.
+// Gives a table another name. Open tables stay valid. Errc: not_found, exists; incompatible on Redis and
+// through a DualStore, which cannot change both names atomically.
 template <class S>
 [[nodiscard]] Result<void> rename_table(S& store, std::string_view from, std::string_view to) {
-    KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-    return catalogue.rename("table", from, to);
+    return collections::rename(store, "table", from, to);
 }
 
 // Erases a table with all its rows. Returns whether there was one with this name. Errc::locked: first destroy all
@@ -38,8 +45,7 @@ template <class S>
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: this store keeps its keys in no order, so it cannot find the rows of one table. Erase them "
                   "one by one, or use memtable::Art or remote::Etcd.");
-    KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-    return catalogue.drop("table", name);
+    return collections::drop(store, "table", name);
 }
 
 } // namespace kvilt

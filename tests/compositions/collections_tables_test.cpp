@@ -319,7 +319,8 @@ TEST_CASE("a table over hashed shards is equal to a std::map, also after crashes
 }
 
 TEST_CASE("a table over ranges is equal to a std::map, also after crashes") {
-    const std::string first = collections::row_prefix(1, table_marker);
+    const std::string first =
+        collections::row_prefix(collections::derive_number({.name = "items"}, "rows"), table_marker);
     check<Store<memtable::SkipList<>, log::Written, table::None, partition::Range>>(
         {.log = {.segment_bytes_min = 4_KiB},
          .partition = {.splits = {first + "a", first + std::string("a\0\1a", 4), first + "aa"}}});

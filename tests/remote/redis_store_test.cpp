@@ -104,7 +104,7 @@ void check_list_of_keys(Sessions& sessions, Sessions& other) {
         return Visit::more;
     };
     detail::NodeAccess::node(other).for_each_key(list).value();
-    CHECK(keys.size() == 2000 + 6 + 1); // and the list of tables
+    CHECK(keys.size() == 2000 + 6 + 2); // with the root of the catalogue and one entry
     for (const std::string& key : keys)
         CHECK(detail::NodeAccess::node(other).view(key, std::nullopt, [](Bytes) {}).value());
     keys.clear();
@@ -135,4 +135,35 @@ TEST_CASE("a store on Redis answers as one on this machine does, with a cluster 
         sessions.close().value();
         CHECK(sessions.get("a").error() == Errc::closed);
     }
+}
+
+TEST_CASE("maps on Redis stay apart after the catalogue is evicted, and older programs keep unknown fields") {
+    if (!RedisServers::installed()) return;
+    RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
+    const Sessions::Options options{.endpoints = {servers.address(0).text()}, .call_time_max = patience};
+    auto first = Sessions::open(options).value();
+    auto second = Sessions::open(options).value();
+    using Texts = Map<std::string, std::string>;
+    Texts::open(first, "tokens").value().put("admin", "secret").value();
+    Texts::open(first, "pages").value().put("home", "text").value();
+    auto& node = kvilt::detail::NodeAccess::node(first);
+    node.erase(map_catalogue_key).value();
+    for (const char* name : {"tokens", "pages"})
+        node.erase(collections::catalogue_key(collections::entry_key_prefix, name)).value();
+    const auto pages = Texts::open(second, "pages").value();
+    CHECK(!pages.get("admin").value());
+    CHECK(pages.get("home").value() == "text");
+    CHECK(rename_map(second, "pages", "other").error() == Errc::incompatible);
+
+    struct NotedOrder {
+        std::int32_t cents = 0;
+        std::string note{};
+    };
+    auto older = Map<int, Order>::open(first, "orders").value();
+    auto newer = Map<int, NotedOrder>::open(second, "orders").value();
+    newer.put(1, {5, "note"}, {.expires_in = 1h}).value();
+    older.put(1, {"ann", 1, 6}).value();
+    CHECK(newer.get(1).value()->cents == 6);
+    CHECK(newer.get(1).value()->note == "note");
+    CHECK(newer.time_left(1).value() == forever);
 }

@@ -82,7 +82,7 @@ private:
         for (const std::string& name : *names) drop_map(*store, name).value();
         auto rows = detail::NodeAccess::node(*store).scan(prefix(row_marker), std::nullopt);
         while (rows.next())
-            if (rows.key() != map_catalogue_key) return "a pair is left without a map";
+            if (!collections::is_catalogue_key(rows.key())) return "a pair is left without a map";
         return {};
     }
 

@@ -1,20 +1,16 @@
-// The list of the maps and tables of a store: their names, numbers and types.
+// Reads and changes the catalogue of a store's maps and tables.
 // docs/formats/maps.md
 #pragma once
 
-#include <kvilt/collections/change_value.hpp>
+#include <kvilt/collections/catalogue_entry.hpp>
 #include <kvilt/collections/collections_in_use.hpp>
-#include <kvilt/collections/erase_rows.hpp>
 #include <kvilt/collections/node_access.hpp>
-#include <kvilt/core/batch.hpp>
-#include <kvilt/core/row_key.hpp>
-#include <kvilt/core/write_options.hpp>
-#include <kvilt/typed/value_codec.hpp>
 
 #include <algorithm>
-#include <bit>
+#include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,323 +18,284 @@
 
 namespace kvilt::collections {
 
-// What is stored about a map or table. The names of the members of these structs are part of the format.
-struct CatalogueIndex {
-    std::string members{}; // their shape
-    bool unique = false;
-    std::uint64_t number = 0; // among those of maps and tables
-    bool complete = false;    // whether all rows have their entries
-
-    bool is_like(const CatalogueIndex& other) const { return members == other.members && unique == other.unique; }
+// An entry, with the key and value from which it was read.
+struct StoredEntry {
+    CatalogueEntry entry{};
+    std::string key{};
+    std::optional<std::string> bytes{};
+    // A generation that this process had seen before the read, if known. It exceeds that of the entry if the catalogue
+    // was overwritten or evicted since.
+    std::uint64_t newest = 0;
 };
 
-struct CatalogueEntry {
-    std::string name{};
-    std::uint64_t number = 0;
-    std::string kind{}; // "map" or "table"
-    std::string key{};  // the shapes of its types
-    std::string value{};
-    std::vector<std::string> older_values{}; // oldest first: rows may still have them
-    std::vector<CatalogueIndex> indexes{};
-
-    std::vector<std::size_t> incomplete_indexes() const {
-        std::vector<std::size_t> numbers;
-        for (std::size_t n = 0; n < indexes.size(); ++n)
-            if (!indexes[n].complete) numbers.push_back(n);
-        return numbers;
-    }
-};
-
-struct CatalogueList {
-    std::uint64_t numbers = 0; // how many were given: no number is given twice
-    std::vector<CatalogueEntry> entries{};
-    std::vector<std::uint64_t> dropped{}; // those, and indexes, without a name whose rows are not all erased yet
-
-    auto find(std::string_view name) {
-        return std::find_if(entries.begin(), entries.end(), [&](const auto& entry) { return entry.name == name; });
-    }
-    auto find(std::string_view kind, std::string_view name) {
-        const auto entry = find(name);
-        return entry == entries.end() || entry->kind == kind ? entry : entries.end();
-    }
-};
-
-// The beginning of the keys of all rows of a map or table: a marker and the number. Numbers up to 247 take one byte.
-// For others, a byte from F8 on says how many bytes follow, big-endian. So no such beginning is that of another one.
-inline std::string row_prefix(std::uint64_t number, Bytes marker = row_marker) {
-    constexpr std::uint64_t one_byte_max = 0xf7;
-    std::string prefix(marker);
-    auto bytes = std::uint64_t{1};
-    if (number > one_byte_max) {
-        bytes = (static_cast<std::uint64_t>(std::bit_width(number)) + 7) / 8;
-        prefix.push_back(static_cast<char>(one_byte_max + bytes));
-    }
-    while (bytes-- > 0) prefix.push_back(static_cast<char>(number >> (8 * bytes)));
-    return prefix;
-}
-
-inline std::string rows_of(const CatalogueEntry& entry) {
-    return row_prefix(entry.number, entry.kind == "map" ? row_marker : table_marker);
-}
-
-// Reads and changes the list. It is one value, so each change is atomic, and a store without an order has the list too.
-// Over shards, a device may keep a row and lose the list, which is on another shard. A later map would then get the
-// number of the lost one, and its rows. So `sharded` stores sync the list before its changes have consequences.
-template <class Node, bool sharded>
+// Each entry has a key of its own and changes by compare-and-set, so the cost of opening a collection does not depend
+// on how many there are. Entries are never erased: a dropped collection leaves its generation behind.
+//
+// The catalogue of kvilt 0.6.0 is read in place until its first change, which imports all of it.
+//
+// Thread-safe and cheap to copy. The class is no template, so that a program compiles it only once.
 class Catalogue {
 public:
-    explicit Catalogue(Node& node) : node_(node) {}
+    using Value = std::optional<std::string>;
 
-    Node& node() const noexcept { return node_; }
-    CollectionsInUse& in_use() const { return CollectionsInUse::of(node_); }
+    // For a store of type S. `node` must outlive every call.
+    template <class S>
+    static Catalogue of(NodeOf<S>& node) {
+        Catalogue catalogue;
+        catalogue.node_ = &node;
+        catalogue.read_ = read_from<S>;
+        catalogue.swap_ = swap_in<S>;
+        catalogue.sync_ = sync_shards<S>;
+        catalogue.settle_ = settle_shards<S>;
+        catalogue.in_use_ = CollectionsInUse::of(node);
+        return catalogue;
+    }
 
-    // Finds the map or table with the name, kind and types of `wanted`, or adds it. `wanted` gets its number, and those
-    // of its indexes. Returns whether it has lost an index, which erase_dropped() erases.
-    // `check` gets the shapes that the values have had, oldest first. It returns an error if it cannot read one of
-    // them, or whether functions of the user convert some. These may change what indexes refer to, so all are built
-    // anew, which also converts the rows. A new shape is recorded before the caller can write a row with it.
-    // The caller holds in_use().mutex(). Errc::locked: the indexes would change below an object that does not know it.
-    template <class Check>
-    Result<bool> open(CatalogueEntry& wanted, Check check) {
-        bool drops = false;
-        bool gains = true;
-        bool new_type = false;
-        const auto changed = change([&](CatalogueList& list) -> Result<bool> {
-            const auto entry = list.find(wanted.name);
-            drops = new_type = false;
-            gains = true;
-            if (entry == list.entries.end()) {
-                wanted.number = ++list.numbers;
-                for (CatalogueIndex& index : wanted.indexes) {
-                    index.number = ++list.numbers;
-                    index.complete = true;
-                }
-                list.entries.push_back(wanted);
-                return true;
-            }
-            KVILT_TRY_ASSIGN(converts, check_types(*entry, wanted, check));
-            wanted.number = entry->number;
-            KVILT_TRY(in_use().check({.rows = rows_of(wanted), .value = wanted.value}));
-            new_type = record_value(*entry, wanted.value);
-            const std::size_t lost = list.dropped.size();
-            // Another thread may be building them now, with the same type.
-            const bool usable = !converts || in_use().contains(rows_of(*entry), wanted.value);
-            gains = match_indexes(list, *entry, wanted, usable);
-            drops = list.dropped.size() != lost;
-            if ((drops || gains) && !node_.opened_read_only() && in_use().contains(rows_of(*entry)))
-                return CollectionsInUse::in_use("open table", entry->name + " is open here with other indexes");
-            if (drops || gains) entry->indexes = wanted.indexes;
-            return drops || gains || new_type;
-        });
-        if (!changed) {
-            // It can be read all the same. Only a store that can be written later must know the type of its rows.
-            const bool harmless = !gains && (!new_type || node_.opened_read_only());
-            if (harmless && changed.error() == Errc::read_only) return false;
-            return std::unexpected(changed.error());
+    const std::shared_ptr<CollectionsInUse>& in_use() const noexcept { return in_use_; }
+
+    // Returns an entry without a kind if no collection has this name. Never writes.
+    Result<StoredEntry> find(std::string_view name) const {
+        KVILT_TRY_ASSIGN(root, read_root());
+        StoredEntry stored{{.name = std::string(name), .generation = root.root.first_generation},
+                           catalogue_key(entry_key_prefix, name)};
+        if (!root.bytes || !is_legacy_list(*root.bytes)) {
+            KVILT_TRY_ASSIGN(bytes, read_(node_, stored.key));
+            stored.bytes = std::move(bytes);
         }
-        if (!*changed) KVILT_TRY(make_durable()); // another thread may have created it just now
-        return drops;
+        if (stored.bytes) {
+            Result<CatalogueEntry> entry = decode_entry(*stored.bytes);
+            return with_entry(std::move(stored), std::move(entry));
+        }
+        KVILT_TRY_ASSIGN(list, decode_legacy_list(root.root));
+        for (const LegacyEntry& legacy : list.entries)
+            if (legacy.name == name)
+                return with_entry({stored.entry, std::string(map_catalogue_key), root.bytes}, import_entry(legacy));
+        KVILT_TRY_ASSIGN(of_ring, read_(node_, catalogue_key(ring_entry_key_prefix, name)));
+        if (!of_ring) return stored;
+        KVILT_TRY_ASSIGN(legacy, ValueCodec<LegacyEntry>::decode(*of_ring));
+        return with_entry(std::move(stored), import_entry(legacy));
     }
 
-    // For a call that makes all these rows have the type `value`. While the returned object exists, nobody else uses
-    // them with another one. Errc::locked: somebody does.
-    Result<CollectionUse> begin_conversion(const std::string& rows, const std::string& value) const {
-        const std::lock_guard lock(in_use().mutex());
-        CollectionsInUse::Use use{.rows = rows, .value = value, .converts = true};
-        KVILT_TRY(in_use().check(use));
-        return in_use().add(std::move(use));
-    }
-
-    // Notes that all rows of a table have entries in its indexes, and the present type.
-    Result<void> complete_indexes(const CatalogueEntry& table) {
-        KVILT_TRY(make_durable()); // the entries first
-        [[maybe_unused]] const auto held = hold_back_checkpoints();
-        KVILT_TRY(change([&](CatalogueList& list) {
-            for (CatalogueEntry& entry : list.entries) {
-                if (entry.number != table.number) continue;
-                entry.value = table.value;
-                entry.older_values.clear();
-                for (CatalogueIndex& index : entry.indexes)
-                    index.complete |= std::any_of(table.indexes.begin(), table.indexes.end(),
-                                                  [&](const auto& one) { return one.number == index.number; });
-            }
-            return true;
-        }));
-        return {};
-    }
-
-    // Notes that all rows whose keys begin with `rows` have the present type, unless the collection has got a type that
-    // `older` does not know.
-    Result<void> forget_older_values(const std::string& rows, const OlderRows& older) {
-        KVILT_TRY(make_durable()); // the converted rows first
-        [[maybe_unused]] const auto held = hold_back_checkpoints();
-        KVILT_TRY(change([&](CatalogueList& list) {
-            for (CatalogueEntry& entry : list.entries) {
-                if (rows_of(entry) != rows) continue;
-                const auto known = [&](const std::string& shape) { return older.knows(shape); };
-                if (!known(entry.value) || !std::all_of(entry.older_values.begin(), entry.older_values.end(), known))
-                    return false;
-                entry.value = older.present_shape();
-                entry.older_values.clear();
-                return true;
-            }
-            return false;
-        }));
-        return {};
-    }
-
-    Result<std::vector<std::string>> names(std::string_view kind) {
-        std::vector<std::string> names;
-        KVILT_TRY(change([&](const CatalogueList& list) {
-            names.clear();
-            for (const CatalogueEntry& entry : list.entries)
-                if (entry.kind == kind) names.push_back(entry.name);
-            return false;
-        }));
-        std::sort(names.begin(), names.end());
-        return names;
-    }
-
-    Result<void> rename(std::string_view kind, std::string_view from, std::string_view to) {
-        KVILT_TRY(change([&](CatalogueList& list) -> Result<bool> {
-            const auto entry = list.find(kind, from);
-            if (entry == list.entries.end())
-                return failure(Errc::not_found, "rename",
-                               "the store has no " + std::string(kind) + " " + std::string(from));
-            if (from == to) return false;
-            if (const auto other = list.find(to); other != list.entries.end())
-                return failure(Errc::exists, "rename", "the store already has a " + other->kind + " " + other->name);
-            entry->name = to;
-            return true;
-        }));
-        return {};
-    }
-
-    // Returns whether there was one with this kind and name. First takes away its name, then erases its rows.
-    Result<bool> drop(std::string_view kind, std::string_view name) {
-        const auto take_name = [&](CatalogueList& list) -> Result<bool> {
-            const auto entry = list.find(kind, name);
-            if (entry == list.entries.end()) return false;
-            if (in_use().contains(rows_of(*entry)))
-                return CollectionsInUse::in_use("drop", std::string(name) + " is open here");
-            list.dropped.push_back(entry->number);
-            for (const CatalogueIndex& index : entry->indexes) list.dropped.push_back(index.number);
-            list.entries.erase(entry);
-            return true;
+    // Finds a collection that may have been renamed. Errc::not_found: it was dropped.
+    Result<StoredEntry> find_again(const CatalogueEntry& known) const {
+        const auto is_it = [&](const StoredEntry& one) {
+            return !one.entry.kind.empty() && one.entry.number == known.number;
         };
-        std::unique_lock lock(in_use().mutex());
-        KVILT_TRY_ASSIGN(found, change(take_name));
-        lock.unlock();
-        KVILT_TRY(erase_dropped());
-        return found;
+        KVILT_TRY_ASSIGN(same, find(known.name));
+        if (is_it(same)) return same;
+        KVILT_TRY_ASSIGN(all, names(known.kind));
+        for (const std::string& name : all) {
+            KVILT_TRY_ASSIGN(other, find(name));
+            if (is_it(other)) return other;
+        }
+        return failure(Errc::not_found, "use collection", "the " + known.kind + " " + known.name + " was dropped");
     }
 
-    // Erases the rows of all that was dropped. What a crash interrupts, the next call finishes.
-    Result<void> erase_dropped() {
-        std::vector<std::uint64_t> dropped;
-        KVILT_TRY(change([&](const CatalogueList& list) {
-            dropped = list.dropped;
-            return false;
-        }));
-        if (dropped.empty()) return {};
-        for (const std::uint64_t number : dropped)
-            for (const Bytes marker : {row_marker, table_marker}) // a number belongs to one of them
-                for (std::size_t shard = 0; shard < shard_count(node_); ++shard)
-                    KVILT_TRY(erase_rows_of_shard(node_, shard, prefix(row_prefix(number, marker))));
-        KVILT_TRY(make_durable()); // no list may forget rows that are still there
-        [[maybe_unused]] const auto held = hold_back_checkpoints();
-        KVILT_TRY(change([&](CatalogueList& list) {
-            return std::erase_if(list.dropped, [&](std::uint64_t number) {
-                       return std::find(dropped.begin(), dropped.end(), number) != dropped.end();
-                   }) != 0;
-        }));
-        return {};
-    }
-
-    // Errc::incompatible: `entry` is something else than `wanted`. Else returns what `check` does: see open().
-    template <class Check>
-    static Result<bool> check_types(const CatalogueEntry& entry, const CatalogueEntry& wanted, Check& check) {
-        if (entry.kind != wanted.kind)
-            return failure(Errc::incompatible, "open",
-                           entry.name + " is a " + entry.kind + ", and not a " + wanted.kind + ": choose another name");
-        const char* const operation = entry.kind == "map" ? "open map" : "open table";
-        if (entry.key != wanted.key)
-            return failure(Errc::incompatible, operation,
-                           entry.name + " has keys of type " + entry.key + ", and not " + wanted.key +
-                               ": their type cannot change, because the bytes of keys decide their order");
-        std::vector<std::string> values = entry.older_values;
-        values.push_back(entry.value);
-        Result<bool> checked = check(values);
-        if (checked) return checked;
-        return failure(checked.error().code, operation, entry.name + ": " + checked.error().subject);
-    }
-
-    // Returns whether this shape is new.
-    static bool record_value(CatalogueEntry& entry, const std::string& value) {
-        const std::vector<std::string>& older = entry.older_values;
-        if (entry.value == value || std::find(older.begin(), older.end(), value) != older.end()) return false;
-        entry.older_values.push_back(std::exchange(entry.value, value));
+    // Replaces the entry unless it has changed since `stored` was read. On success, `stored` is the new one. Over
+    // shards, the entry is durable when this call returns.
+    Result<bool> replace(StoredEntry& stored, CatalogueEntry next) const {
+        KVILT_TRY_ASSIGN(ready, prepare(stored));
+        if (!ready) return false;
+        const std::uint64_t number = next.number;
+        next.generation = next_generation(stored.entry.generation, number);
+        if (describes_rows(stored.entry, next)) KVILT_TRY(settle_(node_));
+        std::string bytes(ValueBytes<CatalogueEntry>{next});
+        KVILT_TRY_ASSIGN(replaced, swap_(node_, stored.key, stored.bytes, bytes));
+        if (!replaced) return false;
+        in_use_->observe(number, next.generation);
+        if (!stored.bytes && !stored.entry.kind.empty()) KVILT_TRY(retire_ring_entry(next.name));
+        stored.entry = std::move(next);
+        stored.bytes = std::move(bytes);
         return true;
     }
 
-private:
-    // Gives the indexes of `wanted` the numbers of those of `entry`, or new ones. Drops those that are not wanted, or
-    // all if they are not `usable`. Returns whether there are new ones.
-    static bool match_indexes(CatalogueList& list, const CatalogueEntry& entry, CatalogueEntry& wanted, bool usable) {
-        const auto same = [&](const CatalogueIndex& a, const CatalogueIndex& b) { return usable && a.is_like(b); };
-        bool gains = false;
-        for (CatalogueIndex& index : wanted.indexes) {
-            const auto known = std::find_if(entry.indexes.begin(), entry.indexes.end(),
-                                            [&](const auto& other) { return same(other, index); });
-            gains |= known == entry.indexes.end();
-            index = known != entry.indexes.end() ? *known : CatalogueIndex{index.members, index.unique, ++list.numbers};
+    // Does what must precede a write to the key of `stored`. Returns false if the caller must find() it again.
+    Result<bool> prepare(const StoredEntry& stored) const {
+        if (stored.bytes && stored.key != map_catalogue_key) return true;
+        KVILT_TRY_ASSIGN(imported, import_legacy_list());
+        if (imported || stored.bytes) return false;
+        KVILT_TRY(change_root([&](CatalogueRoot& root) { root.names.push_back(stored.entry.name); }));
+        return true;
+    }
+
+    std::uint64_t next_generation(std::uint64_t stored, std::uint64_t number) const {
+        return std::max(stored, in_use_->observe(number, 0).load()) + 1;
+    }
+
+    // The sorted names of all collections of this kind. `candidates` are further names to try.
+    Result<std::vector<std::string>> names(std::string_view kind, std::vector<std::string> candidates = {}) const {
+        KVILT_TRY_ASSIGN(root, read_root());
+        KVILT_TRY_ASSIGN(list, decode_legacy_list(root.root));
+        std::vector<std::string> found;
+        if (root.bytes && is_legacy_list(*root.bytes)) {
+            for (const LegacyEntry& legacy : list.entries)
+                if (legacy.kind == kind) found.push_back(legacy.name);
+        } else {
+            for (const LegacyEntry& legacy : list.entries) candidates.push_back(legacy.name);
         }
-        for (const CatalogueIndex& index : entry.indexes)
-            if (std::none_of(wanted.indexes.begin(), wanted.indexes.end(),
-                             [&](const auto& other) { return same(other, index); }))
-                list.dropped.push_back(index.number);
-        return gains;
+        candidates.insert(candidates.end(), root.root.names.begin(), root.root.names.end());
+        for (std::uint64_t page = 0; page < root.root.pages; ++page) {
+            KVILT_TRY_ASSIGN(bytes, read_(node_, page_key(page)));
+            if (!bytes) return failure(Errc::corruption, "list collections", "a page of their names is lost");
+            KVILT_TRY_ASSIGN(more, ValueCodec<std::vector<std::string>>::decode(*bytes));
+            candidates.insert(candidates.end(), more.begin(), more.end());
+        }
+        for (const std::string& name : candidates) {
+            KVILT_TRY_ASSIGN(stored, find(name));
+            if (stored.entry.kind == kind) found.push_back(name);
+        }
+        std::sort(found.begin(), found.end());
+        found.erase(std::unique(found.begin(), found.end()), found.end());
+        return found;
     }
 
-    // Calls change(CatalogueList&), which returns whether to write the list. Returns whether it was written.
-    template <class Change>
-    Result<bool> change(Change change) {
-        KVILT_TRY_ASSIGN(changed, change_value<CatalogueList>(node_, map_catalogue_key, WriteOptions(),
-                                                              [&](std::optional<CatalogueList>& list) {
-                                                                  if (!list) list.emplace();
-                                                                  return change(*list);
-                                                              }));
-        if (changed) KVILT_TRY(make_durable());
-        return changed;
+    struct StoredRoot {
+        CatalogueRoot root{};
+        Value bytes{};
+    };
+    Result<StoredRoot> read_root() const {
+        KVILT_TRY_ASSIGN(bytes, read_(node_, map_catalogue_key));
+        if (!bytes) return StoredRoot();
+        KVILT_TRY_ASSIGN(root, decode_root(*bytes));
+        return StoredRoot{std::move(root), std::move(bytes)};
     }
 
-    // A checkpoint copies one shard after the other, and the list last. So what the list says about all rows must not
-    // become true in between.
-    auto hold_back_checkpoints() {
-        if constexpr (requires { node_.hold_back_checkpoints(); })
-            return node_.hold_back_checkpoints();
-        else
-            return std::true_type();
+    // `change` may run several times.
+    Result<void> change_root(const std::function<void(CatalogueRoot&)>& change) const {
+        constexpr std::size_t page_names = 32; // every open() reads the root, so it stays small
+        for (;;) {
+            KVILT_TRY_ASSIGN(stored, read_root());
+            CatalogueRoot& root = stored.root;
+            // Names are only appended, and a full page is written before the next append. So concurrent writers of a
+            // page agree on its content.
+            if (root.names.size() >= page_names) {
+                const std::string key = page_key(root.pages++);
+                const std::string page(ValueBytes<std::vector<std::string>>{std::exchange(root.names, {})});
+                KVILT_TRY_ASSIGN(present, read_(node_, key));
+                KVILT_TRY(swap_(node_, key, present, page));
+            }
+            change(root);
+            KVILT_TRY_ASSIGN(done, swap_(node_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{root}));
+            if (done) return {};
+        }
     }
 
-    Result<void> make_durable() {
-        if constexpr (sharded && requires(Node& node) { node.sync(); }) return node_.sync();
+    // Gives each entry of a LegacyList its own key. The first step freezes the list and locks out kvilt 0.6.0; after a
+    // crash, the next call continues. Returns whether there was such a list.
+    Result<bool> import_legacy_list() const {
+        KVILT_TRY_ASSIGN(stored, read_root());
+        if (stored.root.importing.empty()) return false;
+        if (is_legacy_list(*stored.bytes)) {
+            KVILT_TRY(decode_legacy_list(stored.root));
+            KVILT_TRY(swap_(node_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{stored.root}));
+            KVILT_TRY(import_legacy_list());
+            return true;
+        }
+        KVILT_TRY_ASSIGN(list, decode_legacy_list(stored.root));
+        for (const LegacyEntry& legacy : list.entries) {
+            KVILT_TRY_ASSIGN(entry, import_entry(legacy));
+            KVILT_TRY(swap_(node_, catalogue_key(entry_key_prefix, entry.name), std::nullopt,
+                            ValueBytes<CatalogueEntry>{entry}));
+        }
+        KVILT_TRY(change_root([&](CatalogueRoot& root) {
+            if (std::exchange(root.importing, {}).empty()) return;
+            for (const LegacyEntry& legacy : list.entries) root.names.push_back(legacy.name);
+            root.garbage = list.dropped;
+        }));
+        KVILT_TRY(change_root([](CatalogueRoot&) {})); // moves the names to a page
+        return true;
+    }
+
+    // Over shards, a device may keep a row and lose the entry that describes it, which is on another shard.
+    Result<void> make_durable() const { return sync_(node_); }
+
+private:
+    Catalogue() = default;
+
+    static std::string page_key(std::uint64_t page) { return catalogue_key(page_key_prefix, std::to_string(page)); }
+
+    static Result<StoredEntry> with_entry(StoredEntry&& stored, Result<CatalogueEntry> entry) {
+        if (!entry) return std::unexpected(std::move(entry).error());
+        if (entry->name != stored.entry.name) return damaged_catalogue();
+        stored.entry = std::move(*entry);
+        return std::move(stored);
+    }
+
+    // Makes kvilt 0.6.0 refuse a table whose entry it can no longer see.
+    Result<void> retire_ring_entry(std::string_view name) const {
+        const std::string key = catalogue_key(ring_entry_key_prefix, name);
+        KVILT_TRY_ASSIGN(legacy, read_(node_, key));
+        KVILT_TRY(swap_(node_, key, legacy, "moved"));
         return {};
     }
 
-    Node& node_;
+    template <class S>
+    static Result<Value> read_from(void* node, Bytes key) {
+        Value value;
+        KVILT_TRY(static_cast<NodeOf<S>*>(node)->view(key, std::nullopt, [&](Bytes bytes) { value = bytes; }));
+        return value;
+    }
+
+    template <class S>
+    static Result<bool> swap_in(void* erased, Bytes key, const Value& expected, Bytes desired) {
+        auto& node = *static_cast<NodeOf<S>*>(erased);
+        if constexpr (S::template has<Capability::replicated>) {
+            const auto in_use = CollectionsInUse::of(node);
+            const std::lock_guard lock(in_use->ring_mutex());
+            KVILT_TRY_ASSIGN(present, read_from<S>(erased, key));
+            if (present != expected) return false;
+            KVILT_TRY(node.put(key, desired, {.sync = NodeOf<S>::P::durable}));
+            return true;
+        } else {
+            KVILT_TRY_ASSIGN(swapped, node.compare_and_set(key, expected, desired, WriteOptions()));
+            KVILT_TRY(sync_shards<S>(erased));
+            return swapped;
+        }
+    }
+
+    template <class S>
+    static Result<void> sync_shards([[maybe_unused]] void* node) {
+        if constexpr (S::template has<Capability::sharded> && S::template has<Capability::durable> &&
+                      !S::template has<Capability::replicated>)
+            return static_cast<NodeOf<S>*>(node)->sync();
+        else
+            return {};
+    }
+
+    // Before an entry says something about all rows, they must be durable. A checkpoint copies one shard after the
+    // other and the catalogue last, so none may be running that has copied a shard before these rows were written.
+    template <class S>
+    static Result<void> settle_shards(void* node) {
+        if constexpr (S::template has<Capability::sharded> && on_disk<S> && !S::template has<Capability::replicated>)
+            static_cast<void>(static_cast<NodeOf<S>*>(node)->hold_back_checkpoints());
+        return sync_shards<S>(node);
+    }
+
+    // Whether the change may rest on a pass over the rows, unlike a new collection or a new schema.
+    static bool describes_rows(const CatalogueEntry& before, const CatalogueEntry& after) {
+        const auto is_retired = [](const CatalogueSchema& schema) { return schema.state == SchemaState::retired; };
+        return !before.upgrader.empty() || before.staging != 0 || before.garbage.size() > after.garbage.size() ||
+               std::count_if(before.schemas.begin(), before.schemas.end(), is_retired) <
+                   std::count_if(after.schemas.begin(), after.schemas.end(), is_retired);
+    }
+
+    void* node_ = nullptr;
+    Result<Value> (*read_)(void*, Bytes) = nullptr;
+    Result<bool> (*swap_)(void*, Bytes, const Value&, Bytes) = nullptr;
+    Result<void> (*sync_)(void*) = nullptr;
+    Result<void> (*settle_)(void*) = nullptr;
+    std::shared_ptr<CollectionsInUse> in_use_{};
 };
 
 // Errc::closed: the store is closed, or belongs to the parent process. Errc::invalid_argument: the function of a
-// transact() has called. What it opened could be gone before the commit, which would miss the entries of a new index.
+// transact() has called, and changes of the catalogue cannot be part of a transaction.
 template <class S>
-auto catalogue_of(S& store) -> Result<Catalogue<NodeOf<S>, S::template has<Capability::sharded>>> {
-    static_cast<void>(CanHoldMaps<S>());
+Result<Catalogue> catalogue_of(S& store) {
     KVILT_TRY(detail::NodeAccess::check(store));
     auto& node = detail::NodeAccess::node(store);
     KVILT_TRY(RunningTransaction::check_none(&node, "use collections",
                                              "open, list, rename and drop maps and tables before transact()"));
-    return Catalogue<NodeOf<S>, S::template has<Capability::sharded>>(node);
+    return Catalogue::of<S>(node);
 }
 
 } // namespace kvilt::collections

@@ -1,13 +1,14 @@
-// Which maps and tables of a store have objects in this process. None is dropped, gets other indexes, or forgets a type
-// of its rows while an object could still write that does not know of it.
-// docs/decisions/0030-the-partition-key-places-a-row.md
+// What one process knows about the maps and tables of a store: their newest generations, and which programs use them.
+// docs/decisions/0049-schema-changes.md
 #pragma once
 
 #include <kvilt/core/erase.hpp>
 #include <kvilt/core/event_hook.hpp>
 #include <kvilt/core/result.hpp>
 
-#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -16,72 +17,84 @@
 
 namespace kvilt::collections {
 
-// Lasts until the last copy is gone: a part of each object that writes rows.
+// Registers a user of a collection until the last copy is gone.
 using CollectionUse = std::shared_ptr<const void>;
 
-// Writers need not check anything: what an object does not know of cannot happen while it is there. Thread-safe.
+// Thread-safe. No call runs code of the store or of the user.
 class CollectionsInUse {
 public:
-    // An object with its copies and the batches that it has changed, or a call that makes all rows have its type.
-    struct Use {
-        std::string rows{};  // the beginning of the keys of all rows
-        std::string value{}; // the shape of the values
-        bool converts = false;
-    };
-
     // The one of this store. `node` is what a Store forwards its calls to.
     template <class Node>
-    static CollectionsInUse& of(Node& node) {
-        static std::mutex creating;
-        const std::lock_guard lock(creating);
-        std::shared_ptr<void>& one = node.collections_in_use();
-        if (one == nullptr) one = std::make_shared<CollectionsInUse>();
-        return *static_cast<CollectionsInUse*>(one.get());
+    static std::shared_ptr<CollectionsInUse> of(Node& node) {
+        return at(node.collections_in_use());
     }
 
-    // To hold while the list of collections changes, and for all calls below.
-    auto& mutex() noexcept { return mutex_; }
-
-    bool contains(const std::string& rows) const {
-        return any([&](const Use& use) { return use.rows == rows; });
-    }
-    bool contains(const std::string& rows, const std::string& value) const {
-        return any([&](const Use& use) { return use.rows == rows && use.value == value; });
-    }
-
-    // Errc::locked: rows with another type are converted, or would have to be.
-    Result<void> check(const Use& use) const {
-        const bool refused = any([&](const Use& other) {
-            return other.rows == use.rows && other.value != use.value && (other.converts || use.converts);
-        });
-        if (!refused) return {};
-        return in_use("convert rows", "all rows get the present type, and an object with another one could write");
+    // Raises the newest known generation of a collection, which breaks the fences of all earlier ones. Whoever has read
+    // an entry calls this before writing a row for it. The result lives as long as this object.
+    const std::atomic<std::uint64_t>& observe(std::uint64_t number, std::uint64_t generation) {
+        const std::lock_guard lock(mutex_);
+        std::atomic<std::uint64_t>& newest = collections_[number].generation;
+        if (newest.load() < generation) newest.store(generation);
+        return newest;
     }
 
-    // Call check() before.
-    CollectionUse add(Use use) {
-        erase_where(uses_, [](const auto& one) { return one.expired(); });
-        auto added = std::make_shared<const Use>(std::move(use));
-        uses_.push_back(added);
+    // Breaks all fences, after the catalogue was overwritten with that of another store.
+    void invalidate() {
+        const std::lock_guard lock(mutex_);
+        for (auto& [number, collection] : collections_) collection.generation.fetch_add(1);
+    }
+
+    // `signature` identifies the user's type and indexes. An `exclusive` use rewrites rows or indexes, and tolerates
+    // only users with the same signature. Errc::locked: another use is in the way.
+    Result<CollectionUse> add(std::uint64_t number, const std::string& signature, bool exclusive) {
+        const std::lock_guard lock(mutex_);
+        std::vector<std::weak_ptr<const Use>>& uses = collections_[number].uses;
+        erase_where(uses, [](const auto& one) { return one.expired(); });
+        for (const auto& one : uses) {
+            const std::shared_ptr<const Use> other = one.lock();
+            if (other == nullptr || other->signature == signature) continue;
+            if (other->exclusive)
+                return failure(Errc::locked, "open", "it is being upgraded here with another type or other indexes");
+            if (exclusive)
+                return failure(Errc::locked, "open",
+                               "it is open here with another type or other indexes: first destroy the other objects of "
+                               "this map or table, and their batches");
+        }
+        auto added = std::make_shared<const Use>(Use{signature, exclusive});
+        uses.push_back(added);
         return added;
     }
 
-    static std::unexpected<Error> in_use(const char* operation, const std::string& why) {
-        return failure(Errc::locked, operation,
-                       why + ": first destroy the other objects of this map or table, and their batches");
+    bool is_used(std::uint64_t number) {
+        const std::lock_guard lock(mutex_);
+        for (const auto& use : collections_[number].uses)
+            if (!use.expired()) return true;
+        return false;
     }
+
+    // A ring has no compare-and-set, but all its nodes live in one process, so this mutex can stand in for it.
+    auto& ring_mutex() noexcept { return ring_mutex_; }
 
 private:
-    template <class Condition>
-    bool any(Condition holds) const {
-        return std::any_of(uses_.begin(), uses_.end(), [&](const std::weak_ptr<const Use>& one) {
-            const std::shared_ptr<const Use> use = one.lock();
-            return use != nullptr && holds(*use);
-        });
+    struct Use {
+        std::string signature;
+        bool exclusive;
+    };
+    struct State {
+        std::atomic<std::uint64_t> generation{0};
+        std::vector<std::weak_ptr<const Use>> uses{};
+    };
+
+    static std::shared_ptr<CollectionsInUse> at(std::shared_ptr<void>& place) {
+        static std::mutex creating;
+        const std::lock_guard lock(creating);
+        if (place == nullptr) place = std::make_shared<CollectionsInUse>();
+        return std::static_pointer_cast<CollectionsInUse>(place);
     }
 
-    detail::HookDeferringMutex<std::mutex> mutex_{};
-    std::vector<std::weak_ptr<const Use>> uses_{};
+    std::mutex mutex_{};
+    std::map<std::uint64_t, State> collections_{}; // never shrinks: a slow open() may still hold an old entry
+    detail::HookDeferringMutex<std::mutex> ring_mutex_{};
 };
 
 } // namespace kvilt::collections

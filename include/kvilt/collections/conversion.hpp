@@ -1,14 +1,51 @@
-// Opens a collection whose values may have had older types, of which functions of the user make present values.
+// Migrations and unnumbered conversion functions, and the call that opens a collection with them.
+// docs/migrations.md
 #pragma once
 
-#include <kvilt/collections/catalogue.hpp>
+#include <kvilt/collections/rewrite_rows.hpp>
 
+#include <algorithm>
+#include <array>
 #include <memory>
 #include <string>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
-namespace kvilt::collections {
+namespace kvilt {
+
+/// A numbered step in the history of a map or table. Make one with migration().
+template <std::uint32_t number, class Function>
+struct Migration {
+    static_assert(number != 0, "kvilt: migrations are numbered from 1.");
+    Function function;
+};
+
+/// Returns a migration, to be passed to the open() of a map or table.
+///
+/// `function` takes the type that rows had before the migration, and returns their new type or a Result of it. Both
+/// types may be the same. Fields that the argument lacks are dropped. Pass migrations with consecutive numbers, in
+/// order, and never change what a released number does. A new collection starts at the highest number.
+///
+/// open() passes each row through the migrations that it has not had. The results replace the rows only after all calls
+/// have succeeded and all unique indexes hold. From then on, programs that lack the migration are refused. Rings,
+/// Redis, a DualStore and stores without key order cannot do this in open(); there, `function` runs whenever an older
+/// row is read, so it must be deterministic and thread-safe.
+///
+/// The collection keeps a copy of `function`, so whatever it refers to must outlive the collection's objects.
+template <std::uint32_t number, class Function>
+Migration<number, Function> migration(Function function) {
+    return {std::move(function)};
+}
+
+/// Stands for all migrations up to `number`, whose code the program no longer has. open() returns Errc::incompatible
+/// for a collection whose rows still need one of them.
+template <std::uint32_t number>
+Migration<number, std::nullptr_t> migration() {
+    return {};
+}
+
+namespace collections {
 
 // The type of the one argument of a function, without const and references.
 template <class Function>
@@ -27,57 +64,142 @@ template <class Function>
     requires requires { &Function::operator(); }
 struct ArgumentOf<Function> : ArgumentOf<decltype(&Function::operator())> {};
 
-// `function` returns a Value or a Result<Value>.
-template <class Value, class Function>
+template <class T>
+struct ValueOf {
+    using type = T;
+};
+template <class T>
+struct ValueOf<Result<T>> {
+    using type = T;
+};
+
+template <class Function>
+inline constexpr std::uint32_t migration_number = 0;
+template <std::uint32_t number, class Function>
+inline constexpr std::uint32_t migration_number<Migration<number, Function>> = number;
+
+// An unnumbered function returns the program's `Value`; a migration returns whichever type it declares.
+template <class Value, std::uint32_t number, class Function>
 Conversion conversion_by(Function function) {
     constexpr bool names_its_type = requires { typename ArgumentOf<Function>::type; };
     static_assert(names_its_type, "kvilt: a function that converts older values has one argument, whose type it names, "
                                   "and changes nothing of its own: [](const OldLink& old) { return Link{...}; }");
     if constexpr (names_its_type) {
         using Old = typename ArgumentOf<Function>::type;
-        static_assert(typed::has_schema<Old> && typed::has_schema<Value>,
+        using Returned = std::remove_cvref_t<std::invoke_result_t<const Function&, Old>>;
+        using New = std::conditional_t<number == 0, Value, typename ValueOf<Returned>::type>;
+        static_assert(typed::has_schema<Old> && typed::has_schema<New> && typed::has_schema<Value>,
                       "kvilt: a function converts values of built-in types and structs. Strings, and values with a "
                       "ValueCodec of your own, are stored without a schema, so rows of both types could not be told "
                       "apart.");
-        static_assert(ValueCodec<Old>::schema != ValueCodec<Value>::schema,
+        static_assert(number != 0 || ValueCodec<Old>::schema != ValueCodec<New>::schema,
                       "kvilt: the old and the new type of the values have the same members, so rows of both could not "
-                      "be told apart. Rename a member of the new one.");
-        return {typed::describe_value_type<Old>(),
+                      "be told apart. Pass the function as kvilt::migration<1>(function).");
+        return {number, typed::describe_value_type<Old>(), typed::shape_of<New>(),
                 [function = std::move(function)](Bytes stored) -> Result<std::string> {
                     KVILT_TRY_ASSIGN(decoded, ValueCodec<Old>::decode(stored));
-                    KVILT_TRY_ASSIGN(value, Result<Value>(function(std::move(decoded))));
-                    return std::string(Bytes(ValueBytes<Value>(value)));
+                    KVILT_TRY_ASSIGN(value, Result<New>(function(std::move(decoded))));
+                    return std::string(Bytes(ValueBytes<New>(value)));
                 }};
     }
 }
 
-// What is known of older rows, and whether the collection has lost an index: see Catalogue::open().
-struct Opened {
-    std::shared_ptr<const OlderRows> older; // nullptr if all rows have the present type
-    bool drops;
-    CollectionUse use{}; // for all that writes rows
-};
+// Decides whether rows of the schema at `position` come before the unnumbered `functions`, or already have their
+// result. Errc::incompatible: both readings are possible.
+inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
+                             const std::vector<const Conversion*>& functions, const std::string& present) {
+    const CatalogueSchema& schema = entry.schemas[position];
+    const Fit as_present = fit_of(schema.shape, present);
+    Fit as_any = Fit::unreadable;
+    Fit as_earlier = Fit::unreadable; // as an argument that was recorded before `schema`
+    Fit as_later = Fit::unreadable;
+    for (const Conversion* function : functions) {
+        if (function->from.text == schema.shape) return true;
+        const Fit fit = fit_of(schema.shape, function->from.text);
+        const std::size_t recorded = entry.find_schema(function->from.text, 0);
+        as_any = std::max(as_any, fit);
+        if (recorded == entry.schemas.size()) continue;
+        Fit& best = recorded < position ? as_earlier : as_later;
+        best = std::max(best, fit);
+    }
+    if (as_any == Fit::unreadable) return false;
+    if (as_present == Fit::unreadable) return true;
+    const bool fits_present = as_present == Fit::lossless;
+    if (as_later == Fit::lossless || (as_later == Fit::lossy && !fits_present)) return true;
+    // Rows that kvilt 0.6.0 has written after the argument's type may be the result of an earlier function.
+    if (as_earlier == Fit::lossless && !(schema.imported && fits_present)) return true;
+    if (as_earlier == Fit::lossy && schema.imported && fits_present) return false;
+    if (schema.state == SchemaState::retired) return true;
+    return failure(Errc::incompatible, "open",
+                   "it is not clear whether rows of type " + schema.shape +
+                       " need the function: also pass one that takes exactly this type, or use kvilt::migration<N>()");
+}
 
-// `wanted` has no shape of the values yet.
-template <class Value, class Catalogue, class... Functions>
-Result<Opened> open_collection(Catalogue& catalogue, CatalogueEntry& wanted, const Functions&... functions) {
-    const typed::ShapeWithDefaults type = typed::describe_value_type<Value>();
-    wanted.value = type.text;
-    std::shared_ptr<const OlderRows> older;
-    const auto read_older = [&](const std::vector<std::string>& shapes) -> Result<bool> {
-        KVILT_TRY_ASSIGN(rows, OlderRows::open(shapes, type, {conversion_by<Value>(functions)...}));
-        older = std::move(rows);
-        return older != nullptr && older->converts();
-    };
-    if constexpr (requires { catalogue.in_use(); }) {
-        const std::lock_guard lock(catalogue.in_use().mutex());
-        KVILT_TRY_ASSIGN(drops, catalogue.open(wanted, read_older));
-        auto use = catalogue.in_use().add({.rows = rows_of(wanted), .value = wanted.value});
-        return Opened{std::move(older), drops, std::move(use)};
-    } else {
-        KVILT_TRY_ASSIGN(drops, catalogue.open(wanted, read_older));
-        return Opened{std::move(older), drops};
+// If the program has an unnumbered function that the newest stage has not passed, splits that stage in two.
+inline Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program) {
+    const Stage newest = entry.stage();
+    std::vector<const Conversion*> fresh;
+    for (const Conversion& function : program.conversions) {
+        const std::size_t recorded = entry.find_schema(function.from.text, 0);
+        if (recorded == entry.schemas.size() || entry.schemas[recorded].stage() == newest) fresh.push_back(&function);
+    }
+    if (fresh.empty()) return {};
+    for (std::size_t n = 0; n < entry.schemas.size(); ++n) {
+        CatalogueSchema& schema = entry.schemas[n];
+        if (schema.stage() != newest) continue;
+        KVILT_TRY_ASSIGN(stays, schema.shape == program.type.text ? Result<bool>(false)
+                                                                  : precedes(entry, n, fresh, program.type.text));
+        if (!stays) ++schema.conversion;
+    }
+    // Later programs must know that these functions are accounted for, even though no row had their types.
+    for (const Conversion* function : fresh)
+        if (entry.find_schema(function->from.text, 0) == entry.schemas.size())
+            entry.schemas.push_back({function->from.text, 0, newest.second, SchemaState::retired});
+    return {};
+}
+
+template <class Value, class Function>
+void add_function(Declaration& program, const Function& function) {
+    constexpr std::uint32_t number = migration_number<Function>;
+    program.migration = number;
+    if constexpr (number == 0) {
+        program.conversions.push_back(conversion_by<Value, 0>(function));
+        program.assign_stages = assign_stages;
+    } else if constexpr (!std::is_null_pointer_v<decltype(function.function)>) {
+        program.conversions.push_back(conversion_by<Value, number>(function.function));
     }
 }
 
-} // namespace kvilt::collections
+template <class... Functions>
+consteval bool are_in_order() {
+    constexpr std::array<std::uint32_t, sizeof...(Functions)> numbers{migration_number<Functions>...};
+    for (std::size_t n = 1; n < numbers.size(); ++n)
+        if (numbers[n] != (numbers[0] == 0 ? 0 : numbers[n - 1] + 1)) return false;
+    return true;
+}
+
+// `program` has its name, kind, key and indexes. See Upgrade for `Indexes`.
+template <class Value, class Indexes, class S, class... Functions>
+Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration program, bool creates,
+                                                          const Functions&... functions) {
+    static_assert(are_in_order<Functions...>(),
+                  "kvilt: pass migrations with consecutive numbers, in order, and no unnumbered function with them.");
+    using Node = NodeOf<S>;
+    KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
+    program.type = typed::describe_value_type<Value>();
+    program.maintains_indexes = CommitsRows<Node>;
+    program.is_shared = FencesAllWrites<Node>;
+    (add_function<Value>(program, functions), ...);
+    RowWork work{&detail::NodeAccess::node(store)};
+    constexpr bool may_upgrade = sizeof...(Functions) != 0 || !std::is_same_v<Indexes, NoIndexes>;
+    if constexpr (may_upgrade && CommitsRows<Node> && S::template has<Capability::ordered_keys>) {
+        work.build = Upgrade<Node, Indexes>::build;
+        work.erase = erase_number<Node>;
+        if constexpr (sizeof...(Functions) != 0) work.move_staged = Upgrade<Node, Indexes>::move_staged;
+    }
+    return Opener(std::move(catalogue), std::move(program), work).open(creates);
+}
+
+} // namespace collections
+
+} // namespace kvilt

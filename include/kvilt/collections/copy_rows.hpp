@@ -127,7 +127,7 @@ Result<void> read_part(S& from, CopyState& state, Batch& records, std::size_t by
             state.next.assign(rows.key()).push_back('\0');
             if (rows.key() == copy_state_key) continue; // the source is itself a copy that was not finished
             KVILT_TRY(add_scanned(from, rows, records));
-            state.pairs += rows.key() != map_catalogue_key;
+            state.pairs += !is_catalogue_key(rows.key());
             state.bytes += rows.key().size() + rows.value().size();
         }
         KVILT_TRY(rows.status());
@@ -284,15 +284,10 @@ private:
 
     using Records = std::map<Bytes, const LogRecord*>;
 
-    Result<void> prepare(Batch& records) {
+    Result<void> prepare(const Batch& records) {
         bool has_deadlines = false;
-        bool has_ring_tables = false;
-        records.for_each([&](const LogRecord& record) {
-            has_deadlines |= !record.stamp().empty();
-            has_ring_tables |= !S::template has<Capability::replicated> && is_ring_table_key(record.key());
-        });
-        if (has_deadlines) KVILT_TRY(begin_deadlines());
-        return has_ring_tables ? take_ring_tables(records) : Result<void>();
+        records.for_each([&](const LogRecord& record) { has_deadlines |= !record.stamp().empty(); });
+        return has_deadlines ? begin_deadlines() : Result<void>();
     }
     // The first deadline of a store on disk changes its format.
     Result<void> begin_deadlines() {
@@ -303,19 +298,6 @@ private:
             KVILT_TRY(node_.deadline_of({.expires_in = std::chrono::microseconds::max()}));
         return {};
     }
-    Result<void> take_ring_tables(Batch& records) {
-        Batch rest;
-        Result<void> done;
-        records.for_each([&](const LogRecord& record) {
-            if (!is_ring_table_key(record.key()))
-                rest.add(record.record());
-            else if (done && record.kind() == Kind::put)
-                if constexpr (!S::template has<Capability::replicated>)
-                    done = add_ring_table(node_, record.value(), typename S::PutOptions());
-        });
-        records = std::move(rest);
-        return done;
-    }
 
     Result<void> write_all(const Records& records) {
         constexpr bool each_by_itself = requires(const Batch& each) { node_.write_each(each); };
@@ -324,12 +306,8 @@ private:
         constexpr std::size_t bytes_max = 1_MiB;
         Batch some;
         for (const auto& [key, record] : records) {
-            if constexpr (S::template has<Capability::replicated>) {
-                if (key == map_catalogue_key && record->kind() == Kind::put) {
-                    KVILT_TRY(write_ring_tables(node_, record->value(), typename S::PutOptions()));
-                    continue;
-                }
-            }
+            if constexpr (S::template has<Capability::replicated>)
+                if (record->kind() == Kind::put) KVILT_TRY(check_fits_ring(key, record->value()));
             if constexpr (!each_by_itself && !has_batches) {
                 KVILT_TRY(write_one(*record));
                 continue;

@@ -2,6 +2,7 @@
 // docs/decisions/0041-two-stores-become-equal-without-locks.md
 #pragma once
 
+#include <kvilt/collections/change_value.hpp>
 #include <kvilt/collections/copy_rows.hpp>
 
 #include <algorithm>
@@ -75,6 +76,32 @@ public:
         return write(key, [&] { return first_.compare_and_set(key, expected, desired, options); });
     }
 
+    // The same for maps and tables, with a fence, as far as the first store verifies one.
+    template <class Options>
+    Result<void> put(Bytes key, Bytes value, const Options& options, const Fence& fence)
+        requires FencesPuts<First>
+    {
+        return write(key, [&] { return first_.put(key, value, options, fence); });
+    }
+    Result<void> erase(Bytes key, const WriteOptions& options, const Fence& fence)
+        requires FencesAllWrites<First>
+    {
+        return write(key, [&] { return first_.erase(key, options, fence); });
+    }
+    template <class Options>
+    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
+                                 const Options& options, const Fence& fence) {
+        return write(key, [&] { return first_.compare_and_set(key, expected, desired, options, fence); });
+    }
+
+    // For the catalogue of a first store with shards.
+    Result<void> sync()
+        requires requires(First& first) { first.sync(); }
+    {
+        return first_.sync();
+    }
+    auto hold_back_checkpoints() { return first_.hold_back_checkpoints(); }
+
     // ---- reading
 
     template <class Use>
@@ -91,8 +118,9 @@ public:
     }
     template <class... Arguments>
     auto scan_shard(std::size_t shard, Arguments&&... arguments) const {
-        return first_.scan_shard(shard, std::forward<Arguments>(arguments)...);
+        return collections::scan_shard(first_, shard, std::forward<Arguments>(arguments)...);
     }
+    std::size_t shard_count() const noexcept { return collections::shard_count(first_); }
     std::size_t shard_index(Bytes key) const { return shard_of(first_, key); }
     bool opened_read_only() const noexcept { return first_.opened_read_only(); }
     std::shared_ptr<void>& collections_in_use() noexcept { return first_.collections_in_use(); }
@@ -221,8 +249,7 @@ private:
             if (options.on_progress) options.on_progress(progress_);
         };
         KVILT_TRY(StoreKeys<S>::visit(store, {}, [&](Bytes key) {
-            const bool list = From::template has<Capability::replicated> && key == map_catalogue_key;
-            if (key != copy_state_key && !list) keys.emplace_back(key);
+            if (key != copy_state_key) keys.emplace_back(key);
             if (keys.size() >= count) act_on_keys();
             return Visit::more;
         }));

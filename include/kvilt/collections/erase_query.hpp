@@ -40,15 +40,25 @@ public:
         if (selected.empty()) return {};
         if (query.source_.source.node.get() != &node_ || !indexes_.answers(query.first_))
             return failure(Errc::invalid_argument, "erase", "the query is one of another table");
-        if constexpr (sizeof...(Indexes) == 0 && !InTransaction<Node>)
-            if (query.rows_max_ == query.no_limit) return erase_range(query, selected, options);
+        const Collection& table = *indexes_.collection();
+        if constexpr (sizeof...(Indexes) == 0 && !InTransaction<Node>) {
+            KVILT_TRY_ASSIGN(erased, write_rows(node_, table, [&](const Definition& current) -> Result<bool> {
+                                 if (query.rows_max_ != query.no_limit || indexes_.has_entries(current)) return false;
+                                 KVILT_TRY(erase_range(query, selected, current.fence, options));
+                                 return true;
+                             }));
+            if (erased) return {};
+        }
         return sync_once(node_, options, [&](const WriteOptions& each) {
             return visit(query, selected, [&](const Row& found) -> Result<void> {
                 const std::string key = key_of(found);
-                KVILT_TRY(indexes_.change_row(node_, key, each, true, [&](std::optional<Row>& row) {
+                const auto erase = [&](std::optional<Row>& row) {
                     const bool erases = row && indexes_.leads_to(selected, *row, key);
                     if (erases) row.reset();
                     return erases;
+                };
+                KVILT_TRY(write_rows(node_, table, [&](const Definition& current) {
+                    return indexes_.change_row(node_, current, key, each, true, erase);
                 }));
                 return {};
             });
@@ -57,11 +67,12 @@ public:
 
 private:
     template <class Query>
-    Result<void> erase_range(const Query& query, const Range& selected, const WriteOptions& options) const {
+    Result<void> erase_range(const Query& query, const Range& selected, const Fence& fence,
+                             const WriteOptions& options) const {
         if constexpr (decltype(query.source_.source)::in_all_shards)
-            return erase_rows<S>(node_, selected, options);
+            return erase_rows<S>(node_, selected, fence, options);
         else
-            return erase_range_of_shard(node_, shard_of(node_, query.placed_key()), selected, options);
+            return erase_range_of_shard(node_, shard_of(node_, query.placed_key()), selected, fence, options);
     }
 
     // Calls visit(row) for each row. No scan is open meanwhile, because it would hold back what is freed.

@@ -11,18 +11,16 @@
 
 namespace kvilt::collections {
 
-// A transaction erases rows one by one. All other nodes with sorted keys can erase a range by one record.
-template <class Node>
-concept InTransaction = requires(const Node& node) { node.store(); };
-
 inline void add_range_tombstone(Batch& batch, const Range& rows) {
     if (!rows.empty()) batch.add({.key = rows.from, .cell = {.kind = Kind::range_tombstone, .value = *rows.to}});
 }
 
 // Erases the rows of a range, which has an end. They are all in this shard.
 template <class Node>
-Result<void> erase_range_of_shard(Node& node, std::size_t shard, const Range& rows, const WriteOptions& options) {
+Result<void> erase_range_of_shard(Node& node, std::size_t shard, const Range& rows, const Fence& fence,
+                                  const WriteOptions& options) {
     Batch batch;
+    batch.require(fence);
     add_range_tombstone(batch, rows);
     if constexpr (requires { node.shards(); }) {
         auto& engine = *node.shards()[shard];
@@ -63,7 +61,8 @@ Result<void> erase_rows_of_shard(Node& node, std::size_t shard, Range rows) {
 
 // Erases the rows of a range, which has an end, in all shards of a store of type S.
 template <class S, class Node>
-Result<void> erase_rows(Node& node, const Range& rows, const WriteOptions& options) {
+Result<void> erase_rows(Node& node, const Range& rows, [[maybe_unused]] const Fence& fence,
+                        const WriteOptions& options) {
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
                   "memtable::Art or remote::Etcd.");
@@ -73,6 +72,7 @@ Result<void> erase_rows(Node& node, const Range& rows, const WriteOptions& optio
         return {};
     } else {
         Batch batch;
+        batch.require(fence);
         add_range_tombstone(batch, rows);
         return cluster::erase_ranges(node, batch, options);
     }

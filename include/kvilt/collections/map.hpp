@@ -2,9 +2,8 @@
 // docs/formats/maps.md
 #pragma once
 
-#include <kvilt/collections/catalogue.hpp>
+#include <kvilt/collections/change_value.hpp>
 #include <kvilt/collections/conversion.hpp>
-#include <kvilt/collections/convert_rows.hpp>
 #include <kvilt/collections/node_access.hpp>
 #include <kvilt/collections/present_cursor.hpp>
 #include <kvilt/collections/row_changes.hpp>
@@ -34,6 +33,7 @@ namespace kvilt {
 template <class Key, class Value, class S = void>
 class Map : collections::CanHoldMaps<S>, NeedsKeyCodec<Key>, NeedsValueCodec<Value> {
     using Node = collections::NodeOf<S>;
+    using Definition = collections::Definition;
     using PutOptions = typename S::PutOptions; // WriteOptions, or also .expires_in and .expires_at: <kvilt/expiry.hpp>
 
 public:
@@ -48,7 +48,9 @@ public:
     [[nodiscard]] Result<void> put(const K& key, ValueArgument value, const PutOptions& options = {}) {
         KVILT_TRY(guard_.check(node_));
         KVILT_TRY_ASSIGN(row, row_to_put(key));
-        return node_->put(row, bytes_of(value), options);
+        return write([&](const Definition& current) {
+            return collections::put_value<S>(*node_, *collection_, current, row, value, options);
+        });
     }
 
     // Writes `value` if `key` is absent. Returns whether it wrote.
@@ -56,7 +58,9 @@ public:
     [[nodiscard]] Result<bool> put_if_absent(const K& key, ValueArgument value, const PutOptions& options = {}) {
         KVILT_TRY(guard_.check(node_));
         KVILT_TRY_ASSIGN(row, row_to_put(key));
-        return node_->compare_and_set(row, std::nullopt, Bytes(bytes_of(value)), options);
+        return write([&](const Definition& current) {
+            return collections::swap_value(*node_, current, row, std::nullopt, Bytes(current.encode(value)), options);
+        });
     }
 
     // Changes the value of `key` in place: links.update("k3x", [](Link& link) { ++link.hits; }). Returns whether it
@@ -78,7 +82,9 @@ public:
     [[nodiscard]] Result<void> erase(const K& key, const WriteOptions& options = {}) {
         KVILT_TRY(guard_.check(node_));
         const std::optional<std::string> row = row_of(key);
-        return row ? node_->erase(*row, options) : Result<void>();
+        if (!row) return {};
+        return write(
+            [&](const Definition& current) { return collections::erase_value(*node_, current, *row, options); });
     }
 
     // Erases the key and returns its value, or an empty optional if it is absent. Of several threads that take the same
@@ -121,21 +127,23 @@ public:
                     KVILT_TRY(first.status());
                     return std::optional<std::pair<Key, Value>>();
                 }
-                row = prefix_ + std::string(first.key());
+                row = collection_->rows() + std::string(first.key());
             }
-            KVILT_TRY_ASSIGN(key, decode_key<Key>(Bytes(row).substr(prefix_.size())));
+            KVILT_TRY_ASSIGN(key, decode_key<Key>(Bytes(row).substr(collection_->rows().size())));
             KVILT_TRY_ASSIGN(value, take_row(row, options));
             if (value) return std::optional(std::pair(std::move(key), std::move(*value)));
         }
     }
 
     // These two add a change to a batch, which the store of this map applies: store.apply(batch). So changes of several
-    // maps, and of the store's own keys, happen together or not at all.
+    // maps, and of the store's own keys, happen together or not at all. If the map's definition changes before
+    // that, apply() returns Errc::conflict. Errc::incompatible: rows may have fields that Value lacks.
     template <class K = Key>
     [[nodiscard]] Result<void> put_in(Batch& batch, const K& key, ValueArgument value) const {
         KVILT_TRY(node_.check());
         KVILT_TRY_ASSIGN(row, row_to_put(key));
-        batch.add_row({.key = row, .cell = {.kind = Kind::put, .value = bytes_of(value)}}, node_.get(), use_);
+        KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, Kind::put));
+        batch.add_row({.key = row, .cell = {.kind = Kind::put, .value = current->encode(value)}}, node_.get());
         return {};
     }
     template <class K = Key>
@@ -144,27 +152,29 @@ public:
     {
         KVILT_TRY(node_.check());
         KVILT_TRY_ASSIGN(row, row_to_put(key));
-        batch.keep(use_);
-        return node_->add_to(batch, row, bytes_of(value), options);
+        KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, Kind::put));
+        return node_->add_to(batch, row, current->encode(value), options);
     }
     template <class K = Key>
     void erase_in(Batch& batch, const K& key) const {
-        if (const std::optional<std::string> row = row_of(key))
-            batch.add_row({.key = *row, .cell = {.kind = Kind::tombstone}}, node_.get(), use_);
+        if (const std::optional<std::string> row = row_of(key)) collection_->erase_in(batch, *row, node_.get());
     }
 
-    // Writes the rows that have an older type with the present one, and forgets the older types: a later version of the
-    // program needs no function for them. Returns how many rows it has written. Other threads may use the map
-    // meanwhile. Errc::locked: there is an object that was opened with another type of values.
-    [[nodiscard]] Result<std::uint64_t> convert_older_rows() {
+    /// Rewrites the rows of older types, so that later programs need no unnumbered function for them.
+    ///
+    /// Rows with fields that `Value` lacks stay as they are. Scans the whole map; other threads may use it meanwhile.
+    /// Other processes that use an older type must open the map again before they can write.
+    ///
+    /// @return The number of rows written.
+    /// @retval Errc::locked This process also has the map open with another type.
+    [[nodiscard]] Result<std::uint64_t> convert_older_rows()
+        requires(!collections::InTransaction<Node>)
+    {
         static_assert(S::template has<Capability::ordered_keys>,
                       "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
                       "memtable::Art or remote::Etcd.");
         KVILT_TRY(guard_.check(node_));
-        const collections::OlderRows* const older = older_.get();
-        if (older == nullptr) return std::uint64_t{0};
-        return collections::convert_rows<Value>(
-            collections::Catalogue<Node, S::template has<Capability::sharded>>(*node_), prefix_, *older);
+        return collections::RowConverter(*node_, *collection_).run();
     }
 
     // ---- reading
@@ -174,7 +184,7 @@ public:
     [[nodiscard]] Result<std::optional<Value>> get(const K& key) const {
         KVILT_TRY(node_.check());
         const std::optional<std::string> row = row_of(key);
-        return row ? collections::read_row<Value>(*node_, *row, older_.get()) : std::optional<Value>();
+        return row ? collections::read_row<Value>(*node_, *row, *collection_) : std::optional<Value>();
     }
 
     template <class K = Key>
@@ -228,28 +238,27 @@ public:
     // each change; without a value, the pair was erased.
     template <class Commit, class Visitor>
     [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
-        return collections::visit_rows<Key, Value>(commit, {prefix_, 0, older_.get()}, visit);
+        return collections::visit_rows<Key, Value>(commit, {collection_->rows(), 0, collection_.get()}, visit);
     }
 
     // The same map within a transaction: see <kvilt/transaction.hpp>.
     template <class Transaction>
     [[nodiscard]] Map<Key, Value, Transaction> in(Transaction& transaction) const {
         transaction.check_store(node_.get()).value();
-        return {detail::NodeAccess::ref(transaction), prefix_, older_};
+        return {detail::NodeAccess::ref(transaction), collection_};
     }
 
 private:
     template <class, class, class>
     friend class Map;
 
-    Map(detail::NodeRef<Node> node, std::string prefix, std::shared_ptr<const collections::OlderRows> older,
-        collections::CollectionUse use = nullptr)
-        : node_(std::move(node)), prefix_(std::move(prefix)), older_(std::move(older)), use_(std::move(use)) {}
+    Map(detail::NodeRef<Node> node, std::shared_ptr<const collections::Collection> collection)
+        : node_(std::move(node)), collection_(std::move(collection)) {}
 
     // The key of a row, or nothing if no Key is equal to `key`.
     template <class K>
     std::optional<std::string> row_of(const K& key) const {
-        std::optional<std::string> row(prefix_);
+        std::optional<std::string> row(collection_->begin_key());
         if (!typed::append_key_as<Key>(*row, key)) row.reset();
         return row;
     }
@@ -260,13 +269,18 @@ private:
                        "the key is out of the range of the map's keys, whose type is " + typed::key_shape_of<Key>());
     }
 
-    static auto bytes_of(ValueArgument value) { return ValueBytes<std::remove_cvref_t<ValueArgument>>(value); }
+    template <class Attempt>
+    auto write(Attempt attempt) {
+        return collections::write_rows(*node_, *collection_, attempt);
+    }
 
     template <class Options, class Change>
     Result<bool> change_row(const std::optional<std::string>& row, const Options& options, Change change) {
         KVILT_TRY(guard_.check(node_));
-        return row ? collections::change_value<Value>(*node_, *row, options, change, older_.get())
-                   : Result<bool>(false);
+        if (!row) return false;
+        return write([&](const Definition& current) {
+            return collections::change_value<Value>(*node_, *collection_, current, *row, options, change);
+        });
     }
     Result<std::optional<Value>> take_row(const std::optional<std::string>& row, const WriteOptions& options) {
         std::optional<Value> taken;
@@ -277,20 +291,20 @@ private:
         return taken;
     }
 
-    Range all_rows() const { return prefix(prefix_); }
+    Range all_rows() const { return prefix(collection_->rows()); }
 
     // The place between the rows with smaller keys and the others.
     template <class K>
     std::string row_bound(const K& key) const {
-        std::string bound = prefix_;
+        std::string bound = collection_->rows();
         return typed::fit_key<Key>(bound, key) == typed::Fit::above_all ? *prefix(bound).to : bound;
     }
 
     // The rows whose keys begin with what `append` appends; none if it returns false.
     template <class Append>
     Range rows_from(Append append) const {
-        std::string first = prefix_;
-        return append(first) ? prefix(first) : Range{prefix_, prefix_};
+        std::string first = collection_->rows();
+        return append(first) ? prefix(first) : Range{collection_->rows(), collection_->rows()};
     }
     template <class... Members>
     Range rows_with(const Members&... first) const {
@@ -303,24 +317,25 @@ private:
 
     Result<void> erase_rows(const Range& rows, const WriteOptions& options = {}) {
         KVILT_TRY(guard_.check(node_));
-        return collections::erase_rows<S>(*node_, rows, options);
+        return write([&](const Definition& current) {
+            return collections::erase_rows<S>(*node_, rows, current.fence, options);
+        });
     }
 
     auto scan_rows(Range rows) const {
         static_assert(collections::ordered<S>,
                       "kvilt: this store keeps its keys in no order, so its maps have no scans. Use memtable::Art or "
                       "remote::Etcd, and for hashed shards partition::ScatterGather.");
-        return collections::RowCursor(collections::PresentCursor(node_->scan(std::move(rows), std::nullopt), older_),
-                                      prefix_.size());
+        return collections::RowCursor(
+            collections::PresentCursor(node_->scan(std::move(rows), std::nullopt), collection_),
+            collection_->rows().size());
     }
     auto pairs(Range rows) const {
         return detail::make_scan_range<Key, Value>(node_.lifetime(), [&] { return scan_rows(std::move(rows)); });
     }
 
     detail::NodeRef<Node> node_;
-    std::string prefix_;                                  // of the keys of all rows
-    std::shared_ptr<const collections::OlderRows> older_; // nullptr if all rows have the present type
-    collections::CollectionUse use_;                      // nullptr in a transaction
+    std::shared_ptr<const collections::Collection> collection_;
     collections::WriteGuard<S> guard_{};
 };
 
@@ -328,20 +343,41 @@ private:
 template <class Key, class Value>
 class Map<Key, Value, void> {
 public:
-    // Opens the map `name` of the store, or creates it. Its values may have been of other types, such as an older
-    // version of a struct: docs/formats/typed.md has the rules for reading them. For what no rule covers, and for
-    // renamed members, pass functions that make a Value of the older type, from several threads at once if the store
-    // has them:
-    //     Map<std::string, Link>::open(store, "links", [](const OldLink& old) { return Link{.target = old.url}; })
-    // Errc::incompatible: its keys have another type, or its older values cannot be read.
+    /// Opens the map `name` of the store, or creates it. Never removes anything.
+    ///
+    /// The stored values may have other types, such as other versions of a struct. Compatible changes, such as a new
+    /// field or a wider integer, need no code and take constant time. Fields that `Value` lacks are kept when a row is
+    /// written. For any other change, pass migrations: open(store, "links", kvilt::migration<1>(rename_url)).
+    /// docs/migrations.md has the rules, also for `functions` without a number, which kvilt 0.6.0 introduced.
+    ///
+    /// @retval Errc::incompatible The keys have another type; some rows cannot be read as `Value`; or a newer program
+    ///         has migrated the map. Nothing has changed.
+    /// @retval Errc::locked A migration is due, and this process has the map open with another type.
+    /// Also returns the error of a migration, after which nothing has changed.
     template <class S, class... Functions>
     [[nodiscard]] static Result<Map<Key, Value, S>> open(S& store, std::string_view name,
                                                          const Functions&... functions) {
-        KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-        collections::CatalogueEntry entry{.name = std::string(name), .kind = "map", .key = typed::key_shape_of<Key>()};
-        KVILT_TRY_ASSIGN(opened, collections::open_collection<Value>(catalogue, entry, functions...));
-        return Map<Key, Value, S>(detail::NodeAccess::ref(store), collections::row_prefix(entry.number),
-                                  std::move(opened.older), std::move(opened.use));
+        return open_or_create(store, name, true, functions...);
+    }
+
+    /// Like open(), but does not create the map.
+    ///
+    /// @retval Errc::not_found The store has no map with this name.
+    template <class S, class... Functions>
+    [[nodiscard]] static Result<Map<Key, Value, S>> open_existing(S& store, std::string_view name,
+                                                                  const Functions&... functions) {
+        return open_or_create(store, name, false, functions...);
+    }
+
+private:
+    template <class S, class... Functions>
+    static Result<Map<Key, Value, S>> open_or_create(S& store, std::string_view name, bool creates,
+                                                     const Functions&... functions) {
+        static_cast<void>(collections::CanHoldMaps<S>());
+        collections::Declaration program{.name = std::string(name), .kind = "map", .key = typed::key_shape_of<Key>()};
+        KVILT_TRY_ASSIGN(opened, collections::open_collection<Value, collections::NoIndexes>(store, std::move(program),
+                                                                                             creates, functions...));
+        return Map<Key, Value, S>(detail::NodeAccess::ref(store), std::move(opened));
     }
 };
 

@@ -29,13 +29,19 @@ inline constexpr bool ordered =
 template <class S>
 inline constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
 
+// The node of a transaction, which keeps all writes until its commit.
+template <class Node>
+concept InTransaction = requires(const Node& node) { node.store(); };
+
 // The shards of a node, which is one engine if it has none.
 template <class Node>
 std::size_t shard_count(const Node& node) noexcept {
-    if constexpr (requires { node.shard_count(); })
+    if constexpr (requires { node.shard_count(); }) {
         return node.shard_count();
-    else
+    } else {
+        static_assert(!requires { node.shard_index(Bytes()); }, "a node with shards must say how many it has");
         return 1;
+    }
 }
 template <class Node>
 auto scan_shard(const Node& node, std::size_t shard, Range range,

@@ -1,7 +1,7 @@
 // Scans rows of which some were written with older types.
 #pragma once
 
-#include <kvilt/collections/older_rows.hpp>
+#include <kvilt/collections/collection.hpp>
 
 #include <memory>
 #include <optional>
@@ -14,20 +14,32 @@ namespace kvilt::collections {
 template <class Cursor>
 class PresentCursor {
 public:
-    PresentCursor(Cursor cursor, std::shared_ptr<const OlderRows> older)
-        : cursor_(std::move(cursor)), older_(std::move(older)) {}
+    // With the position of an `index`, the cursor fails if that index is no longer maintained.
+    PresentCursor(Cursor cursor, std::shared_ptr<const Collection> collection, std::optional<std::size_t> index = {})
+        : cursor_(std::move(cursor)), collection_(std::move(collection)), unchecked_(index) {}
 
     void reverse() { cursor_.reverse(); }
-    bool next() { return cursor_.next() && (older_ == nullptr || upgrade()); }
+    bool next() {
+        const bool more = cursor_.next();
+        if (unchecked_ && !check_index()) [[unlikely]]
+            return false;
+        upgraded_.clear();
+        return more && (collection_->is_plain(cursor_.value()) || upgrade());
+    }
     Bytes key() const noexcept { return cursor_.key(); }
     Bytes value() const noexcept { return upgraded_.empty() ? cursor_.value() : Bytes(upgraded_); }
     Result<void> status() const { return failed_ ? std::unexpected(*failed_) : cursor_.status(); }
 
 private:
+    // After the first read, because a transaction on etcd fixes its snapshot only then.
+    bool check_index() {
+        const std::size_t index = *std::exchange(unchecked_, std::nullopt);
+        if (auto usable = collection_->check_index(index); !usable) failed_ = std::move(usable).error();
+        return !failed_;
+    }
+
     bool upgrade() {
-        upgraded_.clear();
-        if (older_->is_present(cursor_.value())) return true;
-        auto upgraded = older_->upgrade(cursor_.value());
+        auto upgraded = collection_->upgrade(cursor_.value());
         if (upgraded)
             upgraded_ = std::move(*upgraded);
         else
@@ -36,8 +48,9 @@ private:
     }
 
     Cursor cursor_;
-    std::shared_ptr<const OlderRows> older_; // nullptr if there are none
-    std::string upgraded_{};                 // the value, if the row has an older type
+    std::shared_ptr<const Collection> collection_;
+    std::optional<std::size_t> unchecked_;
+    std::string upgraded_{}; // the value, if the row has an older type
     std::optional<Error> failed_{};
 };
 
@@ -45,9 +58,12 @@ private:
 template <class Source>
 struct PresentSource {
     Source source;
-    std::shared_ptr<const OlderRows> older;
+    std::shared_ptr<const Collection> collection;
+    std::optional<std::size_t> index{};
 
-    auto scan(Bytes placed, Range range) const { return PresentCursor(source.scan(placed, std::move(range)), older); }
+    auto scan(Bytes placed, Range range) const {
+        return PresentCursor(source.scan(placed, std::move(range)), collection, index);
+    }
 };
 
 } // namespace kvilt::collections

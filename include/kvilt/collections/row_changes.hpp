@@ -2,7 +2,7 @@
 // docs/changes.md
 #pragma once
 
-#include <kvilt/collections/older_rows.hpp>
+#include <kvilt/collections/collection.hpp>
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range_tombstones.hpp>
 #include <kvilt/core/row_key.hpp>
@@ -18,9 +18,9 @@ namespace kvilt::collections {
 
 // Where the rows of a collection are, and how to read them.
 struct RowsOfCollection {
-    Bytes prefix{};                   // of the keys of all rows
-    std::size_t placed_bytes = 0;     // behind the members of each key: see append_placed_bytes()
-    const OlderRows* older = nullptr; // null if all rows have the present type
+    Bytes prefix{};               // of the keys of all rows
+    std::size_t placed_bytes = 0; // behind the members of each key: see append_placed_bytes()
+    const Collection* collection = nullptr;
 };
 
 // Rows that were erased together, as by links.clear().
@@ -62,7 +62,11 @@ Result<void> visit_rows(const Commit& commit, const RowsOfCollection& rows, Visi
         KVILT_TRY_ASSIGN(key, decode_key<Key>(bytes.substr(0, bytes.size() - rows.placed_bytes)));
         std::optional<Value> value;
         if (record.kind() == Kind::put) {
-            KVILT_TRY_ASSIGN(decoded, decode_row<Value>(rows.older, record.value()));
+            KVILT_TRY(rows.collection->recognize(record.value()));
+            if (!rows.collection->knows(record.value())) // kvilt 0.6.0 forgot schemas
+                return failure(Errc::gap, "visit changes",
+                               "the type of this row is no longer known: copy the store again");
+            KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*rows.collection, record.value()));
             value.emplace(std::move(decoded));
         }
         visit(std::as_const(key), std::move(value));

@@ -2,6 +2,8 @@
 // docs/decisions/0030-the-partition-key-places-a-row.md
 #pragma once
 
+#include <kvilt/collections/index_entry.hpp>
+#include <kvilt/collections/unique_violation.hpp>
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/deadline.hpp>
 #include <kvilt/core/write_options.hpp>
@@ -14,6 +16,14 @@
 
 namespace kvilt::collections {
 
+// Whether a node can commit several keys on a condition. Rings, Redis and a DualStore cannot.
+template <class Node>
+concept CommitsRows = requires(Node& node, std::span<const engine::ExpectedValue> keys, const Batch& batch) {
+    apply_if(node, keys, batch, WriteOptions());
+} || requires(Node& node, std::span<const engine::ExpectedValue> keys, const Batch& batch) {
+    node.apply_if(keys, no_deadline, batch, WriteOptions());
+};
+
 // For one attempt: if commit() returns false, begin again with another object. `key` and all other keys must outlive
 // it. In a store whose values expire, the row and its entries get the same deadline.
 template <class Node>
@@ -22,6 +32,8 @@ class RowCommit {
 
 public:
     RowCommit(Node& node, Bytes key) : node_(node), key_(key) {}
+    // commit() fails with Errc::conflict unless the fence holds.
+    RowCommit(Node& node, Bytes key, const Fence& fence) : node_(node), key_(key) { batch_.require(fence); }
 
     // Returns whether the row is present. Its value is then stored().
     Result<bool> read() {
@@ -60,6 +72,24 @@ public:
     // Another key that must have this value at the commit, or be absent.
     void expect(Bytes key, std::optional<Bytes> value) { expected_.push_back({key, value}); }
 
+    // Replaces an entry of the row in an index. Errc::exists: the index is unique, and `after` leads to another row.
+    Result<void> change_entry(const CatalogueEntry& table, const CatalogueIndex& index, const IndexEntry& before,
+                              const IndexEntry& after) {
+        if (before == after && !moves_deadline()) return {};
+        if (before != after && !before.key.empty()) KVILT_TRY(erase_entry(index, before));
+        if (after.key.empty()) return {};
+        if (index.unique) {
+            std::string row;
+            KVILT_TRY_ASSIGN(taken, node_.view(after.key, std::nullopt, [&](Bytes value) { row = value; }));
+            if (taken && row != after.value) return unique_violation(table, index, row);
+            // Another thread may take or free the place before the commit.
+            expect(after.key, taken ? std::optional<Bytes>(after.value) : std::nullopt);
+            if (taken && !moves_deadline()) return {};
+        }
+        put(after.key, after.value);
+        return {};
+    }
+
     // Returns whether it wrote: not if the row has changed, or another expected value.
     Result<bool> commit(const WriteOptions& options) {
         expected_.insert(expected_.begin(), {key_, *present_ ? std::optional<Bytes>(stored_) : std::nullopt});
@@ -70,6 +100,19 @@ public:
     }
 
 private:
+    // While a unique index is being built, the row may have no entry yet, and its place may belong to a duplicate.
+    Result<void> erase_entry(const CatalogueIndex& index, const IndexEntry& entry) {
+        if (index.unique && index.state == IndexState::building) {
+            bool is_own = false;
+            KVILT_TRY_ASSIGN(taken,
+                             node_.view(entry.key, std::nullopt, [&](Bytes row) { is_own = row == entry.value; }));
+            if (taken && !is_own) return {};
+            expect(entry.key, taken ? std::optional<Bytes>(entry.value) : std::nullopt);
+        }
+        erase(entry.key);
+        return {};
+    }
+
     Node& node_;
     Bytes key_;
     Result<bool> present_ = false;

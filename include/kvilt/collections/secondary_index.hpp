@@ -2,6 +2,7 @@
 // docs/formats/maps.md
 #pragma once
 
+#include <kvilt/collections/index_entry.hpp>
 #include <kvilt/collections/primary_key.hpp>
 
 #include <algorithm>
@@ -15,13 +16,6 @@
 namespace kvilt {
 
 namespace collections {
-
-// An entry of an index, which leads to one row. It is stored as a pair of its own.
-struct IndexEntry {
-    std::string key{}; // empty: there is no entry
-    std::string value{};
-    bool operator==(const IndexEntry&) const = default;
-};
 
 template <auto member>
 struct Constant {};
@@ -77,23 +71,14 @@ struct IndexOn {
 
     // Returns the entry of a row. `prefix` is the beginning of all keys of the index, and `row_key` the key of the row
     // without that of the table. The key of an entry is built like that of a row, so entries with the same first member
-    // are in the same shard. If the index is not unique, the key of the row makes the entry so. It also does that in a
-    // unique index if a member is an empty optional, so that many rows may have none.
+    // are in the same shard.
     template <class Row>
     static IndexEntry entry_of(const Row& row, const std::string& prefix, Bytes row_key) {
         static_assert(members_of<Row, members...>, "kvilt: an index has members of the row: Index<&Order::status>.");
         IndexEntry entry{prefix};
         std::size_t placed = 0;
         ((typed::append_key_part(entry.key, row.*members), placed = placed == 0 ? entry.key.size() : placed), ...);
-        if constexpr (is_unique) {
-            entry.value = row_key;
-            if ((is_empty(row.*members) || ...)) entry.key.append(row_key, 0, row_key.size() - 2);
-        } else {
-            append_placed_bytes(entry.value, entry.key.size());
-            entry.key.append(row_key, 0, row_key.size() - 2);
-            entry.value.append(row_key, row_key.size() - 2);
-        }
-        append_placed_bytes(entry.key, placed);
+        entry.finish(row_key, placed, is_unique, (is_empty(row.*members) || ...));
         return entry;
     }
 

@@ -3,15 +3,15 @@
 #pragma once
 
 #include <kvilt/collections/conversion.hpp>
-#include <kvilt/collections/convert_rows.hpp>
 #include <kvilt/collections/erase_query.hpp>
 #include <kvilt/collections/index_set.hpp>
 #include <kvilt/collections/present_cursor.hpp>
 #include <kvilt/collections/query.hpp>
-#include <kvilt/collections/ring_catalogue.hpp>
+#include <kvilt/collections/rename_and_drop.hpp>
 #include <kvilt/collections/row_changes.hpp>
 
 #include <concepts>
+#include <initializer_list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -37,58 +37,54 @@ public:
     template <class S>
     using In = TableIn<S, Row, Key, Indexes...>;
 
-    // Opens the table `name` of the store, or creates it. If the table has rows and `Indexes` has a new one, builds it,
-    // and other threads may use the store meanwhile. An index that `Indexes` no longer has is dropped.
-    // The rows may be of older types, such as an older version of the struct: Map::open() describes `functions`. If a
-    // function converts rows of a table with indexes, all indexes are built anew, and no row is left that it converts.
-    // Errc::incompatible: the table has another key, or older rows that cannot be read; exists: two rows have the same
-    // members of a new unique index; locked: objects of this process use the table with other indexes.
+    /// Opens the table `name` of the store, or creates it. Never removes anything, except through a migration.
+    ///
+    /// Map::open() describes how rows of other types are read, and `functions`. A new index is built before the call
+    /// returns, without changing a row; other processes may write meanwhile. An index that `Indexes` lacks stays, and
+    /// is maintained by every write until drop_index(). A migration rebuilds the declared indexes and drops all others.
+    ///
+    /// @retval Errc::incompatible The table has another key; some rows cannot be read as `Row`; or a newer program has
+    ///         migrated the table.
+    /// @retval Errc::exists Two rows have the same fields in a new unique index.
+    /// @retval Errc::locked An index or migration is due, and this process has the table open in another version.
+    /// After any of these, and after the error of a migration, the table is as it was.
     template <class S, class... Functions>
     [[nodiscard]] static Result<In<S>> open(S& store, std::string_view name, const Functions&... functions) {
+        return open_or_create(store, name, true, functions...);
+    }
+
+    /// Like open(), but does not create the table.
+    ///
+    /// @retval Errc::not_found The store has no table with this name.
+    template <class S, class... Functions>
+    [[nodiscard]] static Result<In<S>> open_existing(S& store, std::string_view name, const Functions&... functions) {
+        return open_or_create(store, name, false, functions...);
+    }
+
+private:
+    template <class S, class... Functions>
+    static Result<In<S>> open_or_create(S& store, std::string_view name, bool creates, const Functions&... functions) {
         static_assert(sizeof...(Indexes) == 0 || S::template has<Capability::ordered_keys>,
                       "kvilt: this store keeps its keys in no order, so its tables have no indexes. Use memtable::Art "
                       "or remote::Etcd.");
         static_assert(sizeof...(Indexes) == 0 || !S::template has<Capability::replicated>,
                       "kvilt: the tables of a ring have no indexes, because a ring has no commit over several keys.");
         static_cast<void>(collections::CanHoldTables<S>());
-        KVILT_TRY_ASSIGN(entry, describe(name));
-        if constexpr (S::template has<Capability::replicated>)
-            return open_on_ring(store, entry, functions...);
-        else
-            return open_here(store, entry, functions...);
-    }
-
-private:
-    template <class S, class... Functions>
-    static Result<In<S>> open_on_ring(S& store, collections::CatalogueEntry& entry, const Functions&... functions) {
-        KVILT_TRY(detail::NodeAccess::check(store));
-        auto& node = detail::NodeAccess::node(store);
-        collections::RingCatalogue catalogue(node);
-        KVILT_TRY_ASSIGN(opened, collections::open_collection<Row>(catalogue, entry, functions...));
-        return In<S>(detail::NodeAccess::ref(store), collections::IndexSet<Row>(entry, std::move(opened.older)));
-    }
-
-    template <class S, class... Functions>
-    static Result<In<S>> open_here(S& store, collections::CatalogueEntry& entry, const Functions&... functions) {
-        KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-        KVILT_TRY_ASSIGN(opened, collections::open_collection<Row>(catalogue, entry, functions...));
-        if constexpr (S::template has<Capability::ordered_keys>)
-            if (opened.drops) KVILT_TRY(catalogue.erase_dropped());
-        const collections::IndexSet<Row, Indexes...> indexes(entry, std::move(opened.older));
-        if constexpr (sizeof...(Indexes) != 0) {
-            const std::vector<std::size_t> incomplete = entry.incomplete_indexes();
-            if (!incomplete.empty()) {
-                KVILT_TRY_ASSIGN(conversion, catalogue.begin_conversion(indexes.rows(), entry.value));
-                KVILT_TRY(indexes.build(catalogue.node(), incomplete));
-                KVILT_TRY(catalogue.complete_indexes(entry));
-            }
-        }
-        return In<S>(detail::NodeAccess::ref(store), indexes, std::move(opened.use));
+        static_assert(sizeof...(Indexes) == 0 || S::template has<Capability::replicated> ||
+                          collections::CommitsRows<collections::NodeOf<S>>,
+                      "kvilt: this store cannot commit a row together with its index entries. Open the table without "
+                      "indexes, or in another store.");
+        using IndexSet = collections::IndexSet<Row, Indexes...>;
+        using Entries = std::conditional_t<sizeof...(Indexes) == 0, collections::NoIndexes, IndexSet>;
+        KVILT_TRY_ASSIGN(program, describe(name));
+        KVILT_TRY_ASSIGN(opened,
+                         collections::open_collection<Row, Entries>(store, std::move(program), creates, functions...));
+        return In<S>(detail::NodeAccess::ref(store), IndexSet(std::move(opened)));
     }
 
     // What the catalogue lists, without the numbers.
-    static Result<collections::CatalogueEntry> describe(std::string_view name) {
-        collections::CatalogueEntry entry{.name = std::string(name), .kind = "table"};
+    static Result<collections::Declaration> describe(std::string_view name) {
+        collections::Declaration entry{.name = std::string(name), .kind = "table"};
         bool stored = Key::template append_shape<Row>(entry.key);
         [[maybe_unused]] const auto add = [&]<class Index>(std::type_identity<Index>) {
             collections::CatalogueIndex& index = entry.indexes.emplace_back();
@@ -113,12 +109,15 @@ class TableIn<S, Row, PrimaryKey<partition, sort...>, Indexes...> : collections:
                                                                     NeedsValueCodec<Row> {
     static constexpr bool indexed = sizeof...(Indexes) != 0;
     using Node = collections::NodeOf<S>;
+    using Definition = collections::Definition;
     using Options = typename collections::WritesOf<S>::Options; // also those of a ring or of <kvilt/expiry.hpp>
     using EraseOptions = typename collections::WritesOf<S>::EraseOptions; // without a deadline
     using Written = typename collections::WritesOf<S>::Written; // Result<void>, or Result<WriteSummary> on a ring
     using IndexSet = collections::IndexSet<Row, Indexes...>;
     template <auto member>
     using Argument = collections::KeyArgument<collections::TypeOf<member>>;
+    // Otherwise open() has refused indexes, or the definition refuses all writes.
+    static constexpr bool maintains_entries = collections::CommitsRows<Node>;
     using Members = std::tuple<collections::TypeOf<partition>, collections::TypeOf<sort>...>;
 
 public:
@@ -130,29 +129,40 @@ public:
     // change in the same commit. Errc::exists: another row has the same members of a unique index.
     [[nodiscard]] Written put(const Row& row, const Options& options = {}) {
         KVILT_TRY(guard_.check(node_));
-        if constexpr (indexed) {
-            KVILT_TRY(change_row(key_of(row), options, false, [&](std::optional<Row>& old) {
-                old = row;
-                return true;
-            }));
-            return {};
-        } else {
-            return node_->put(key_of(row), ValueBytes<Row>(row), options);
-        }
+        const std::string key = key_of(row);
+        return write([&](const Definition& current) -> Written {
+            if constexpr (maintains_entries)
+                if (IndexSet::has_entries(current)) {
+                    const auto replace = [&](std::optional<Row>& old) {
+                        old = row;
+                        return true;
+                    };
+                    KVILT_TRY(indexes_.change_row(*node_, current, key, options, false, replace));
+                    return {};
+                }
+            if constexpr (indexed)
+                std::unreachable();
+            else
+                return collections::put_value<S>(*node_, collection(), current, key, row, options);
+        });
     }
 
     // Writes a row if there is none with its key. Returns whether it wrote.
     [[nodiscard]] Result<bool> put_if_absent(const Row& row, const Options& options = {}) {
         NeedsOneStore();
         KVILT_TRY(guard_.check(node_));
-        if constexpr (indexed)
-            return change_row(key_of(row), options, false, [&](std::optional<Row>& old) {
-                if (old) return false;
-                old = row;
-                return true;
-            });
-        else
-            return node_->compare_and_set(key_of(row), std::nullopt, Bytes(ValueBytes<Row>(row)), options);
+        const std::string key = key_of(row);
+        const auto insert = [&](std::optional<Row>& old) {
+            if (old) return false;
+            old = row;
+            return true;
+        };
+        return write([&](const Definition& current) {
+            if constexpr (maintains_entries)
+                if (IndexSet::has_entries(current))
+                    return indexes_.change_row(*node_, current, key, options, false, insert);
+            return collections::swap_value(*node_, current, key, std::nullopt, Bytes(current.encode(row)), options);
+        });
     }
 
     // Changes a row in place: orders.update("ann", 7, [](Order& order) { order.cents += 5; }). Returns whether it
@@ -167,14 +177,20 @@ public:
 
     // Erasing an absent row succeeds.
     [[nodiscard]] Written erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {}) {
-        if constexpr (indexed) {
-            KVILT_TRY(take(first, rest..., options));
-            return {};
-        } else {
-            KVILT_TRY(guard_.check(node_));
-            const std::optional<std::string> key = find_key(first, rest...);
-            return key ? node_->erase(*key, options) : Written();
-        }
+        KVILT_TRY(guard_.check(node_));
+        const std::optional<std::string> key = find_key(first, rest...);
+        if (!key) return Written();
+        return write([&](const Definition& current) -> Written {
+            if constexpr (maintains_entries)
+                if (IndexSet::has_entries(current)) {
+                    const auto remove = [](std::optional<Row>& row) {
+                        return std::exchange(row, std::nullopt).has_value();
+                    };
+                    KVILT_TRY(indexes_.change_row(*node_, current, *key, options, true, remove));
+                    return {};
+                }
+            return collections::erase_value(*node_, current, *key, options);
+        });
     }
 
     // Erases the rows of a query: readings.erase(readings.query("attic").below(day)). Without indexes and a limit, the
@@ -192,7 +208,7 @@ public:
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         NeedsOneStore();
         KVILT_TRY(guard_.check(node_));
-        return indexes_.template clear<S>(*node_, options);
+        return write([&](const Definition& current) { return indexes_.template clear<S>(*node_, current, options); });
     }
 
     // Erases a row and returns it, or an empty optional if it is absent. Of several threads, one gets the row.
@@ -205,30 +221,31 @@ public:
     }
 
     // These two add a change to a batch, which the store of this table applies: store.apply(batch). So changes of
-    // several tables and maps, and of the store's own keys, happen together or not at all.
+    // several tables and maps, and of the store's own keys, happen together or not at all. apply() returns
+    // Errc::conflict if the table's definition has changed meanwhile, and Errc::incompatible if it has fields or
+    // indexes that this program lacks.
     void put_in(Batch& batch, const Row& row) const {
         CanBeInBatch();
-        batch.add_row({.key = key_of(row), .cell = {.kind = Kind::put, .value = ValueBytes<Row>(row)}}, node_.get(),
-                      use_);
+        load_in(batch, row);
     }
     void erase_in(Batch& batch, Argument<partition> first, Argument<sort>... rest) const {
         CanBeInBatch();
         if (const std::optional<std::string> key = find_key(first, rest...))
-            batch.add_row({.key = *key, .cell = {.kind = Kind::tombstone}}, node_.get(), use_);
+            collection().erase_in(batch, *key, node_.get());
     }
-    void load_in(Batch& batch, const Row& row) const { indexes_.load_in(batch, row, key_of(row), node_.get(), use_); }
+    void load_in(Batch& batch, const Row& row) const { indexes_.load_in(batch, row, key_of(row), node_.get()); }
     const std::string& row_prefix() const noexcept { return indexes_.rows(); } // both for <kvilt/bulk_load.hpp>
 
     // Calls visit(std::tuple of the key, std::optional<Row>) for each change of a commit: see <kvilt/changes.hpp>.
     template <class Commit, class Visitor>
     [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
-        return collections::visit_rows<Members, Row>(commit, {indexes_.rows(), 2, indexes_.older().get()}, visit);
+        return collections::visit_rows<Members, Row>(commit, {indexes_.rows(), 2, &collection()}, visit);
     }
 
-    // Writes the rows that have an older type with the present one, and forgets the older types: a later version of the
-    // program needs no function for them. Returns how many rows it has written. Other threads may use the table
-    // meanwhile. Errc::locked: there is an object that was opened with another type of rows.
-    [[nodiscard]] Result<std::uint64_t> convert_older_rows() {
+    /// Rewrites the rows of older types: see Map::convert_older_rows().
+    [[nodiscard]] Result<std::uint64_t> convert_older_rows()
+        requires(!collections::InTransaction<Node>)
+    {
         static_assert(
             !S::template has<Capability::replicated>,
             "kvilt: a ring cannot convert the rows of a table at once, because it has no compare-and-set. Each "
@@ -237,10 +254,24 @@ public:
                       "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
                       "memtable::Art or remote::Etcd.");
         KVILT_TRY(guard_.check(node_));
-        const collections::OlderRows* const older = indexes_.older().get();
-        if (older == nullptr) return std::uint64_t{0};
-        return collections::convert_rows<Row>(
-            collections::Catalogue<Node, S::template has<Capability::sharded>>(*node_), indexes_.rows(), *older);
+        return collections::RowConverter(*node_, collection()).run();
+    }
+
+    /// Drops an index that this program no longer declares, and erases its entries: orders.drop_index({"status"}).
+    ///
+    /// `fields` are the names of the indexed fields, in order. Declared indexes are never dropped. Other processes that
+    /// use the index get Errc::incompatible until they open the table again, which rebuilds it. Takes time in
+    /// proportion to the number of rows; after a crash, the next open() with indexes erases the rest.
+    ///
+    /// @return Whether there was such an index.
+    /// @retval Errc::locked This process also has the table open in another version, or an upgrade is in progress.
+    [[nodiscard]] Result<bool> drop_index(std::initializer_list<std::string_view> fields)
+        requires(collections::CommitsRows<Node> && !collections::InTransaction<Node> &&
+                 S::template has<Capability::ordered_keys>)
+    {
+        KVILT_TRY(guard_.check(node_));
+        return collections::drop_index(collection(), fields,
+                                       {.node = node_.get(), .erase = collections::erase_number<Node>});
     }
 
     // ---- reading
@@ -259,8 +290,7 @@ public:
     [[nodiscard]] Result<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(node_.check());
         const std::optional<std::string> key = find_key(first, rest...);
-        return key ? collections::read_row<Row>(*node_, *key, indexes_.older().get(), level_.mark())
-                   : std::optional<Row>();
+        return key ? collections::read_row<Row>(*node_, *key, collection(), level_.mark()) : std::optional<Row>();
     }
     [[nodiscard]] Result<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(node_.check());
@@ -286,7 +316,8 @@ public:
                       "kvilt: this store keeps its keys in no order, so its tables have no queries. Use memtable::Art "
                       "or remote::Etcd.");
         constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
-        return query_in<Members>(collections::RowSource<Node, all>{node_, level_.mark()}, indexes_.rows(), named...);
+        return query_in<Members>(collections::RowSource<Node, all>{node_, level_.mark()}, std::nullopt, indexes_.rows(),
+                                 named...);
     }
 
     // The same by an index: orders.by<&Order::status>("open"). `members` are the first ones of the index, and `named`
@@ -305,7 +336,8 @@ public:
             constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
             static_assert(sizeof...(Named) <= Index::size, "kvilt: the index has fewer members than this query names.");
             return query_in<typename Index::template Members<partition, sort...>>(
-                collections::IndexSource<Node, Index, all>{node_, indexes_.rows()}, indexes_.prefix(number), named...);
+                collections::IndexSource<Node, Index, all>{node_, indexes_.rows()}, number, indexes_.prefix(number),
+                named...);
         }
     }
     // The same for functions with an `auto&` argument, where C++ wants the word `template` before by<...>:
@@ -323,7 +355,7 @@ public:
                       "Use memtable::Art, and for hashed shards partition::ScatterGather.");
         detail::LeasedCursor rows(node_.lifetime(), [this] {
             return collections::PresentCursor(collections::scan_all(*node_, prefix(indexes_.rows()), level_.mark()),
-                                              indexes_.older());
+                                              indexes_.collection());
         });
         return RowRange<decltype(rows), Row>(std::move(rows));
     }
@@ -355,8 +387,14 @@ private:
                                 "entries a row had. Use kvilt::transact().");
     };
 
-    TableIn(detail::NodeRef<Node> node, IndexSet indexes, collections::CollectionUse use = nullptr)
-        : node_(std::move(node)), indexes_(std::move(indexes)), use_(std::move(use)) {}
+    TableIn(detail::NodeRef<Node> node, IndexSet indexes) : node_(std::move(node)), indexes_(std::move(indexes)) {}
+
+    const collections::Collection& collection() const noexcept { return *indexes_.collection(); }
+
+    template <class Attempt>
+    auto write(Attempt attempt) {
+        return collections::write_rows(*node_, collection(), attempt);
+    }
 
     // The key of a row in the store, or nothing if no row can have these members.
     std::optional<std::string> find_key(const Argument<partition>& first, const Argument<sort>&... rest) const {
@@ -370,7 +408,7 @@ private:
     Result<bool> update_row(const std::optional<std::string>& key, const AnyOptions& options, Change& change) {
         KVILT_TRY(guard_.check(node_));
         if (!key) return false;
-        return change_row(*key, options, true, [&](std::optional<Row>& row) -> Result<bool> {
+        return change_row(*key, options, [&](std::optional<Row>& row) -> Result<bool> {
             const bool present = row.has_value();
             const bool writes = collections::run_change(change, row);
             KVILT_TRY(node_.check()); // `change` may have closed the store
@@ -382,23 +420,28 @@ private:
     }
 
     template <class AnyOptions, class Change>
-    Result<bool> change_row(const std::string& key, const AnyOptions& options, bool deadline_stays, Change change) {
+    Result<bool> change_row(const std::string& key, const AnyOptions& options, Change change) {
         NeedsOneStore();
-        if constexpr (indexed)
-            return indexes_.change_row(*node_, key, options, deadline_stays, change);
-        else
-            return collections::change_value<Row>(*node_, key, options, change, indexes_.older().get());
+        return write([&](const Definition& current) -> Result<bool> {
+            if constexpr (maintains_entries)
+                if (IndexSet::has_entries(current))
+                    return indexes_.change_row(*node_, current, key, options, true, change);
+            if constexpr (indexed)
+                std::unreachable();
+            else
+                return collections::change_value<Row>(*node_, collection(), current, key, options, change);
+        });
     }
 
     template <class All, class Source, class... Named>
-    auto query_in(Source source, const std::string& prefix, const Named&... named) const {
+    auto query_in(Source source, std::optional<std::size_t> index, const std::string& prefix,
+                  const Named&... named) const {
         return collections::make_query<Row, All>(
-            collections::PresentSource<Source>{std::move(source), indexes_.older()}, prefix, named...);
+            collections::PresentSource<Source>{std::move(source), indexes_.collection(), index}, prefix, named...);
     }
 
     detail::NodeRef<Node> node_;
     IndexSet indexes_;
-    collections::CollectionUse use_; // nullptr in a transaction
     collections::WriteGuard<S> guard_{};
     [[no_unique_address]] collections::ReadLevel<S> level_{};
 };

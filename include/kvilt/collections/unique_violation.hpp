@@ -1,7 +1,7 @@
 // Says which row already has the members that a unique index allows only once.
 #pragma once
 
-#include <kvilt/collections/catalogue.hpp>
+#include <kvilt/collections/catalogue_entry.hpp>
 #include <kvilt/core/coding.hpp>
 #include <kvilt/typed/key_parts.hpp>
 #include <kvilt/typed/shape_tree.hpp>
@@ -35,9 +35,9 @@ inline bool append_key_text(std::string& to, coding::Reader& from, const typed::
 
 // `row` is the key of the other row, without that of the table.
 [[gnu::cold, gnu::noinline]] inline std::unexpected<Error> unique_violation(const CatalogueEntry& table,
-                                                                            std::size_t index, Bytes row) {
+                                                                            const CatalogueIndex& index, Bytes row) {
     std::string members;
-    if (const auto shape = typed::ShapeTree::parse(table.indexes[index].members))
+    if (const auto shape = typed::ShapeTree::parse(index.members))
         for (const typed::ShapePart& member : shape->root().type->parts)
             members.append(members.empty() ? "" : ", ").append(member.name);
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/codec.hpp>
+#include <kvilt/core/fence.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/record.hpp>
 #include <kvilt/core/row_key.hpp>
@@ -55,7 +56,8 @@ public:
         clear_records();
         has_row_key_ = mixes_stores_ = false;
         maps_of_ = nullptr;
-        kept_.clear();
+        fences_.clear();
+        refusal_.reset();
     }
 
     // Keeps what it knows of the maps.
@@ -95,23 +97,35 @@ public:
         }
     }
 
-    // For maps: adds a change of a map in `store`, and keeps what says that the map is in use.
-    void add_row(const Record& record, const void* store, const std::shared_ptr<const void>& use = nullptr) {
-        keep(use);
+    // For maps: adds a change of a map in `store`.
+    void add_row(const Record& record, const void* store) {
         mixes_stores_ |= maps_of_ != nullptr && maps_of_ != store;
         maps_of_ = store;
         add(record);
     }
 
-    // Keeps an object until clear().
-    void keep(const std::shared_ptr<const void>& object) {
-        if (object != nullptr && std::find(kept_.begin(), kept_.end(), object) == kept_.end()) kept_.push_back(object);
+    // For maps: the batch may be committed only while the fence holds. Keeps the fence alive until clear().
+    void require(const Fence& fence) {
+        for (const auto& known : fences_)
+            if (known.get() == &fence) return;
+        fences_.push_back(fence.share());
     }
+    const std::vector<std::shared_ptr<const Fence>>& fences() const noexcept { return fences_; }
+
+    // For an engine, which holds its writer lock.
+    Result<void> check_fences() const {
+        for (const auto& fence : fences_) KVILT_TRY(fence->check());
+        return {};
+    }
+
+    // For calls of maps that return nothing: applying the batch fails with this error.
+    void refuse(const Error& error) { refusal_ = std::make_shared<const Error>(error); }
 
     // For the store that applies the batch. In another store, the number of a map would stand for another map.
     Result<void> check_rows(const void* store) const {
         KVILT_TRY(check_sizes(rejected_key_bytes_, rejected_value_bytes_));
         if (has_row_key_) return refuse_row_key();
+        if (refusal_ != nullptr) return std::unexpected(*refusal_);
         if (maps_of_ == nullptr) return {};
         if (mixes_stores_ || maps_of_ != store)
             return failure(Errc::invalid_argument, "apply batch",
@@ -168,7 +182,8 @@ private:
     bool has_row_key_ = false; // put() or erase() got a key that belongs to a map
     bool mixes_stores_ = false;
     const void* maps_of_ = nullptr; // the store whose maps it changes
-    std::vector<std::shared_ptr<const void>> kept_{};
+    std::vector<std::shared_ptr<const Fence>> fences_{};
+    std::shared_ptr<const Error> refusal_{};
 };
 
 } // namespace kvilt

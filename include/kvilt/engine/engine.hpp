@@ -10,6 +10,7 @@
 #include <kvilt/engine/stats.hpp>
 
 #include <algorithm>
+#include <concepts>
 #include <memory>
 #include <optional>
 #include <span>
@@ -55,8 +56,10 @@ public:
 
     // ---- writing
 
-    Result<void> put(Bytes key, Bytes value, const WriteOptions& options) {
-        return write({.key = key, .cell = {.kind = Kind::put, .value = value}}, options);
+    // Maps and tables pass a fence. Errc::conflict: it does not hold.
+    template <std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const WriteOptions& options, const Fences&... fences) {
+        return write({.key = key, .cell = {.kind = Kind::put, .value = value}}, options, fences...);
     }
     Result<void> erase(Bytes key, const WriteOptions& options) {
         return write({.key = key, .cell = {.kind = Kind::tombstone}}, options);
@@ -316,10 +319,15 @@ public:
 
     // ---- for records that expire
 
-    Result<void> write(const Record& record, const WriteOptions& options) {
+    template <std::same_as<Fence>... Fences>
+    Result<void> write(const Record& record, const WriteOptions& options, const Fences&... fences) {
         KVILT_TRY(check_sizes(record.key.size(), record.cell.value.size()));
         return commit(LogRecord::bytes_for(record), record.cell.kind == Kind::put, options,
-                      [&] { return append(record); });
+                      [&]() -> Result<LogPosition> {
+                          if (!(fences.holds() && ...)) [[unlikely]]
+                              return Fence::stale();
+                          return append(record);
+                      });
     }
 
     [[gnu::always_inline]] Result<LogPosition> append(const Record& record) {

@@ -56,15 +56,18 @@ public:
 
     // ---- writing
 
-    Result<void> put(Bytes key, Bytes value, const PutOptions& options) {
+    template <std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const PutOptions& options, const Fences&... fences) {
         KVILT_TRY_ASSIGN(deadline, deadline_of(options));
         const DeadlineStamp stamp(deadline);
         const Record record{.key = key, .cell = {.stamp = stamp.bytes(), .value = value}};
-        return expiry_.write(LogRecord::bytes_for(record), [&] { return Base::write(record, rest(options)); });
+        return expiry_.write(LogRecord::bytes_for(record),
+                             [&] { return Base::write(record, rest(options), fences...); });
     }
 
-    Result<void> put(Bytes key, Bytes value, const WriteOptions& options) {
-        return put(key, value, PutOptions{.sync = options.sync});
+    template <std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const WriteOptions& options, const Fences&... fences) {
+        return put(key, value, PutOptions{.sync = options.sync}, fences...);
     }
 
     Result<void> erase(Bytes key, const WriteOptions& options) {

@@ -70,6 +70,7 @@ public:
     }
 
     Result<LogPosition> append(const Batch& batch) {
+        KVILT_TRY(batch.check_fences());
         const Bytes body = batch.bytes();
         return append(FrameKind::records, body.size(), batch.count(),
                       [&](char* at, Sequence first) { copy_numbered(at, body, first); });

@@ -30,8 +30,14 @@ public:
     Result<bool> commit(const WriteOptions& options) {
         if (writes_.empty()) return true; // what was read was there at the moment of the snapshot
         KVILT_TRY_ASSIGN(batch, writes_.batch());
-        return commit_.commit(batch, reads_, options, read_until_);
+        for (const auto& fence : fences_.fences()) batch.require(*fence);
+        Result<bool> committed = commit_.commit(batch, reads_, options, read_until_);
+        if (!committed && committed.error() == Errc::conflict && !batch.check_fences()) return false;
+        return committed;
     }
+
+    // The transaction runs again if the fence does not hold at its commit.
+    void require(const Fence& fence) { fences_.require(fence); }
 
     // See OptimisticCommit. Call it before the first read.
     void hold_back_writers(engine::LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
@@ -109,6 +115,7 @@ protected:
     mutable cluster::OptimisticCommit<Node> commit_; // changed by reads, as the other members are
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
+    Batch fences_{};                            // has no records
     mutable Deadline read_until_ = no_deadline; // when the first value that was read expires
 };
 

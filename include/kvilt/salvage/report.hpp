@@ -117,7 +117,8 @@ inline std::string SalvageLoss::message() const {
         text = file + ": the manifest is lost or out of date, so erased keys may be back";
         break;
     case Kind::catalogue:
-        return file + ": the list of maps and tables is lost, so their rows cannot be opened: salvage the store again "
+        return file + ": catalogue entries of maps or tables are lost, so their rows cannot be opened: salvage the "
+                      "store again "
                       "with an older copy, such as a restored backup";
     }
     text += "; " + salvaging::describe(keys);

@@ -140,9 +140,12 @@ private:
         expires_ =
             expires_ || original.has_clock || engine::has_format(original.manifest.formats, engine::expiry_format);
         KVILT_TRY(reader.run([&](const Record& record) {
-            catalogue_.observe(record);
-            if (record.key == map_catalogue_key) layout_.catalogue_shard = shard;
-            report_.entries += record.key != map_catalogue_key;
+            if (auto observed = catalogue_.observe(record); !observed) return observed;
+            if (is_catalogue_record(record)) {
+                layout_.catalogue_shard = shard;
+                found_catalogue_shard_ = true;
+            }
+            report_.entries += !collections::is_catalogue_key(record.key);
             expires_ = expires_ || !record.cell.stamp.empty();
             return writer.add(record);
         }));
@@ -171,22 +174,27 @@ private:
 
     Result<void> write_catalogue(const std::string& from) {
         if (report_.losses.empty()) return {};
-        if (catalogue_.lost()) locate_lost_catalogue();
-        if (catalogue_.lost() && !options_.older_copy.empty()) KVILT_TRY(read_older_catalogue());
-        if (catalogue_.lost() && report_.may_be_stale(map_catalogue_key))
+        if (!found_catalogue_shard_) locate_lost_catalogue();
+        if (catalogue_.lost(report_) && !options_.older_copy.empty()) KVILT_TRY(read_older_catalogue());
+        if (catalogue_.lost(report_))
             report_.losses.push_back({.kind = SalvageLoss::Kind::catalogue,
                                       .shard = layout_.catalogue_shard,
                                       .file = from,
                                       .keys = {std::string(row_marker), std::string(behind_rows)}});
-        KVILT_TRY_ASSIGN(repaired, catalogue_.repair(report_));
-        return repaired ? writers_[layout_.catalogue_shard].add_newest(map_catalogue_key, *repaired) : Result<void>();
+        for (const auto& [key, value] : catalogue_.repair(report_))
+            KVILT_TRY(writers_[layout_.catalogue_shard].add_newest(key, value));
+        return {};
+    }
+
+    static bool is_catalogue_record(const Record& record) noexcept {
+        return record.key == map_catalogue_key || record.key.starts_with(collections::entry_key_prefix);
     }
 
     // The tool cannot compute the shard of a key for every partition policy, but the catalogue was where a loss is.
     void locate_lost_catalogue() {
         const std::size_t computed = layout_.catalogue_shard;
         for (const SalvageLoss& loss : report_.losses) {
-            if (!loss.keys.contains(map_catalogue_key)) continue;
+            if (!CatalogueRepair::touches_catalogue(loss)) continue;
             layout_.catalogue_shard = loss.shard;
             if (loss.shard == computed) return;
         }
@@ -195,18 +203,19 @@ private:
     Result<void> read_older_catalogue() {
         const std::string& older = options_.older_copy;
         KVILT_TRY_ASSIGN(lock, files_->lock(older, LockMode::shared));
-        for (std::size_t shard = 0; shard < writers_.size() && !catalogue_.stored; ++shard) {
+        bool has_catalogue = false;
+        for (std::size_t shard = 0; shard < writers_.size() && !has_catalogue; ++shard) {
             KVILT_TRY_ASSIGN(found, Inventory::take(options_.environment,
                                                     sharded() ? cluster::shard_directory(older, shard) : older));
             KVILT_TRY(check_composition(found, false));
             ShardReader reader(*files_, std::move(found), layout_.decompressor, !tables_);
             KVILT_TRY(reader.run([&](const Record& record) {
-                if (record.key == map_catalogue_key) catalogue_.observe(record);
-                return Result<void>();
+                has_catalogue |= is_catalogue_record(record);
+                return catalogue_.add_missing(record);
             }));
-            if (catalogue_.stored) layout_.catalogue_shard = shard;
+            if (has_catalogue) layout_.catalogue_shard = shard;
         }
-        if (catalogue_.stored) return {};
+        if (has_catalogue) return {};
         return failure(Errc::not_found, "salvage", older + " has no maps or tables: choose another copy of the store");
     }
 
@@ -227,6 +236,7 @@ private:
     std::vector<Sequence> highest_{}; // for each shard
     std::vector<CommitPart> parts_{};
     CatalogueRepair catalogue_{};
+    bool found_catalogue_shard_ = false;
     SalvageReport report_{};
 };
 

@@ -35,9 +35,9 @@ public:
         return builder_->add(record);
     }
 
-    // After the last add(): writes a key that is newer than everything else.
+    // After the last add(): writes a key that is newer than everything else. These keys ascend, too.
     Result<void> add_newest(Bytes key, Bytes value) {
-        KVILT_TRY(finish_table());
+        if (level_ != 0) KVILT_TRY(finish_table());
         level_ = 0;
         return add({key, manifest_.sequence + 1, {.value = value}});
     }

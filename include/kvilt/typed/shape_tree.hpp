@@ -87,6 +87,11 @@ public:
             if (node->kind == ShapeNode::Kind::structure && next != defaults.end()) node->defaults = std::move(*next++);
     }
 
+    // For a tree that is only compared with others, and never the target of a translation that runs.
+    void set_empty_defaults() {
+        for (const auto& node : nodes_) node->defaults.resize(node->parts.size());
+    }
+
 private:
     friend class ShapeParser;
 

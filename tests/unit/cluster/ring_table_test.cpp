@@ -203,3 +203,31 @@ TEST_CASE("a table on a ring reads rows of an older struct") {
     for (const RatedOrder& order : orders.query("ann")) cents += order.cents;
     CHECK(cents == 12);
 }
+
+TEST_CASE("a table of a ring keeps unknown fields and migrates rows as they are read, also one of kvilt 0.6.0") {
+    struct Noted {
+        std::string user{};
+        std::int64_t day = 0;
+        std::int64_t cents = 0;
+        std::string note{};
+    };
+    using NotedOrders = Table<Noted, PrimaryKey<&Noted::user, &Noted::day>>;
+    auto store = Gathered::open(small<Gathered>()).value();
+    const collections::LegacyEntry legacy{"orders", 77, "table", "{user:string,day:i64,}", typed::shape_of<Order>()};
+    const std::string key = collections::catalogue_key(collections::ring_entry_key_prefix, "orders");
+    detail::NodeAccess::node(store).put(key, ValueBytes<collections::LegacyEntry>(legacy), {}).value();
+    CHECK(table_names(store).value() == std::vector<std::string>{"orders"});
+    auto older = Orders::open_existing(store, "orders").value();
+    auto newer = NotedOrders::open(store, "orders").value();
+    CHECK(newer.row_prefix() == collections::row_prefix(77, table_marker));
+    newer.put({"ann", 1, 5, "note"}).value();
+    older.put({"ann", 1, 6}).value();
+
+    const auto to_cents = migration<1>([](Noted order) { return order.cents *= 100, order; });
+    auto newest = NotedOrders::open(store, "orders", to_cents).value();
+    CHECK(newer.put({"bob", 1}).error() == Errc::incompatible);
+    newest.put(*newest.get("ann", 1).value()).value();
+    CHECK(newest.get("ann", 1).value()->cents == 600);
+    CHECK(newest.get("ann", 1).value()->note == "note");
+    CHECK(table_names(store).value() == std::vector<std::string>{"orders"});
+}

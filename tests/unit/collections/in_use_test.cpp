@@ -35,7 +35,8 @@ TEST_CASE("a table gets no other indexes while something could write that does n
     auto plain = std::optional(Plain::open(store, "orders").value());
     plain->put({"ann", 1, "open"}).value();
     CHECK(Orders::open(store, "orders").error().message() ==
-          "open table: locked: orders is open here with other indexes: first destroy the other objects of this map or "
+          "open table: locked: orders: it is open here with another type or other indexes: first destroy the other "
+          "objects of this map or "
           "table, and their batches");
     Batch batch;
     plain->put_in(batch, {"ann", 2, "open"});
@@ -47,7 +48,7 @@ TEST_CASE("a table gets no other indexes while something could write that does n
 
     auto orders = std::optional(Orders::open(store, "orders").value());
     CHECK(orders->verify().value() == 3);
-    CHECK(Plain::open(store, "orders").error() == Errc::locked);
+    CHECK(Plain::open(store, "orders").value().drop_index({"status"}).error() == Errc::locked);
     Orders::open(store, "orders").value().put({"ann", 4, "open"}).value();
     CHECK(orders->verify().value() == 4);
     orders.reset();
@@ -83,11 +84,11 @@ TEST_CASE("no older type is forgotten while an object could write rows of it") {
     old->put(1, {"a"}).value();
     int refused = 0;
     const auto rename = [&](const Old& link) {
-        refused +=
-            OldLinks::open(store, "links", [](const New& one) { return Old{one.target}; }).error() == Errc::locked;
+        refused += OldLinks::open(store, "links").error() == Errc::locked;
         return New{link.url};
     };
     auto links = Map<int, New>::open(store, "links", rename).value();
+    CHECK(old->put(2, {"b"}).error() == Errc::incompatible);
     CHECK(links.convert_older_rows().error() == Errc::locked);
     old.reset();
     CHECK(links.convert_older_rows().value() == 1);

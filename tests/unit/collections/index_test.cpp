@@ -63,7 +63,8 @@ std::size_t pairs_in(S& store) {
     const auto& node = detail::NodeAccess::node(store);
     std::size_t pairs = 0;
     for (std::size_t shard = 0; shard < collections::shard_count(node); ++shard)
-        for (auto scan = collections::scan_shard(node, shard, all()); scan.next();) ++pairs;
+        for (auto scan = collections::scan_shard(node, shard, all()); scan.next();)
+            pairs += !collections::is_catalogue_key(scan.key());
     return pairs;
 }
 
@@ -147,7 +148,11 @@ TEST_CASE("a row gets its unique entry although another thread writes and erases
     InMemory store;
     auto orders = Table<Order, Key, Unique>::open(store, "orders").value();
     const Order order{"ann", 7, "open", 500};
-    const collections::IndexSet<Order, Unique> indexes({.name = "orders", .number = 1, .indexes = {{.number = 2}}}, {});
+    const auto listed = collections::catalogue_of(store)->find("orders")->entry;
+    const collections::Declaration declaration{
+        .name = "orders", .kind = "table", .key = listed.key, .indexes = listed.indexes};
+    const collections::IndexSet<Order, Unique> indexes(
+        collections::open_collection<Order, collections::NoIndexes>(store, declaration, false).value());
     std::string key = indexes.rows();
     collections::append_row_key<std::string, std::int64_t>(key, order.user, order.id);
     const std::string entry = Unique::entry_of(order, indexes.prefix(0), Bytes(key).substr(indexes.rows().size())).key;
@@ -158,7 +163,7 @@ TEST_CASE("a row gets its unique entry although another thread writes and erases
         row = order;
         return true;
     };
-    CHECK(indexes.change_row(node, key, WriteOptions(), false, put).value());
+    CHECK(indexes.change_row(node, indexes.collection()->definition(), key, WriteOptions(), false, put).value());
     CHECK(orders.verify().value() == 1);
 }
 
@@ -221,8 +226,7 @@ TEST_CASE("a unique index allows many rows without a value") {
     CHECK(users.verify().value() == 3);
 }
 
-TEST_CASE_TEMPLATE("an index is built for the rows that are there, and dropped when it is no longer named", S, Tree,
-                   Shards) {
+TEST_CASE_TEMPLATE("an index is built for the rows that are there, and stays until it is dropped", S, Tree, Shards) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     {
@@ -230,26 +234,34 @@ TEST_CASE_TEMPLATE("an index is built for the rows that are there, and dropped w
         for (int n = 0; n < 2'500; ++n)
             plain.put({std::to_string(n % 50), n, n % 10 == 0 ? "open" : "paid", n}).value();
     }
-    CHECK(pairs_in(store) == 2'501);
+    CHECK(pairs_in(store) == 2'500);
     {
         auto orders = Orders::open(store, "orders").value();
         CHECK(ids_in(orders.template by<&Order::status>("open").limit(3)) == "00 050 0100 ");
         CHECK(orders.verify().value() == 2'500);
     }
-    CHECK(pairs_in(store) == 5'001);
+    CHECK(pairs_in(store) == 5'000);
     {
         auto orders = MoreOrders::open(store, "orders").value();
         CHECK(orders.template by<&Order::cents>(77).first().value()->id == 77);
         CHECK(orders.verify().value() == 2'500);
     }
-    CHECK(pairs_in(store) == 7'501);
-    Plain::open(store, "orders").value().put({"new", 1, "open", 77}).value();
-    CHECK(pairs_in(store) == 2'502);
+    CHECK(pairs_in(store) == 10'000);
+    {
+        auto plain = Plain::open(store, "orders").value();
+        CHECK(plain.put({"new", 1, "open", 77}).error() == Errc::exists);
+        CHECK(plain.drop_index({"status"}).value());
+        CHECK(plain.drop_index({"cents"}).value());
+        CHECK(plain.drop_index({"status", "cents"}).value());
+        CHECK(!plain.drop_index({"cents"}).value());
+        plain.put({"new", 1, "open", 77}).value();
+    }
+    CHECK(pairs_in(store) == 2'501);
     CHECK(MoreOrders::open(store, "orders").error() == Errc::exists);
     Plain::open(store, "orders").value().erase("new", 1).value();
     CHECK(MoreOrders::open(store, "orders").value().verify().value() == 2'500);
     CHECK(drop_table(store, "orders").value());
-    CHECK(pairs_in(store) == 1);
+    CHECK(pairs_in(store) == 0);
 }
 
 TEST_CASE_TEMPLATE("threads that open a table with a new index and change its rows leave all entries right", S, Tree,
@@ -375,12 +387,13 @@ TEST_CASE("verify() sees a row without its entry, and an entry without its row")
         (void)node.view(key, std::nullopt, [&](Bytes bytes) { value = bytes; }).value();
         return value;
     };
-    for (const std::uint64_t number : {1UL, 2UL}) {
+    const auto listed = collections::catalogue_of(store)->find("orders")->entry;
+    for (const std::uint64_t number : {listed.number, listed.indexes[0].number}) {
         const std::string key = first_key(number);
         const std::string value = value_of(key);
         node.erase(key, {}).value();
         CHECK(orders.verify().error() == Errc::corruption);
-        if (number == 1)
+        if (number == listed.number)
             CHECK(orders.by<&Order::status>("open").page().error() == Errc::corruption);
         else
             CHECK(ids_in(orders.by<&Order::status>("open").limit(1)) == "ann1 ");

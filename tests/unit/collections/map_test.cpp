@@ -113,9 +113,7 @@ TEST_CASE("a renamed map keeps its pairs, and a dropped one takes them with it")
     CHECK(map_names(store).value() == std::vector<std::string>{"old"});
     CHECK(!Map<int, std::string>::open(store, "new").value().pop_first().value());
     auto rows = detail::NodeAccess::node(store).scan(prefix(row_marker), std::nullopt);
-    CHECK(rows.next());
-    CHECK(rows.key() == map_catalogue_key);
-    CHECK(!rows.next());
+    while (rows.next()) CHECK(collections::is_catalogue_key(rows.key()));
 }
 
 TEST_CASE("the function of an update says whether to write, and may make or erase the value") {

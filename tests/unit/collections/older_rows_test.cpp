@@ -79,11 +79,8 @@ auto links_of(S& store, Functions... functions) {
 }
 
 template <class S>
-std::string catalogue_of(S& store) {
-    std::string bytes;
-    const auto copy = [&](Bytes value) { bytes = value; };
-    CHECK(detail::NodeAccess::node(store).view(map_catalogue_key, std::nullopt, copy).value());
-    return bytes;
+collections::StoredEntry entry_of(S& store) {
+    return collections::catalogue_of(store)->find("links").value();
 }
 
 template <class T>
@@ -125,7 +122,7 @@ TEST_CASE("an older program still reads what a newer one has written, without th
     const auto before = links_of<first::Link>(store).value();
     links_of<Rated>(store).value().put("a", {"https://a", 1, 2.5}).value();
     CHECK(links_of<first::Link>(store).value().get("a").value() == first::Link{"https://a", 1});
-    CHECK(before.get("a").error() == Errc::incompatible); // it does not know the newer type: open it again
+    CHECK(before.get("a").value() == first::Link{"https://a", 1});
 }
 
 TEST_CASE("what cannot be read is refused by name, and nothing is recorded") {
@@ -156,7 +153,7 @@ TEST_CASE("what cannot be read is refused by name, and nothing is recorded") {
           "stored without a schema, so that rows of both could not be told apart: copy them into a collection with "
           "another name");
     CHECK(links_of<first::Link>(store).value().get("a").value() == first::Link{"https://a", 1});
-    CHECK(catalogue_of(store).find("i16") == std::string::npos);
+    CHECK(entry_of(store).entry.schemas.size() == 1);
 }
 
 TEST_CASE("a function converts rows of its type and older ones, and newer ones keep what they have") {
@@ -188,13 +185,10 @@ TEST_CASE("a function converts rows of its type and older ones, and newer ones k
 TEST_CASE("a damaged description of an older type is refused") {
     InMemory store;
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
-    const auto damage = [](std::optional<collections::CatalogueList>& list) {
-        list->entries[0].older_values.push_back("{url:strong,}");
-        return true;
-    };
-    auto& node = detail::NodeAccess::node(store);
-    CHECK(
-        collections::change_value<collections::CatalogueList>(node, map_catalogue_key, WriteOptions(), damage).value());
+    auto stored = entry_of(store);
+    auto damaged = stored.entry;
+    damaged.schemas.push_back({"{url:strong,}"});
+    CHECK(collections::catalogue_of(store)->replace(stored, damaged).value());
     const auto links = links_of<first::Link>(store);
     CHECK(links.error() == Errc::corruption);
     CHECK(links.error().message().starts_with(
@@ -232,7 +226,7 @@ TEST_CASE_TEMPLATE("rows can be converted at once, so that the next program need
     CHECK(next.get("7").value() == Renamed{"https://new", 7});
     CHECK(next.get("24999").value() == Renamed{"https://24999", 24'999});
     CHECK(next.convert_older_rows().value() == 0);
-    CHECK(catalogue_of(store).find("url:string") == std::string::npos);
+    CHECK(entry_of(store).entry.schemas[0].state == collections::SchemaState::retired);
 }
 
 TEST_CASE("a checkpoint of shards can read its rows, if they are converted meanwhile") {
@@ -271,7 +265,7 @@ TEST_CASE("a converted row keeps its deadline") {
     CHECK((left > 30min && left <= 1h));
 }
 
-TEST_CASE("a function also converts rows of a store that never had its type") {
+TEST_CASE("a store that never had the type of a function is refused, unless only one reading is possible") {
     InMemory store;
     struct Oldest {
         std::string url;
@@ -279,7 +273,12 @@ TEST_CASE("a function also converts rows of a store that never had its type") {
     };
     links_of<Oldest>(store).value().put("a", {"https://a", 1}).value();
     const auto rename = [](const first::Link& old) { return Renamed{old.url, old.hits}; };
-    CHECK(links_of<Renamed>(store, rename).value().get("a").value() == Renamed{"https://a", 1});
+    CHECK(links_of<Renamed>(store, rename).error() == Errc::incompatible);
+    struct Target {
+        std::string target;
+    };
+    const auto keep_url = [](const first::Link& old) { return Target{old.url}; };
+    CHECK(links_of<Target>(store, keep_url).value().get("a").value()->target == "https://a");
     InMemory fresh;
     CHECK(links_of<Renamed>(fresh, rename).value().put("a", {"https://a", 1}));
 }
@@ -408,7 +407,7 @@ TEST_CASE("indexes fit rows of all generations") {
         CHECK(open.by<&Open::status>("open").page().value().rows.size() == 3);
         CHECK(open.verify().value() == 4);
     }
-    { // The rows got their status when the index was built, so another initializer does not change it.
+    { // The default of an indexed field is in the catalogue, so another initializer does not change it.
         auto orders = NewOrders::open(store, "orders").value();
         CHECK(orders.by<&New::status>("open").page().value().rows.size() == 3);
         CHECK(orders.update("ann", 2, [](New& order) { order.status = "paid"; }).value());

@@ -16,6 +16,7 @@ namespace {
 
 const fs::path golden_directory = KVILT_GOLDEN_DIR;
 const std::string by_0_1_0 = "v1"; // never change these files
+const std::string by_0_6_0 = "v6"; // only the stores whose format has changed since
 const std::string by_today = "present";
 
 const std::string on_purpose =
@@ -209,7 +210,10 @@ TEST_CASE("the golden store with erased ranges is readable, also after a compact
 }
 
 TEST_CASE("the golden maps are readable with their types") {
-    const auto world = copy_of(by_today, "maps");
+    std::string writer = by_today;
+    SUBCASE("as written today") {}
+    SUBCASE("as written by 0.6.0") { writer = by_0_6_0; }
+    const auto world = copy_of(writer, "maps");
     auto store = golden::Tree::open("maps", {}, world->environment()).value();
     const auto accounts = Map<golden::AccountKey, golden::Account>::open(store, "accounts").value();
     for (const auto& [key, account] : golden::accounts()) CHECK(accounts.get(key).value() == account);
@@ -223,16 +227,25 @@ TEST_CASE("the golden map with rows of two generations is readable with a third"
         std::string name;
         std::string town = "Rome";
     };
-    const auto world = copy_of(by_today, "maps");
+    std::string writer = by_today;
+    SUBCASE("as written today") {}
+    SUBCASE("as written by 0.6.0") { writer = by_0_6_0; }
+    const auto world = copy_of(writer, "maps");
     auto store = golden::Tree::open("maps", {}, world->environment()).value();
     const auto people = Map<int, Grandparent>::open(store, "people").value();
     CHECK(people.get(1).value()->name == "ann");
     CHECK(people.get(1).value()->town == "Rome");
     CHECK(people.get(2).value()->children.at(1).name == "dora");
+    // The new type was the first change of the catalogue.
+    CHECK(map_names(store).value() == std::vector<std::string>{"accounts", "owners", "people"});
+    CHECK(Map<std::string, std::string>::open_existing(store, "owners").value().get("bob").value() == "bob001");
 }
 
 TEST_CASE("the golden table is readable: each sensor's rows are in one shard") {
-    const auto world = copy_of(by_today, "tables");
+    std::string writer = by_today;
+    SUBCASE("as written today") {}
+    SUBCASE("as written by 0.6.0") { writer = by_0_6_0; }
+    const auto world = copy_of(writer, "tables");
     auto store =
         golden::Shards::open("tables", {.partition = {.shards = golden::shards}}, world->environment()).value();
     const auto table = golden::Readings::open(store, "readings").value();
@@ -242,4 +255,7 @@ TEST_CASE("the golden table is readable: each sensor's rows are in one shard") {
     CHECK(rows == golden::readings());
     CHECK(table.verify().value() == rows.size());
     CHECK(table.by<&golden::Reading::celsius>(18).reverse().first().value() == golden::Reading{"garden", 120, 18});
+    rename_table(store, "readings", "archive").value();
+    golden::Readings::open_existing(store, "archive").value().put({"roof", 0, 5}).value();
+    CHECK(table.verify().value() == rows.size() + 1);
 }

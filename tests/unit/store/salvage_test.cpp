@@ -474,7 +474,7 @@ TEST_CASE("after salvage, indexes agree with the rows, and no new collection ado
         return std::pair(Accounts::open(saved, "accounts").value().verify().value(), report);
     };
     SUBCASE("rows are lost") {
-        damage(world, "table-", "owner of " + key(50));
+        damage(world, "table-", "\x10owner of " + key(50)); // with its length, as the row has it and the index does not
         const auto [rows, report] = rows_after({});
         CHECK((rows > keys / 2 && rows < keys));
         CHECK(report.reindexed_tables == std::vector<std::string>{"accounts"});

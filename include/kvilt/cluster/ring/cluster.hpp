@@ -94,6 +94,8 @@ public:
         return ScanCursor(*front_, nodes_, std::move(range), options.level, rows);
     }
 
+    std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
+
     // For tables, whose queries ask the replicas of one shard.
     std::size_t shard_index(Bytes key) const {
         const typename Gate::Pass pass(nodes_.gate());
@@ -396,6 +398,7 @@ private:
     typename P::Threads::template Atomic<std::uint32_t> prunings_{0};
     RingUpkeep<typename P::Threads> upkeep_{environment_};
     mutable LoadMeter<typename P::Threads> load_meter_{};
+    std::shared_ptr<void> collections_in_use_{};
 };
 
 } // namespace kvilt::cluster

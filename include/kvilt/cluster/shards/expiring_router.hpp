@@ -47,15 +47,18 @@ public:
 
     // ---- writing: see ExpiringEngine
 
-    Result<void> put(Bytes key, Bytes value, const PutOptions& options) {
+    template <std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const PutOptions& options, const Fences&... fences) {
         KVILT_TRY_ASSIGN(deadline, deadline_of(options));
         const DeadlineStamp stamp(deadline);
         const Record record{.key = key, .cell = {.stamp = stamp.bytes(), .value = value}};
-        return write_to_shard(key, LogRecord::bytes_for(record), options,
-                              [&](Engine& shard, const WriteOptions& rest) { return shard.write(record, rest); });
+        return write_to_shard(key, LogRecord::bytes_for(record), options, [&](Engine& shard, const WriteOptions& rest) {
+            return shard.write(record, rest, fences...);
+        });
     }
-    Result<void> put(Bytes key, Bytes value, const WriteOptions& options) {
-        return put(key, value, PutOptions{.sync = options.sync});
+    template <std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const WriteOptions& options, const Fences&... fences) {
+        return put(key, value, PutOptions{.sync = options.sync}, fences...);
     }
 
     Result<void> erase(Bytes key, const WriteOptions& options) {

@@ -83,9 +83,9 @@ public:
 
     // ---- writing
 
-    template <class Options>
-    Result<void> put(Bytes key, Bytes value, const Options& options) {
-        return timed(StoreCall::put, [&] { return Base::put(key, value, options); });
+    template <class Options, std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const Options& options, const Fences&... fences) {
+        return timed(StoreCall::put, [&] { return Base::put(key, value, options, fences...); });
     }
     Result<void> erase(Bytes key, const WriteOptions& options) {
         return timed(StoreCall::erase, [&] { return Base::erase(key, options); });

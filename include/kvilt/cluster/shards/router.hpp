@@ -74,8 +74,10 @@ public:
 
     // ---- writing
 
-    Result<void> put(Bytes key, Bytes value, const WriteOptions& options) {
-        return synced(options, [&](const WriteOptions& rest) { return shard_of(key).put(key, value, rest); });
+    template <std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const WriteOptions& options, const Fences&... fences) {
+        return synced(options,
+                      [&](const WriteOptions& rest) { return shard_of(key).put(key, value, rest, fences...); });
     }
     Result<void> erase(Bytes key, const WriteOptions& options) {
         return synced(options, [&](const WriteOptions& rest) { return shard_of(key).erase(key, rest); });
@@ -97,7 +99,11 @@ public:
             return synced(options,
                           [&](const WriteOptions& rest) { return shards_[parts[0].shard]->apply(batch, rest); });
         return synced(options, [&](const WriteOptions& rest) -> Result<void> {
-            KVILT_TRY(batches_.apply(parts, {}, [] { return Result<bool>(true); }, rest));
+            const auto fenced = [&]() -> Result<bool> {
+                KVILT_TRY(batch.check_fences());
+                return true;
+            };
+            KVILT_TRY(batches_.apply(parts, {}, fenced, rest));
             return {};
         });
     }
@@ -114,7 +120,11 @@ public:
         const std::vector<Part> parts = split(batch);
         for (const Part& part : parts) std::erase(read, part.shard);
         return synced(options, [&](const WriteOptions& rest) -> Result<bool> {
-            if (parts.size() != 1 || !read.empty()) return batches_.apply(parts, read, holds, rest);
+            const auto fenced = [&]() -> Result<bool> {
+                KVILT_TRY(batch.check_fences());
+                return holds();
+            };
+            if (parts.size() != 1 || !read.empty()) return batches_.apply(parts, read, fenced, rest);
             return apply_if(*shards_[parts[0].shard], holds, batch, rest); // of engine/conditional_batch.hpp
         });
     }

@@ -202,15 +202,18 @@ public:
     }
 
     // Commits a batch if the comparisons hold that add(TransactionRequest&) adds. Returns whether it did.
+    // Errc::conflict: a fence of the batch does not hold.
     template <class Add>
     Result<bool> commit_batch(const Batch& batch, Add add) const {
         const BatchOperations operations(batch);
         for (;;) {
             TransactionRequest request(prefix());
             add(request);
+            add_fences(request, batch);
             KVILT_TRY(add_writes(request, operations));
             if (request.operation_count() == 0) return true;
             auto committed = commit(request, [](std::size_t, pbf_reader) {});
+            if (committed == false) KVILT_TRY(check_fences(batch));
             if (committed || committed.error() != Errc::not_found) return committed;
         }
     }
@@ -221,8 +224,9 @@ public:
     // The first request assumes that no value has another lease. If that fails, we learn what is there, and whether it
     // has expired. If it is as expected, we commit on condition that it has not changed since.
     // Errc::not_found: a lease has ended, that of the present value or one that `add` has used. Then begin again.
+    // Errc::conflict: a fence of `fenced` does not hold.
     template <class List, class Add>
-    Result<bool> commit_if(const List& expected, std::optional<Deadline> first, Add add) const {
+    Result<bool> commit_if(const List& expected, std::optional<Deadline> first, const Batch& fenced, Add add) const {
         const std::int64_t usual_lease = first && *first != no_deadline ? lease_of(*first) : 0;
         std::vector<KeyValue> present; // without keys and values
         for (;;) {
@@ -242,6 +246,7 @@ public:
                 }
                 request.otherwise(Operation::get, [&](pbf_writer& to) { write_get(to, stored(key)); });
             }
+            add_fences(request, fenced);
             KVILT_TRY(add(request, present.empty() ? usual_lease : present.front().lease));
             present.assign(expected.size(), {});
             bool same = true;
@@ -256,6 +261,7 @@ public:
             if (read != expected.size())
                 KVILT_TRY(get_all(expected, take)); // a large request does not say what is there
             if (!same) return false;
+            KVILT_TRY(check_fences(fenced));
         }
     }
 
@@ -301,6 +307,26 @@ private:
                        "the range contains the store with the prefix \"" + longer +
                            "\": erase smaller ranges, or open this store with .key_layout = KeyLayout::plain to "
                            "erase the keys of both");
+    }
+
+    void add_fences(TransactionRequest& request, const Batch& batch) const {
+        for (const auto& fence : batch.fences())
+            request.compare([&](pbf_writer& to) {
+                if (fence->value)
+                    write_comparison(to, stored(fence->key), Bytes(*fence->value));
+                else
+                    write_comparison(to, stored(fence->key), Target::changed_at, 0); // it is absent
+            });
+    }
+
+    // The reply to a transaction does not say which comparison has failed, so this reads the keys of the fences.
+    Result<void> check_fences(const Batch& batch) const {
+        for (const auto& fence : batch.fences()) {
+            std::optional<std::string> present;
+            KVILT_TRY(find(fence->key, {}, std::nullopt, [&](const KeyValue& one) { present = one.value; }));
+            if (present != fence->value) fence->broken.store(true);
+        }
+        return batch.check_fences();
     }
 
     // Calls use(n, pbf_reader) with the reply for each key.

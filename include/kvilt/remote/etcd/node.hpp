@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <concepts>
 #include <memory>
 #include <optional>
 #include <span>
@@ -58,8 +59,11 @@ public:
     }
 
     // Without a deadline in `options` the value keeps the one that it has.
+    template <std::same_as<Fence>... Fences>
     Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const PutOptions& options) {
+                                 const PutOptions& options, const Fences&... fences) {
+        Batch fenced;
+        (fenced.require(fences), ...);
         KVILT_TRY(keys_.check_key(key));
         const std::array<std::pair<Bytes, std::optional<Bytes>>, 1> condition{{{key, expected}}};
         const std::optional<Deadline> deadline =
@@ -71,21 +75,34 @@ public:
                 KVILT_TRY_ASSIGN(granted, desired ? keys_.grant_lease(*deadline) : Result<std::int64_t>(0));
                 lease = granted;
             }
-            return keys_.commit_if(condition, std::nullopt,
+            return keys_.commit_if(condition, std::nullopt, fenced,
                                    [&](TransactionRequest& request, std::int64_t present) -> Result<void> {
                                        keys_.add_write(request, key, desired, lease.value_or(present));
                                        return {};
                                    });
         });
     }
+    template <std::same_as<Fence>... Fences>
     Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const WriteOptions&) {
-        return compare_and_set(key, expected, desired, PutOptions{});
+                                 const WriteOptions&, const Fences&... fences) {
+        return compare_and_set(key, expected, desired, PutOptions{}, fences...);
+    }
+
+    // For maps and tables. Each is one request. Errc::conflict: the fence does not hold.
+    Result<void> put(Bytes key, Bytes value, const PutOptions& options, const Fence& fence) {
+        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
+        return write_fenced({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, fence);
+    }
+    Result<void> put(Bytes key, Bytes value, const WriteOptions&, const Fence& fence) {
+        return put(key, value, PutOptions{}, fence);
+    }
+    Result<void> erase(Bytes key, const WriteOptions&, const Fence& fence) {
+        return write_fenced({.key = key, .cell = {.kind = Kind::tombstone}}, fence);
     }
 
     Result<void> apply(const Batch& batch, const WriteOptions&) {
-        KVILT_TRY(keys_.commit_batch(batch, [](TransactionRequest&) {}));
-        return {};
+        KVILT_TRY_ASSIGN(committed, keys_.commit_batch(batch, [](TransactionRequest&) {}));
+        return committed ? Result<void>() : Fence::stale(); // fences are its only comparisons
     }
 
     // Erases all keys in the range tombstones of which `ranges` consists.
@@ -105,7 +122,7 @@ public:
         if (first <= now()) return false; // it is absent by now
         const BatchOperations operations(batch);
         return repeat_without_lease([&] {
-            return keys_.commit_if(expected, first, [&](TransactionRequest& request, std::int64_t) {
+            return keys_.commit_if(expected, first, batch, [&](TransactionRequest& request, std::int64_t) {
                 return keys_.add_writes(request, operations);
             });
         });
@@ -215,6 +232,14 @@ private:
             Result<bool> committed = commit();
             if (committed || committed.error() != Errc::not_found) return committed;
         }
+    }
+
+    Result<void> write_fenced(const Record& record, const Fence& fence) {
+        KVILT_TRY(keys_.check_key(record.key));
+        Batch batch;
+        batch.require(fence);
+        batch.add(record);
+        return apply(batch, {});
     }
 
     Result<void> put_with(Bytes key, Bytes value, std::int64_t lease) {

@@ -1,0 +1,414 @@
+// What happens to the rows and indexes of a collection when versions of a program take turns.
+#include <kvilt/bulk_load.hpp>
+#include <kvilt/changes.hpp>
+#include <kvilt/dual_store.hpp>
+#include <kvilt/env/memory.hpp>
+#include <kvilt/expiry.hpp>
+#include <kvilt/kvilt.hpp>
+#include <kvilt/map.hpp>
+#include <kvilt/table.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../seed.hpp"
+#include <random>
+
+using namespace kvilt;
+
+namespace {
+
+using InMemory = Store<>;
+using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+using Followed = Store<memtable::Art<>, log::WithHistory<log::Mapped>>;
+using Shards = Store<memtable::Art<>, log::None, table::None, partition::HashMod>;
+
+struct User {
+    std::int32_t id = 0;
+    std::string name{};
+    std::int32_t cents = 0;
+};
+struct NotedUser {
+    std::int32_t id = 0;
+    std::string name{};
+    std::int32_t cents = 0;
+    std::string note{};
+};
+struct RichUser {
+    std::int32_t id = 0;
+    std::string name{};
+    std::int64_t cents = 0;
+};
+struct TitledUser {
+    std::int32_t id = 0;
+    std::string title{};
+    std::int32_t cents = 0;
+};
+
+template <class Row, class... Indexes>
+using Users = Table<Row, PrimaryKey<&Row::id>, Indexes...>;
+template <class Value>
+using ById = Map<int, Value>;
+
+TitledUser to_titled(const User& user) { return {user.id, user.name, user.cents}; }
+
+template <class S>
+void add_users(S& store, int count) {
+    auto users = Users<User>::open(store, "users").value();
+    for (int id = 0; id < count; ++id) users.put({id, "user " + std::to_string(id), id}).value();
+}
+
+// All pairs of the store except the catalogue.
+template <class S>
+std::map<std::string, std::string> stored_rows(S& store) {
+    std::map<std::string, std::string> rows;
+    for (auto scan = detail::NodeAccess::node(store).scan(all(), std::nullopt); scan.next();)
+        if (!collections::is_catalogue_key(scan.key())) rows.emplace(scan.key(), scan.value());
+    return rows;
+}
+
+// Writes a catalogue as kvilt 0.6.0 did.
+void put_legacy_list(InMemory& store, const collections::LegacyList& list) {
+    detail::NodeAccess::node(store).put(map_catalogue_key, ValueBytes<collections::LegacyList>(list), {}).value();
+}
+template <class Value>
+void put_legacy_row(InMemory& store, std::uint64_t map, int key, const Value& value) {
+    const std::string row = collections::row_prefix(map) + std::string(KeyBytes<int>(key));
+    detail::NodeAccess::node(store).put(row, ValueBytes<Value>(value), {}).value();
+}
+
+} // namespace
+
+TEST_CASE("an upgrade that fails changes no row, and the old program continues") {
+    InMemory store;
+    add_users(store, 20);
+    Users<User>::open(store, "users").value().put({12, "user 3"}).value();
+    const auto before = stored_rows(store);
+    using Titled = Users<TitledUser, UniqueIndex<&TitledUser::title>>;
+    const auto refuse = [](const User& user) -> Result<TitledUser> {
+        if (user.id == 15) return failure(Errc::invalid_argument, "migrate");
+        return to_titled(user);
+    };
+    const auto interrupt = [](const User& user) { return user.id == 15 ? throw std::bad_alloc() : to_titled(user); };
+    SUBCASE("a wider field") {
+        CHECK(Users<RichUser, UniqueIndex<&RichUser::name>>::open(store, "users").error() == Errc::exists);
+    }
+    SUBCASE("a function") { CHECK(Titled::open(store, "users", to_titled).error() == Errc::exists); }
+    SUBCASE("a migration") { CHECK(Titled::open(store, "users", migration<1>(to_titled)).error() == Errc::exists); }
+    SUBCASE("an error") {
+        CHECK(Users<TitledUser>::open(store, "users", migration<1>(refuse)).error() == Errc::invalid_argument);
+    }
+    SUBCASE("an exception") { CHECK_THROWS((void)Users<TitledUser>::open(store, "users", migration<1>(interrupt))); }
+    CHECK(stored_rows(store) == before);
+    CHECK(Users<User>::open(store, "users").value().put({20, "user 3"}));
+    CHECK(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).value().get(15).value()->title == "user 15");
+}
+
+TEST_CASE("an older program keeps the fields and indexes that it does not know") {
+    using Noted = Users<NotedUser, Index<&NotedUser::note, &NotedUser::cents>>;
+    InMemory store;
+    add_users(store, 1);
+    auto newer = Noted::open(store, "users").value();
+    for (int id = 1; id < 5; ++id) newer.put({id, "ann", 1, "call back"}).value();
+    const auto before = stored_rows(store);
+    auto older = Users<User>::open(store, "users").value();
+    CHECK(older.convert_older_rows().value() == 0);
+    CHECK(stored_rows(store) == before);
+
+    older.put({1, "put", 2}).value();
+    CHECK(older.update(2, [](User& user) { user.cents = 2; }).value());
+    transact(store, [&](auto& t) { t.put(older, {3, "transaction", 2}); }).value();
+    older.erase(older.query().from(4)).value();
+    CHECK(older.put_if_absent({5, "new", 2}).value());
+    CHECK(newer.by<&NotedUser::note, &NotedUser::cents>("call back", 2).count().value() == 3);
+    CHECK(newer.get(1).value()->name == "put");
+    CHECK(newer.verify().value() == 5);
+    Batch batch;
+    older.put_in(batch, {1, "batch"});
+    CHECK(store.apply(batch).error() == Errc::incompatible);
+    older.clear().value();
+    CHECK(stored_rows(store).empty());
+}
+
+TEST_CASE("an index on fields of any built-in type is maintained by a program that does not declare it") {
+    enum class Colour : std::int8_t { red = -1 };
+    struct Place {
+        std::uint16_t x = 258;
+        char y = '\xf0';
+    };
+    struct Wide {
+        std::int32_t id = 0;
+        double real = -0.0;
+        float small = -1.5F;
+        bool flag = true;
+        Colour colour = Colour::red;
+        std::chrono::seconds age{-3};
+        std::vector<std::string> tags{std::string("a\0b", 3), ""};
+        std::optional<std::int64_t> maybe{};
+        std::pair<Place, std::array<std::int8_t, 2>> nested{{}, {-1, 1}};
+    };
+    InMemory store;
+    const auto indexed = Users<Wide, Index<&Wide::real, &Wide::small, &Wide::flag, &Wide::colour, &Wide::age>,
+                               UniqueIndex<&Wide::tags, &Wide::maybe, &Wide::nested>>::open(store, "rows")
+                             .value();
+    auto plain = Users<Wide>::open(store, "rows").value();
+    plain.put({}).value();
+    plain.put({.id = 1, .real = 7, .maybe = -9}).value();
+    CHECK(plain.put({.id = 2, .maybe = -9}).error() == Errc::exists);
+    Users<User>::open(store, "rows").value().put({3}).value();
+    CHECK(indexed.verify().value() == 3);
+}
+
+TEST_CASE("unknown fields are kept in nested structs, and a write that would lose them in a container is refused") {
+    struct Town {
+        std::string name{};
+    };
+    struct LargeTown {
+        std::string name{};
+        int zip = 0;
+    };
+    struct Trip {
+        Town from{};
+        std::vector<Town> stops{};
+        int days = 0;
+    };
+    struct LongTrip {
+        LargeTown from{};
+        std::vector<LargeTown> stops{};
+    };
+    InMemory store;
+    auto newer = ById<LongTrip>::open(store, "trips").value();
+    newer.put(1, {{"Rome", 1}, {{"Pisa", 2}}}).value();
+    auto older = ById<Trip>::open(store, "trips").value();
+    CHECK(older.update(1, [](Trip& trip) { trip.from.name = "Roma", trip.days = 3; }).value());
+    CHECK(older.update(1, [](Trip& trip) { trip.stops.push_back({"Bari"}); }).error() == Errc::incompatible);
+    CHECK(newer.update(1, [](LongTrip& trip) { trip.from.zip += trip.stops.at(0).zip; }).value());
+    CHECK(newer.get(1).value()->from.name == "Roma");
+    CHECK(newer.get(1).value()->from.zip == 3);
+    CHECK(older.get(1).value()->days == 3);
+}
+
+TEST_CASE("a put that keeps unknown fields removes the TTL, and a migration keeps it") {
+    using namespace std::chrono_literals;
+    assemble<conflict::Expiring> store;
+    for (const int id : {1, 2}) ById<NotedUser>::open(store, "users").value().put(id, {}, {.expires_in = 1h}).value();
+    ById<User>::open(store, "users").value().put(1, {}).value();
+    const auto users = ById<TitledUser>::open(store, "users", migration<1>(to_titled)).value();
+    CHECK(users.time_left(1).value() == forever);
+    CHECK(*users.time_left(2).value() <= 1h);
+}
+
+TEST_CASE("migrations run once per row and in order, from whichever version a store has") {
+    int calls = 0;
+    const auto to_cents = migration<1>([&](User user) { return ++calls, user.cents *= 100, user; });
+    const auto add_fee = migration<2>([&](User user) { return user.cents += 1, user; });
+    const auto rename = migration<3>(to_titled);
+    InMemory store;
+    add_users(store, 5);
+    SUBCASE("none") {}
+    SUBCASE("the first") { CHECK(Users<User>::open(store, "users", to_cents).value().get(2).value()->cents == 200); }
+    CHECK(Users<TitledUser>::open(store, "users", migration<2>(), rename).error() == Errc::incompatible);
+    for (int run = 0; run < 2; ++run)
+        CHECK(Users<TitledUser>::open(store, "users", to_cents, add_fee, rename).value().get(2).value()->cents == 201);
+    CHECK(calls == 5);
+    CHECK(Users<TitledUser>::open(store, "users", migration<3>()).value().verify().value() == 5);
+    CHECK(Users<User>::open(store, "users", to_cents).error().message() ==
+          "open table: incompatible: users: a newer version of the program has applied migration 3: use that version");
+    CHECK(stored_rows(store).size() == 5);
+
+    Users<TitledUser>::open(store, "new", to_cents, add_fee, rename).value().put({1, "", 7}).value();
+    CHECK(Users<TitledUser>::open(store, "new", to_cents, add_fee, rename).value().get(1).value()->cents == 7);
+}
+
+TEST_CASE("a migration that is not deterministic leaves a unique index right") {
+    InMemory store;
+    add_users(store, 5);
+    int next = 0;
+    const auto number = migration<1>([&](User user) { return user.cents = ++next, user; });
+    CHECK(Users<User, UniqueIndex<&User::cents>>::open(store, "users", number).value().verify().value() == 5);
+}
+
+TEST_CASE("a migration drops a field, but not one that its result has") {
+    InMemory store;
+    ById<NotedUser>::open(store, "users").value().put(1, {1, "ann", 5, "secret"}).value();
+    const auto forgetful = [](const User& user) { return NotedUser{user.id, user.name, user.cents}; };
+    CHECK(ById<NotedUser>::open(store, "users", migration<1>(forgetful)).error() == Errc::incompatible);
+    CHECK(ById<User>::open(store, "users", migration<1>([](User user) { return user; })).has_value());
+    CHECK(!stored_rows(store).begin()->second.contains("secret"));
+}
+
+TEST_CASE("an unnumbered function converts each row once, or the map is refused") {
+    struct Units {
+        int price = 0;
+        std::string currency{};
+    };
+    struct FewerUnits {
+        int price = 0;
+    };
+    struct Cents {
+        int price = 0;
+        bool on_sale = false;
+    };
+    struct NotedCents {
+        int price = 0;
+        bool on_sale = false;
+        std::string note{};
+    };
+    const auto to_cents = [](const Units& old) { return Cents{old.price * 100}; };
+    const auto to_noted = [](const Units& old) { return NotedCents{old.price * 100}; };
+    InMemory store;
+    SUBCASE("after a conversion") {
+        ById<Units>::open(store, "items").value().put(1, {5}).value();
+        ById<Cents>::open(store, "items", to_cents).value().convert_older_rows().value();
+        CHECK(ById<NotedCents>::open(store, "items", to_noted).value().get(1).value()->price == 500);
+        CHECK(ById<Units>::open(store, "items").error() == Errc::incompatible);
+        CHECK(ById<NotedCents>::open(store, "items", migration<1>(to_noted)).error() == Errc::incompatible);
+    }
+    SUBCASE("after a rollback") {
+        ById<Units>::open(store, "items").value();
+        ById<FewerUnits>::open(store, "items").value().put(1, {5}).value();
+        CHECK(ById<Cents>::open(store, "items", to_cents).value().get(1).value()->price == 500);
+        CHECK(ById<Cents>::open(store, "items").error() == Errc::incompatible);
+    }
+    SUBCASE("after a skipped version") {
+        ById<FewerUnits>::open(store, "items").value().put(1, {5}).value();
+        CHECK(ById<Cents>::open(store, "items", to_cents).error() == Errc::incompatible);
+        const auto exact = [](const FewerUnits& old) { return Cents{old.price * 100}; };
+        CHECK(ById<Cents>::open(store, "items", to_cents, exact).value().get(1).value()->price == 500);
+    }
+    SUBCASE("in a store of kvilt 0.6.0") {
+        const std::vector<std::string> older{typed::shape_of<Units>(), typed::shape_of<Cents>()};
+        put_legacy_list(store, {1, {{"items", 1, "map", "i32", typed::shape_of<NotedCents>(), older}}});
+        put_legacy_row(store, 1, 1, Units{5});
+        put_legacy_row(store, 1, 2, Cents{500});
+        const auto items = ById<NotedCents>::open(store, "items", to_noted).value();
+        for (const int key : {1, 2}) CHECK(items.get(key).value()->price == 500);
+    }
+}
+
+TEST_CASE("a write that was prepared before the definition changed is not committed as it is") {
+    MemoryWorld world;
+    auto store = Tree::open("store", {}, world.environment()).value();
+    auto older = std::optional(Users<User>::open(store, "users").value());
+    Batch batch;
+    older->put_in(batch, {1, "batch"});
+    BulkLoad load(store);
+    load.add(batch);
+    SUBCASE("a new field") {
+        auto newer = Users<NotedUser>::open(store, "users").value();
+        newer.put({1, "ann", 5, "note"}).value();
+        CHECK(store.apply(batch).error() == Errc::conflict);
+        CHECK(load.commit().error() == Errc::conflict);
+        older->put({1, "put"}).value();
+        CHECK(newer.get(1).value()->note == "note");
+    }
+    SUBCASE("a new index") {
+        older.reset();
+        batch.clear();
+        CHECK(Users<User, Index<&User::name>>::open(store, "users").error() == Errc::locked);
+        CHECK(load.commit());
+    }
+}
+
+TEST_CASE("a table that was opened while its store was read-only writes nothing that the catalogue does not know") {
+    MemoryWorld world;
+    auto store = Tree::open("store", {}, world.environment()).value();
+    Users<User, Index<&User::name>>::open(store, "users").value();
+    world.inject({.kind = CallKind::sync});
+    REQUIRE(!store.sync());
+    auto plain = Users<User>::open(store, "users").value();
+    auto noted = Users<NotedUser>::open(store, "users").value();
+    world.clear_faults();
+    store.resume().value();
+    plain.put({1, "ann"}).value();
+    CHECK(!noted.put({2, "bob"}));
+    CHECK(Users<User, Index<&User::name>>::open(store, "users").value().verify().value() == 1);
+}
+
+TEST_CASE("a subscriber reads rows of retired types, or is told of a gap") {
+    MemoryWorld world;
+    auto store = Followed::open("store", {}, world.environment()).value();
+    const std::string position = follow(store).value().position();
+    add_users(store, 3);
+    const auto count_changes = [&]<class Table>(const Table& table) -> Result<int> {
+        auto feed = follow(store, position).value();
+        int changes = 0;
+        while (const auto commit = feed.next().value())
+            KVILT_TRY(table.visit_changes(*commit, [&](const std::tuple<int>&, const auto&) { ++changes; }));
+        return changes;
+    };
+    using Indexed = Users<NotedUser, Index<&NotedUser::note>>;
+    CHECK(Indexed::open(store, "users").value().convert_older_rows().value() == 3);
+    CHECK(count_changes(Indexed::open(store, "users").value()).value() == 6);
+    CHECK(count_changes(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).value()).value() == 9);
+    CHECK(count_changes(Users<TitledUser>::open(store, "users", migration<1>()).value()).error() == Errc::gap);
+}
+
+TEST_CASE("a collection that a replica opens too early is that of the original") {
+    MemoryWorld world;
+    auto original = Followed::open("store", {}, world.environment()).value();
+    InMemory replica;
+    auto feed = follow(original).value();
+    CHECK(Users<User>::open_existing(replica, "users").error() == Errc::not_found);
+    CHECK(ById<User>::open_existing(replica, "users").error() == Errc::not_found);
+    CHECK(stored_rows(replica).size() + table_names(replica)->size() + map_names(replica)->size() == 0);
+    auto early = Users<NotedUser>::open(replica, "users").value();
+    Users<User>::open(original, "other").value().put({1, "secret"}).value();
+    using Indexed = Users<NotedUser, Index<&NotedUser::name>>;
+    Indexed::open(original, "users").value().put({1, "ann"}).value();
+    while (const auto commit = feed.next().value()) apply(replica, *commit, "position").value();
+    early.put({2, "bob"}).value(); // after a failover
+    CHECK(early.get(1).value()->name == "ann");
+    CHECK(Indexed::open_existing(replica, "users").value().verify().value() == 2);
+}
+
+TEST_CASE("rows are converted in all shards of a store that writes to two") {
+    Shards from({.partition = {.shards = 4}});
+    InMemory to;
+    for (int id = 0; id < 40; ++id) ById<User>::open(from, "users").value().put(id, {id, "ann"}).value();
+    auto both = write_to_both(from, to).value();
+    CHECK(ById<TitledUser>::open(both, "users", to_titled).value().convert_older_rows().value() == 40);
+    const auto copied = ById<TitledUser>::open_existing(to, "users").value();
+    for (int id = 0; id < 40; ++id) CHECK(copied.get(id).value()->title == "ann");
+}
+
+TEST_CASE("the bytes that the catalogue reads and writes for a map do not grow with the number of maps") {
+    InMemory store;
+    collections::LegacyList list{.numbers = 300};
+    for (std::uint64_t n = 1; n <= list.numbers; ++n)
+        list.entries.push_back({"old " + std::to_string(n), n, "map", "i32", "i32"});
+    put_legacy_list(store, list);
+    put_legacy_row(store, 300, 1, 7);
+    CHECK(ById<int>::open(store, "old 300").value().get(1).value() == 7);
+    for (int n = 0; n < 300; ++n) {
+        REQUIRE(collections::catalogue_of(store)->read_root()->bytes->size() < 500);
+        const std::uint64_t before = store.stats().sequence;
+        ById<int>::open(store, "new " + std::to_string(n)).value();
+        REQUIRE(store.stats().sequence - before <= 3);
+    }
+    CHECK(map_names(store).value().size() == 600);
+}
+
+TEST_CASE("a damaged catalogue entry or row is refused or read, but never crashes") {
+    InMemory store;
+    add_users(store, 1);
+    Users<TitledUser, UniqueIndex<&TitledUser::title, &TitledUser::cents>>::open(store, "users")
+        .value()
+        .put({0, "dr"})
+        .value();
+    const auto pairs = stored_rows(store);
+    const auto entry = collections::catalogue_of(store)->find("users").value();
+    std::mt19937_64 random(seed());
+    const auto damaged = [&](std::string bytes) {
+        if (!bytes.empty() && random() % 2 == 0) bytes[random() % bytes.size()] = "\0\1\2\xff{}(),:^i"[random() % 12];
+        return bytes;
+    };
+    int written = 0;
+    for (int round = 0; round < 400; ++round) {
+        InMemory other;
+        detail::NodeAccess::node(other).put(entry.key, damaged(*entry.bytes), {}).value();
+        for (const auto& [key, value] : pairs) detail::NodeAccess::node(other).put(key, damaged(value), {}).value();
+        if (auto users = Users<User>::open(other, "users")) written += users->put({0, "bob"}).has_value();
+    }
+    CHECK((written > 0 && written < 400));
+}
