@@ -1,0 +1,421 @@
+// Randomized upgrade stories: versions of one program open a table in any order, fail, crash, and run side by side.
+// A model knows every acknowledged field. After each step, no field may be lost and no index may disagree.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/table.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <array>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <random>
+#include <set>
+#include <string>
+
+namespace stories {
+
+using kvilt::Errc;
+using kvilt::Index;
+using kvilt::Result;
+using kvilt::UniqueIndex;
+
+// A row in the terms of the newest version. `cents` counts whole units until migration 1.
+struct Fields {
+    std::string name{};
+    std::int64_t cents = 0;
+    std::int32_t group = 0;
+    std::optional<std::int32_t> badge{};
+    std::string note = "none";
+    bool operator==(const Fields&) const = default;
+};
+
+struct Version0 {
+    std::int32_t id = 0;
+    std::string name{};
+    std::int32_t cents = 0;
+    std::int32_t group = 0;
+};
+struct Version1 { // adds a field with a unique index, and no longer has the index on `group`
+    std::int32_t id = 0;
+    std::string name{};
+    std::int32_t cents = 0;
+    std::int32_t group = 0;
+    std::optional<std::int32_t> badge{};
+};
+struct Version2 { // from another branch: lacks `group` and `badge`, adds `note`, and has no index
+    std::string note = "none";
+    std::int32_t id = 0;
+    std::int32_t cents = 0;
+    std::string name{};
+};
+struct Version3 { // has all fields, widens `cents`, and makes names unique
+    std::int32_t id = 0;
+    std::string name{};
+    std::int64_t cents = 0;
+    std::int32_t group = 0;
+    std::optional<std::int32_t> badge{};
+    std::string note = "none";
+};
+struct Version4 { // migration 1 keeps the type and multiplies `cents`; migration 2 renames `name`
+    std::int32_t id = 0;
+    std::string title{};
+    std::int64_t cents = 0;
+    std::int32_t group = 0;
+    std::optional<std::int32_t> badge{};
+    std::string note = "none";
+};
+
+template <class Row, class... Indexes>
+using Users = kvilt::Table<Row, kvilt::PrimaryKey<&Row::id>, Indexes...>;
+
+// Calls visit(field of the row, field of the model) for the fields that the row's type has.
+template <class Row, class Visitor>
+void for_each_field(Row& row, Fields& fields, Visitor visit) {
+    if constexpr (requires { row.title; })
+        visit(row.title, fields.name);
+    else
+        visit(row.name, fields.name);
+    visit(row.cents, fields.cents);
+    if constexpr (requires { row.group; }) visit(row.group, fields.group);
+    if constexpr (requires { row.badge; }) visit(row.badge, fields.badge);
+    if constexpr (requires { row.note; }) visit(row.note, fields.note);
+}
+template <class Row>
+Row row_of(int id, Fields fields) {
+    Row row;
+    row.id = id;
+    for_each_field(row, fields, []<class T>(T& to, const auto& from) { to = static_cast<T>(from); });
+    return row;
+}
+// `fields`, with those replaced that the row has.
+template <class Row>
+Fields overlay(Row row, Fields fields) {
+    for_each_field(row, fields, [](const auto& from, auto& to) { to = from; });
+    return fields;
+}
+
+using Model = std::map<int, Fields>;
+enum class Write { put, update, transaction, erase, clear };
+
+// One running program with its open table.
+struct Program {
+    int version = 0;
+    std::function<Result<bool>(Write, int id, const Fields&)> write{}; // returns whether the row has changed
+    std::function<Fields(const Fields& written, const Fields& stored)> result{};
+    std::function<Result<std::string>(const Model&)> check{}; // returns what is wrong
+    std::function<Result<void>(bool drops_index)> maintain{};
+};
+
+template <class S, class Table>
+Program program_of(int version, S& store, Table table) {
+    using Row = typename Table::RowType;
+    const auto changed = [](const Result<void>& done) {
+        return done ? Result<bool>(true) : std::unexpected(done.error());
+    };
+    Program program{version};
+    program.write = [&store, table, changed](Write kind, int id, const Fields& fields) mutable -> Result<bool> {
+        const Row row = row_of<Row>(id, fields);
+        if (kind == Write::put) return changed(table.put(row));
+        if (kind == Write::update) return table.update(id, [&](Row& old) { old = row; });
+        if (kind == Write::erase) return changed(table.erase(id));
+        if (kind == Write::clear) return changed(table.clear());
+        return changed(kvilt::transact(store, [&](kvilt::Transaction<S>& t) { t.put(table, row); }));
+    };
+    program.result = [](const Fields& written, const Fields& stored) {
+        return overlay(row_of<Row>(0, written), stored);
+    };
+    program.check = [table](const Model& model) -> Result<std::string> {
+        for (const auto& [id, fields] : model) {
+            KVILT_TRY_ASSIGN(row, table.get(id));
+            if (!row || overlay(*row, fields) != fields) return "row " + std::to_string(id) + " has lost a field";
+        }
+        KVILT_TRY_ASSIGN(rows, table.verify());
+        return rows == model.size() ? "" : "an erased row has returned";
+    };
+    program.maintain = [table](bool drops_index) mutable -> Result<void> {
+        if (drops_index)
+            KVILT_TRY(table.drop_index({"group"}));
+        else
+            KVILT_TRY(table.convert_older_rows());
+        return {};
+    };
+    return program;
+}
+
+// Mistakes of the library, imitated by editing its catalogue. The stories must find each of them.
+enum class Bug { none, forgets_indexes, forgets_schemas, forgets_migrations, publishes_unbuilt_indexes };
+
+struct Totals {
+    std::size_t opens = 0;
+    std::size_t writes = 0;
+    std::size_t failed_upgrades = 0;
+    std::size_t disturbed_migrations = 0;
+    std::size_t crashes = 0;
+
+    std::string text() const {
+        return std::to_string(opens) + " opens, " + std::to_string(writes) + " acknowledged writes, " +
+               std::to_string(failed_upgrades) + " failed upgrades, " + std::to_string(disturbed_migrations) +
+               " disturbed migrations, " + std::to_string(crashes) + " crashes";
+    }
+};
+
+// `World` has: static processes; S& store(process); bool crashes_during(random, action), which runs the action, and
+// returns true if it has then replaced the stores by those of a crash at some moment of it.
+template <class World>
+class Story {
+public:
+    Story(World& world, std::uint64_t seed, Totals& totals, Bug bug = Bug::none)
+        : world_(world), totals_(totals), random_(seed), bug_(bug) {}
+
+    // Returns what went wrong, or an empty string.
+    std::string run() {
+        const std::size_t steps = 10 + below(30);
+        for (step_ = 0; step_ < steps && wrong_.empty(); ++step_) {
+            std::size_t slot = below(programs_.size());
+            if (!programs_[slot] && programs_[1 - slot] && below(3) != 0) slot = 1 - slot;
+            const std::size_t choice = below(20);
+            if (!programs_[slot] || choice < 3)
+                restart(slot, steps);
+            else if (choice == 3)
+                maintain(slot);
+            else
+                for (std::size_t writes = 1 + below(5); writes > 0; --writes) write(slot);
+            if (bug_ != Bug::none && below(4) == 0) plant_bug();
+            if (below(4) == 0) check(slot);
+        }
+        // The newest version always gets through, once its unique index can hold.
+        programs_ = {};
+        if (wrong_.empty()) open(0, 5, false);
+        if (wrong_.empty() && !programs_[0]) fail("the newest version cannot open the table");
+        if (wrong_.empty()) check(0);
+        return wrong_;
+    }
+
+private:
+    struct Interruption {};
+
+    std::size_t below(std::size_t end) { return random_() % end; }
+    void fail(const std::string& what) {
+        if (wrong_.empty()) wrong_ = "step " + std::to_string(step_) + ": " + what + "; after " + log_;
+    }
+    auto& store(std::size_t slot) { return world_.store(slot % World::processes); }
+
+    static std::uint32_t migration_of(int version) { return version < 4 ? 0 : static_cast<std::uint32_t>(version - 3); }
+
+    Result<Program> open_version(std::size_t slot, int version, bool is_troubled) {
+        auto& in = store(slot);
+        const auto made = [&](auto table) -> Result<Program> {
+            if (!table) return std::unexpected(table.error());
+            return program_of(version, in, std::move(*table));
+        };
+        // Functions stay with their table, but only an open() is disturbed.
+        const auto calls_left = std::make_shared<std::size_t>(is_troubled ? 1 + below(3) : 0);
+        const auto to_cents = kvilt::migration<1>([this, slot, calls_left](Version3 row) -> Result<Version3> {
+            if (*calls_left != 0 && --*calls_left == 0) KVILT_TRY(disturb(slot));
+            row.cents *= 100;
+            return row;
+        });
+        const auto rename =
+            kvilt::migration<2>([](const Version3& row) { return row_of<Version4>(row.id, overlay(row, {})); });
+        const auto open_table = [&]() -> Result<Program> {
+            using Third = Users<Version3, Index<&Version3::group>, UniqueIndex<&Version3::name>,
+                                Index<&Version3::note, &Version3::cents>>;
+            switch (version) {
+            case 0:
+                return made(Users<Version0, Index<&Version0::group>, Index<&Version0::cents>>::open(in, "users"));
+            case 1:
+                return made(Users<Version1, UniqueIndex<&Version1::badge>>::open(in, "users"));
+            case 2:
+                return made(Users<Version2>::open(in, "users"));
+            case 3:
+                return made(Third::open(in, "users"));
+            case 4:
+                return made(Third::open(in, "users", to_cents));
+            default:
+                return made(Users<Version4, Index<&Version4::title>>::open(in, "users", to_cents, rename));
+            }
+        };
+        Result<Program> program = open_table();
+        *calls_left = 0;
+        return program;
+    }
+
+    // Runs in the middle of a migration.
+    Result<void> disturb(std::size_t slot) {
+        const std::size_t choice = below(World::processes == 1 ? 2 : 4);
+        log_ += "(disturb " + std::to_string(choice) + ") ";
+        ++totals_.disturbed_migrations;
+        if (choice == 0) return kvilt::failure(Errc::invalid_argument, "migrate", "this row is refused");
+        if (choice == 1) throw Interruption();
+        const std::size_t other = 1 - slot;
+        if (choice == 2) open(other, static_cast<int>(below(6)), false); // cancels the upgrade, or completes it
+        if (programs_[other]) write(other);
+        return {};
+    }
+
+    void restart(std::size_t slot, std::size_t steps) {
+        if (below(2) == 0) programs_ = {};
+        const std::size_t released = std::min<std::size_t>(6, 3 + 5 * step_ / steps);
+        const auto version = static_cast<int>(below(3) == 0 ? released - 1 : below(released));
+        const auto start = [&] { open(slot, version, version > 3 && below(2) == 0); };
+        if (below(3) != 0) return start();
+        programs_ = {};
+        crash_during(start);
+    }
+
+    void crash_during(const std::function<void()>& action) {
+        const bool crashed = world_.crashes_during(random_, [&] {
+            action();
+            programs_ = {};
+        });
+        totals_.crashes += crashed;
+        log_ += crashed ? "crash " : "stop ";
+        // The crash may have come before or after the moment at which a migration or a wider type took effect.
+        if (crashed) follow_catalogue();
+    }
+
+    void open(std::size_t slot, int version, bool is_troubled) {
+        programs_[slot].reset();
+        log_ += "open" + std::to_string(version) + "@" + std::to_string(slot) + " ";
+        Result<Program> program = kvilt::failure(Errc::invalid_argument, "migrate");
+        try {
+            program = open_version(slot, version, is_troubled);
+        } catch (const Interruption&) {
+        }
+        const std::uint32_t before = migration_;
+        const bool was_wide = is_wide_;
+        follow_catalogue();
+        if (program) {
+            if (migration_ != migration_of(version)) fail("an open() has succeeded with another migration");
+            ++totals_.opens;
+            programs_[slot] = std::move(*program);
+            return check(slot);
+        }
+        totals_.failed_upgrades += program.error() == Errc::exists || program.error() == Errc::invalid_argument;
+        if (!is_troubled && (migration_ != before || is_wide_ != was_wide)) fail("a failed open() has left a trace");
+        if (!may_refuse_open(program.error(), slot, version, is_troubled)) fail(program.error().message());
+    }
+
+    bool may_refuse_open(const kvilt::Error& error, std::size_t slot, int version, bool is_troubled) const {
+        if (error == Errc::incompatible) return is_outdated(version);
+        if (error == Errc::locked) return World::processes == 1 && programs_[1 - slot];
+        if (error == Errc::invalid_argument) return is_troubled;
+        std::set<std::string> names;
+        std::set<int> badges;
+        bool has_duplicate = false;
+        for (const auto& [id, fields] : model_)
+            has_duplicate |=
+                version == 1 ? fields.badge && !badges.insert(*fields.badge).second : !names.insert(fields.name).second;
+        return error == Errc::exists && has_duplicate;
+    }
+    bool is_outdated(int version) const { return migration_of(version) < migration_ || (version < 3 && is_wide_); }
+
+    kvilt::collections::Catalogue catalogue() { return kvilt::collections::catalogue_of(store(0)).value(); }
+
+    void follow_catalogue() {
+        const auto entry = catalogue().find("users").value().entry;
+        const std::uint32_t now = entry.stage().first;
+        for (auto& [id, fields] : model_) {
+            if (migration_ == 0 && now != 0) fields.cents *= 100;
+            if (migration_ != 0 && now == 0 && bug_ == Bug::none) fields.cents /= 100; // lost in the crash
+        }
+        if (bug_ == Bug::none || now > migration_) migration_ = now;
+        is_wide_ = false;
+        for (const auto& schema : entry.schemas) is_wide_ |= schema.shape.contains("i64");
+    }
+
+    void write(std::size_t slot) {
+        const Program& program = *programs_[slot];
+        const auto kind = below(40) == 0 ? Write::clear : static_cast<Write>(below(4));
+        const auto id = static_cast<int>(below(8));
+        Fields fields{"name " + std::to_string(below(30)), static_cast<std::int64_t>(below(100)) - 50,
+                      static_cast<int>(below(3)), std::nullopt, "note " + std::to_string(below(3))};
+        if (below(2) == 0) fields.badge = static_cast<int>(below(20));
+        log_ += "write" + std::to_string(static_cast<int>(kind)) + ":" + std::to_string(id) + "@" +
+                std::to_string(slot) + " ";
+        const Result<bool> written = program.write(kind, id, fields);
+        if (!written) {
+            const Errc code = written.error().code;
+            const bool is_alone = !programs_[1 - slot] && World::processes == 1 && !is_outdated(program.version);
+            if (code != Errc::exists && (is_alone || (code != Errc::incompatible && code != Errc::locked)))
+                fail(written.error().message());
+            return;
+        }
+        if (!*written) return model_.contains(id) ? fail("an update has missed its row") : void();
+        if (migration_of(program.version) != migration_) fail("a program has written that lacks a migration");
+        ++totals_.writes;
+        if (kind == Write::clear)
+            model_.clear();
+        else if (kind == Write::erase)
+            model_.erase(id);
+        else
+            model_[id] = program.result(fields, model_[id]);
+    }
+
+    void maintain(std::size_t slot) {
+        const bool drops_index = below(2) == 0;
+        log_ += drops_index ? "drop_index " : "convert ";
+        const auto act = [&] {
+            const Result<void> done = programs_[slot]->maintain(drops_index);
+            if (!done && done.error() != Errc::locked && done.error() != Errc::incompatible)
+                fail(done.error().message());
+        };
+        if (below(3) == 0)
+            crash_during(act);
+        else
+            act();
+    }
+
+    // A program that may not write any more has nothing to promise, except that it gets errors and no wrong values.
+    void check(std::size_t slot) {
+        if (!programs_[slot]) return;
+        const Result<std::string> found = programs_[slot]->check(model_);
+        if (found && migration_of(programs_[slot]->version) == migration_ && !found->empty()) fail(*found);
+        const bool may_be_refused = World::processes > 1 || is_outdated(programs_[slot]->version);
+        if (!found && (found.error() != Errc::incompatible || !may_be_refused)) fail(found.error().message());
+    }
+
+    void plant_bug() {
+        using namespace kvilt::collections;
+        StoredEntry stored = catalogue().find("users").value();
+        CatalogueEntry entry = stored.entry;
+        if (entry.kind.empty()) return;
+        programs_ = {};
+        if (bug_ == Bug::forgets_indexes) entry.indexes.clear();
+        for (CatalogueIndex& index : entry.indexes)
+            if (bug_ == Bug::publishes_unbuilt_indexes) ++index.number;
+        for (CatalogueSchema& schema : entry.schemas)
+            if (bug_ == Bug::forgets_schemas) schema.state = SchemaState::retired;
+        if (bug_ == Bug::forgets_migrations && entry.stage().first != 0) {
+            std::erase_if(entry.schemas, [](const CatalogueSchema& schema) { return schema.migration != 0; });
+            if (entry.schemas.empty()) return;
+        }
+        const CatalogueEntry right = stored.entry;
+        catalogue().replace(stored, entry).value();
+        if (bug_ != Bug::forgets_indexes) return;
+        open(0, 2, false); // writes without index entries, as an older program did with kvilt 0.6.0
+        if (programs_[0]) write(0);
+        programs_ = {};
+        stored = catalogue().find("users").value();
+        entry = stored.entry;
+        entry.indexes = right.indexes;
+        catalogue().replace(stored, entry).value();
+    }
+
+    World& world_;
+    Totals& totals_;
+    std::mt19937_64 random_;
+    Bug bug_;
+    std::array<std::optional<Program>, 2> programs_{};
+    Model model_{};
+    std::uint32_t migration_ = 0;
+    bool is_wide_ = false;
+    std::size_t step_ = 0;
+    std::string log_{};
+    std::string wrong_{};
+};
+
+} // namespace stories
