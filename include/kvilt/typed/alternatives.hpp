@@ -82,12 +82,15 @@ private:
         return true;
     }
 
-    // A name that the old shape has not recorded is no change.
+    // The part of a name before its first qualifier.
+    static std::string_view first_part(std::string_view name) { return name.substr(0, name.find('.')); }
+
+    // A name or a qualifier that the old shape has not recorded is no change.
     bool is_unchanged(std::size_t n, std::size_t place) const {
         if (n >= old_.size() || place >= now_.size()) return false;
         const Alternative& old = old_[n];
         const Alternative& now = now_[place];
-        return (old.name.empty() || old.name == now.name) &&
+        return (old.name.empty() || old.name == now.name || old.name == first_part(now.name)) &&
                (old.shape == now.shape || old.shape == without_alternative_names(now.shape));
     }
 
@@ -146,7 +149,8 @@ private:
         return has_all_fields(now.shape, old.shape);
     }
 
-    // As Deposit, OldDeposit, DepositV1 and Deposit2.
+    // As Deposit, OldDeposit, DepositV1 and Deposit2. Qualifiers are compared in the same way if both names have some,
+    // but numbers must be equal.
     static bool are_versions_of_one_name(std::string_view a, std::string_view b) {
         const auto stem = [](std::string_view name) {
             const std::size_t digits_from = name.find_last_not_of("0123456789") + 1;
@@ -159,7 +163,11 @@ private:
                 if (name.starts_with(age)) name.remove_prefix(age.size());
             return name;
         };
-        return stem(a) == stem(b);
+        const std::string_view first_a = first_part(a);
+        const std::string_view first_b = first_part(b);
+        if (first_a != first_b && (stem(first_a) != stem(first_b) || stem(first_a).empty())) return false;
+        if (first_a == a || first_b == b) return true;
+        return are_versions_of_one_name(a.substr(first_a.size() + 1), b.substr(first_b.size() + 1));
     }
 
     // Compares the names of fields at any depth. A shape without fields matches those of the same kind.

@@ -20,23 +20,8 @@ template <class T>
 inline constexpr char type_mark = 0;
 
 constexpr bool is_name_character(char c) noexcept {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '.' ||
            static_cast<unsigned char>(c) >= 0x80;
-}
-
-// The name of a class or enum without its scope and template arguments, which compilers spell differently. Empty if it
-// has none. The text ends with the type: g++ writes "[with T = bank::Deposit]", clang "[T = bank::Deposit]".
-template <class T>
-consteval auto unqualified_name() {
-    std::string_view text = __PRETTY_FUNCTION__;
-    text.remove_suffix(1);
-    for (std::size_t open = 0; open != 0 || text.ends_with('>'); text.remove_suffix(1)) {
-        if (text.back() == '>') ++open;
-        if (text.back() == '<') --open;
-    }
-    std::size_t begin = text.size();
-    while (is_name_character(text[begin - 1])) --begin;
-    return text.substr(begin);
 }
 
 // The base of both. A struct that contains itself would have an endless shape. So inside of it, "^1" stands for the
@@ -76,13 +61,13 @@ public:
         for (const char c : text) *this += c;
         return *this;
     }
-    constexpr void name_alternative(std::string_view name) noexcept {
-        for (const char c : name) hash_ = mix(hash_, c);
-        hash_ = mix(hash_, '=');
+    // Appends a part of the "Name=" in front of an alternative of a variant.
+    constexpr void append_name(std::string_view part) noexcept {
+        for (const char c : part) hash_ = mix(hash_, c);
     }
 
     constexpr std::uint32_t value() const noexcept { return fold(hash_); }
-    // Without what name_alternative() has added: the hash that kvilt 0.6 has stored.
+    // Without what append_name() has added: the hash that kvilt 0.6 has stored.
     constexpr std::uint32_t unnamed_value() const noexcept { return fold(unnamed_); }
 
 private:
@@ -110,7 +95,7 @@ struct ShapeText : ShapeWriter {
         text += more;
         return *this;
     }
-    void name_alternative(std::string_view name) { text.append(name).append("="); }
+    void append_name(std::string_view part) { text += part; }
 };
 
 } // namespace kvilt::typed

@@ -18,6 +18,7 @@
 #include <kvilt/typed/scalars.hpp>
 #include <kvilt/typed/shape_writers.hpp>
 #include <kvilt/typed/time.hpp>
+#include <kvilt/typed/type_names.hpp>
 
 #include <array>
 #include <cstdlib>
@@ -197,11 +198,24 @@ struct ValuePart<std::variant<Ts...>> {
     }
 
 private:
-    // Two alternatives may have the same shape, so those whose types the user has named get that name.
+    // Two alternatives may have the same shape, so those whose types the user has named get that name. If two types
+    // have the same name, as Amount<In> and Amount<Out> or two vectors of structs do, their qualifiers follow it.
     template <class T>
     static constexpr void alternative_shape(auto& to) {
-        if constexpr (std::is_enum_v<T> || UserValue<T> || (StructWithMembers<T> && !std::same_as<T, std::monostate>))
-            if (constexpr std::string_view name = unqualified_name<T>(); !name.empty()) to.name_alternative(name);
+        constexpr std::string_view name = unqualified_name<T>();
+        constexpr bool is_named =
+            std::is_enum_v<T> || UserValue<T> || (StructWithMembers<T> && !std::same_as<T, std::monostate>);
+        constexpr bool is_qualified =
+            ((!std::same_as<T, Ts> && unqualified_name<Ts>() == name) || ...) && has_qualifiers<T>();
+        if constexpr (!name.empty() && (is_named || is_qualified)) {
+            to.append_name(name);
+            if constexpr (is_qualified)
+                visit_qualifiers<T>([&](std::string_view qualifier) {
+                    to.append_name(".");
+                    to.append_name(qualifier);
+                });
+            to.append_name("=");
+        }
         Part<T>::shape(to);
         to += '|';
     }

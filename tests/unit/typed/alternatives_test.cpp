@@ -7,6 +7,7 @@
 
 #include "../error_of.hpp"
 #include <algorithm>
+#include <array>
 #include <string>
 #include <variant>
 #include <vector>
@@ -58,6 +59,28 @@ struct Tagged {
     struct Inner {};
 };
 enum class Coin : int {};
+
+template <class Direction>
+struct Amount {
+    long cents = 0;
+};
+struct In;
+struct Out;
+enum class Side { buy, sell };
+template <Side side>
+struct Order {
+    long cents = 0;
+};
+namespace opened {
+struct Event {
+    long time = 0;
+};
+} // namespace opened
+namespace closed {
+struct Event {
+    long time = 0;
+};
+} // namespace closed
 
 template <class... Alternatives>
 struct Entry {
@@ -114,6 +137,35 @@ TEST_CASE("an alternative without a recorded name must have one candidate") {
 TEST_CASE("the shape of a variant has the unqualified names of structs and enums") {
     CHECK(typed::shape_of<std::variant<std::monostate, int, Coin, Tagged<Tagged<Coin>>, Tagged<int>::Inner>>() ==
           "variant(()|i32|Coin=enum i32|Tagged={}|Inner={}|)");
+}
+
+TEST_CASE("alternatives with the same name are told apart by their template arguments or their scope") {
+    using first::Deposit;
+    using first::Withdrawal;
+    CHECK(typed::shape_of<std::variant<Amount<In>, Amount<Out>, Order<Side::buy>, Order<Side::sell>>>() ==
+          "variant(Amount.In={cents:i64,}|Amount.Out={cents:i64,}|Order.0={cents:i64,}|Order.1={cents:i64,}|)");
+    CHECK(typed::shape_of<std::variant<opened::Event, closed::Event>>() ==
+          "variant(Event.opened={time:i64,}|Event.closed={time:i64,}|)");
+    CHECK(typed::shape_of<std::variant<std::array<Deposit, 2>, std::array<int, 2>>>() ==
+          "variant(array.Deposit=array({cents:i64,} 2)|array(i32 2)|)");
+
+    using Old = std::variant<Amount<In>, Amount<Out>, std::vector<Deposit>, std::vector<Withdrawal>>;
+    using Swapped = std::variant<std::vector<Withdrawal>, Amount<Out>, std::vector<second::Deposit>, Amount<In>>;
+    Store<> store;
+    {
+        auto book = Map<int, Old>::open(store, "book").value();
+        book.put(1, Amount<In>{5}).value();
+        book.put(2, std::vector{Withdrawal{7}}).value();
+    }
+    const auto book = Map<int, Swapped>::open(store, "book").value();
+    CHECK(std::holds_alternative<Amount<In>>(book.get(1).value().value()));
+    CHECK(std::holds_alternative<std::vector<Withdrawal>>(book.get(2).value().value()));
+
+    const auto cents = [](std::string_view name) { return Alternative{name, "{cents:i64,}"}; };
+    CHECK(match({cents("Order.0"), cents("Order.1")}, {cents("Order.2"), cents("Order.1")})[0] == Matcher::lost);
+    CHECK(match({cents("Amount.InV1"), cents("Amount.Out")}, {cents("Amount.InV2"), cents("Amount.Out")})[0] == 0);
+    CHECK(match({cents("Amount")}, {cents("Amount.Out"), cents("Amount.In")})[0] == Matcher::ambiguous);
+    CHECK(match({cents("Amount")}, {{"Amount.Note", "{text:string,}"}, cents("Amount.In")})[0] == 1);
 }
 
 TEST_CASE("a deposit in a nested variant is never read as a withdrawal") {
