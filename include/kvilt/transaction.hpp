@@ -203,9 +203,10 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// or `std::optional<kvilt::Error>`, do not compile.
 ///
 /// Progress: the first three attempts are optimistic and block nobody. The fourth, or the last if there are fewer, runs
-/// while the writes of other threads wait, so neither they nor an expiring TTL can make it fail. Reads never wait. The
-/// writers wait at most 100 ms plus four times the longest optimistic attempt, so a function that itself waits for
-/// another writer does not deadlock. Bulk loads do not wait. On etcd every attempt is optimistic.
+/// while the writes of other threads wait, so neither they nor an expiring TTL can make it fail. Reads never wait. Each
+/// such attempt holds the writers back for at most 100 ms plus four times the function's longest earlier run. So a
+/// function that waits for another writer, or for a mutex that a writer holds, causes that delay but no deadlock. Bulk
+/// loads do not wait. On etcd every attempt is optimistic.
 ///
 /// What the function does without `t` is not part of the transaction. The store's own put() and its like take effect at
 /// once. These fail with Errc::invalid_argument while it runs: writes by a map or table of the store itself, opening
@@ -223,12 +224,12 @@ template <class S, class Function>
     using Returned = std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>;
     using Outcome = typename detail::OutcomeOf<Returned>::type;
     static_cast<void>(detail::HasClearOutcome<Returned>());
-    engine::LeaseClock::duration longest{}; // of the optimistic attempts
+    engine::LeaseClock::duration longest{}; // of the function, in the optimistic attempts
     for (std::size_t attempt = 1;; ++attempt) {
         KVILT_TRY(detail::NodeAccess::check(store)); // each time: the function may have moved it
         const void* const node = &detail::NodeAccess::node(store);
         KVILT_TRY(RunningTransaction::check_none(node, "transact", "use the argument of the function that runs"));
-        const auto begin = engine::LeaseClock::now();
+        const engine::WorkTimer timer;
         Transaction<S> transaction(store);
         const bool alone = detail::holds_back_writers(attempt, options);
         if (alone) detail::NodeAccess::node(transaction).hold_back_writers(longest);
@@ -245,10 +246,10 @@ template <class S, class Function>
         };
         Outcome outcome = run();
         if (!outcome) return outcome;
+        if (!alone) longest = std::max(longest, timer.elapsed()); // without the commit, which may wait for others
         KVILT_TRY_ASSIGN(committed, transaction.commit(options));
         if (committed) return outcome;
         if (attempt >= options.attempts_max) return detail::too_many_conflicts(attempt);
-        if (!alone) longest = std::max(longest, engine::LeaseClock::now() - begin);
     }
 }
 

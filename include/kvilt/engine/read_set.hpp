@@ -26,7 +26,11 @@ public:
         friend auto operator<=>(const Place&, const Place&) = default;
     };
 
-    void add(Bytes key) { keys_.emplace_back(key); }
+    // Takes amortized logarithmic time. Memory grows with the number of distinct keys, however often they are read.
+    void add(Bytes key) {
+        if (keys_.size() >= 2 * sorted_ + unsorted_min) sort_keys();
+        keys_.emplace_back(key);
+    }
 
     // Adds a range, which a scan changes as it goes on: range() returns it for this place and the returned number.
     std::size_t add_range(const Place& place, Range range) {
@@ -37,8 +41,7 @@ public:
     Range& range(const Place& place, std::size_t number) { return ranges_.find(place)->second[number]; }
 
     void sort() {
-        std::sort(keys_.begin(), keys_.end());
-        keys_.erase(std::unique(keys_.begin(), keys_.end()), keys_.end());
+        sort_keys();
         for (auto& [place, ranges] : ranges_) unite(ranges);
     }
 
@@ -58,6 +61,14 @@ public:
     const std::map<Place, std::vector<Range>>& ranges() const noexcept { return ranges_; }
 
 private:
+    static constexpr std::size_t unsorted_min = 4'096;
+
+    [[gnu::noinline]] void sort_keys() {
+        std::sort(keys_.begin(), keys_.end());
+        keys_.erase(std::unique(keys_.begin(), keys_.end()), keys_.end());
+        sorted_ = keys_.size();
+    }
+
     [[gnu::noinline]] bool overlaps(const LogRecord& range_tombstone) const {
         const RangeTombstone erased(range_tombstone);
         const auto key = std::lower_bound(keys_.begin(), keys_.end(), erased.from);
@@ -89,6 +100,7 @@ private:
     }
 
     std::vector<std::string> keys_{};
+    std::size_t sorted_ = 0; // the size of keys_ after the last sort
     std::map<Place, std::vector<Range>> ranges_{};
 };
 

@@ -4,6 +4,7 @@
 
 #include <kvilt/core/threads.hpp>
 
+#include <algorithm>
 #include <atomic>
 #include <condition_variable> // has the clocks, and takes less time to compile than <chrono>
 #include <cstdint>
@@ -13,6 +14,27 @@
 namespace kvilt::engine {
 
 using LeaseClock = std::chrono::steady_clock;
+
+// Measures the work from which a lease is computed. Leases that run out meanwhile are subtracted, because the work may
+// have waited for a thread behind such a gate, in any store. Otherwise each lease would be a multiple of the previous
+// one.
+class WorkTimer {
+public:
+    LeaseClock::duration elapsed() const noexcept { return std::max(now() - begin_, LeaseClock::duration::zero()); }
+
+    static void note_expired(LeaseClock::duration lease) noexcept {
+        expired_.fetch_add(lease.count(), std::memory_order_relaxed);
+    }
+
+private:
+    static LeaseClock::time_point now() noexcept {
+        return LeaseClock::now() - LeaseClock::duration(expired_.load(std::memory_order_relaxed));
+    }
+
+    static inline constinit std::atomic<LeaseClock::rep> expired_{0}; // the sum of all leases that have run out
+
+    LeaseClock::time_point begin_ = now();
+};
 
 // The gate only provides progress. Commits validate their reads whether or not it was closed.
 //
@@ -55,6 +77,7 @@ public:
         const Turn turn = next_turn_++;
         while (turn_ != turn) wait_for_change(lock);
         owner_ = &turned_away_;
+        lease_ = lease;
         lease_end_ = LeaseClock::now() + lease;
         closed_.store(true);
         changed_.notify_all(); // those in the queue begin to watch the lease
@@ -82,12 +105,14 @@ private:
 
     void wait_for_change(std::unique_lock<std::mutex>& lock) {
         const LeaseClock::time_point end = lease_end_;
-        if (!closed_.load())
+        if (!closed_.load()) {
             changed_.wait(lock);
-        else if (LeaseClock::now() < end)
+        } else if (LeaseClock::now() < end) {
             changed_.wait_until(lock, end);
-        else
+        } else {
+            WorkTimer::note_expired(lease_);
             end_turn();
+        }
     }
 
     void end_turn() noexcept {
@@ -104,6 +129,7 @@ private:
     Turn turn_ = 0; // of the thread that has closed the gate, or will close it next
     Turn next_turn_ = 0;
     const void* owner_ = nullptr;
+    LeaseClock::duration lease_{};
     LeaseClock::time_point lease_end_{};
 };
 

@@ -513,6 +513,17 @@ TEST_CASE("a function that waits for another writer neither deadlocks nor overwr
     CHECK(store.get<int>("count").value() == 14);
 }
 
+TEST_CASE("waiting for a lease to run out does not count as work, from which the next lease is computed") {
+    constexpr std::chrono::milliseconds lease(20);
+    engine::WriteGate<threads::Many> gate;
+    const auto begin = engine::LeaseClock::now();
+    const engine::WorkTimer timer;
+    gate.close(lease);
+    std::thread([&] { CHECK((!gate.admits() && gate.wait_if_turned_away())); }).join();
+    const auto work = timer.elapsed();
+    CHECK(work + lease <= engine::LeaseClock::now() - begin); // holds on a machine of any speed
+}
+
 namespace {
 
 using Tree = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
@@ -641,6 +652,16 @@ TEST_CASE("clear() over shards finds an entry that moves between them") {
 }
 
 // ---- large transactions
+
+TEST_CASE("a read set does not grow when the same keys are read again and again") {
+    engine::ReadSet reads;
+    reads.add("first");
+    for (int n = 0; n < 20'000; ++n) reads.add(std::to_string(n % 10));
+    CHECK(reads.keys().size() < 5'000);
+    reads.sort();
+    CHECK(reads.keys().size() == 11);
+    CHECK(reads.contains("first"));
+}
 
 TEST_CASE("a write set keeps only the versions that an open scan sees") {
     WriteSet writes;

@@ -205,10 +205,10 @@ public:
             if (changes != Changes::unknown) continue;
             if (++revalidations > 2) return false;
             if (revalidations == 2) hold_back_writers(revalidation_took);
-            const auto begin = engine::LeaseClock::now();
+            const engine::WorkTimer timer;
             KVILT_TRY_ASSIGN(same, move_snapshot(reads));
             if (!same) return false;
-            revalidation_took = engine::LeaseClock::now() - begin;
+            revalidation_took = timer.elapsed();
         }
     }
 
