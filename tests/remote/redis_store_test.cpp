@@ -161,7 +161,9 @@ TEST_CASE("maps on Redis stay apart after the catalogue is evicted, and older pr
     };
     auto older = Map<int, Order>::open(first, "orders").value();
     auto newer = Map<int, NotedOrder>::open(second, "orders").value();
+    newer.put(1, {4, "first"}).value();
     newer.put(1, {5, "note"}, {.expires_in = 1h}).value();
+    CHECK(*newer.time_left(1).value() <= 1h);
     older.put(1, {"ann", 1, 6}).value();
     CHECK(newer.get(1).value()->cents == 6);
     CHECK(newer.get(1).value()->note == "note");

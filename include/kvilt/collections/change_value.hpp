@@ -88,6 +88,10 @@ template <class S, class Value, class Options>
 [[gnu::noinline]] typename WritesOf<S>::Written put_over(NodeOf<S>& node, const Collection& collection,
                                                          const Definition& current, Bytes key, const Value& value,
                                                          Options options) {
+    if constexpr (requires { node.put_over_same_tag(key, key, options); }) { // only saves a round trip
+        KVILT_TRY_ASSIGN(written, node.put_over_same_tag(key, current.encode(value), options));
+        if (written) return {};
+    }
     if constexpr (S::template has<Capability::expires> && !S::template has<Capability::replicated>)
         if (!options.has_deadline()) options.expires_in = std::chrono::microseconds::max(); // a put removes the TTL
     for (;;) {

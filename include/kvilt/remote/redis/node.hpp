@@ -89,6 +89,20 @@ public:
         return compare_and_set(key, expected, desired, PutOptions{.sync = options.sync});
     }
 
+    // For maps and tables: a put in one round trip, unless it would replace a row of another schema. Returns whether it
+    // wrote.
+    Result<bool> put_over_same_tag(Bytes key, Bytes value, const PutOptions& options) {
+        KVILT_TRY(check_write("put", key, value, options.sync));
+        const Expiry expiry(options);
+        if (expiry.passed()) return false;
+        std::vector<Bytes> arguments{value};
+        if (expiry.arguments() != 0) arguments.insert(arguments.end(), {expiry.name(), expiry.count()});
+        KVILT_TRY_ASSIGN(answer, put_over_same_tag_script().run(*client_, "put", prefix_.bytes, {&key, 1}, arguments));
+        if (answer->reply().integer == 0) return false;
+        KVILT_TRY(confirm("put", answer, options.sync));
+        return true;
+    }
+
     // Writes everything or nothing.
     Result<void> apply(const TaggedBatch& batch, const WriteOptions& options) {
         constexpr const char* operation = "apply batch";

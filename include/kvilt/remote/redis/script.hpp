@@ -54,6 +54,16 @@ inline const Script& compare_and_set_script() {
     return script;
 }
 
+// Arguments: the value, and the options of SET. Writes unless the key has a value with other first four bytes. Returns
+// whether it wrote.
+inline const Script& put_over_same_tag_script() {
+    static const Script script("local tag = redis.call('GETRANGE', KEYS[1], 0, 3) "
+                               "if tag ~= '' and tag ~= string.sub(ARGV[1], 1, 4) then return 0 end "
+                               "redis.call('SET', KEYS[1], unpack(ARGV)) return 1",
+                               ReplyType::flag);
+    return script;
+}
+
 // Arguments for each key: "+" and the value, or "-" and nothing to erase it; an option of SET with its argument, or two
 // empty ones. Redis does not roll a script back. So if a command fails after the first one, for example because an ACL
 // allows SET but not DEL, the error starts with PARTIAL.
