@@ -172,14 +172,6 @@ public:
     const std::vector<CatalogueIndex>& indexes() const noexcept { return indexes_; } // in the program's order
     const Definition& definition() const noexcept { return *current_.load(std::memory_order_acquire); }
 
-    // Returns rows(), with room to append most keys without another allocation.
-    std::string begin_key() const {
-        std::string key;
-        key.reserve(63);
-        key.append(rows_);
-        return key;
-    }
-
     // ---- reading
 
     // Whether ValueCodec can decode this row as it is.
@@ -274,6 +266,8 @@ private:
     // Returns why the program may not write. Leaves the previous history in place if the program cannot read all rows.
     Result<void> complete(Definition& next, bool needs_history) const {
         const CatalogueEntry& entry = next.entry;
+        if (entry.kind != program_->kind || entry.key != program_->key) // on a replica, the original's entry wins
+            return failure(Errc::incompatible, "write", "it is a " + entry.kind + " with keys of type " + entry.key);
         KVILT_TRY_ASSIGN(declared, declare(entry, *program_));
         if (needs_history) {
             KVILT_TRY_ASSIGN(history, SchemaHistory::open(declared, program_));

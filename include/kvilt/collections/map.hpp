@@ -11,6 +11,7 @@
 #include <kvilt/typed/key_argument.hpp>
 #include <kvilt/typed/shapes.hpp>
 
+#include <array>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -18,6 +19,30 @@
 #include <utility>
 
 namespace kvilt {
+
+namespace collections {
+
+// The key of a row of a map. Its prefix alone is too long for the buffer within a std::string, and an allocation would
+// add a third to the cost of a get.
+class RowKey {
+public:
+    RowKey(Bytes prefix, Bytes key) : size_(prefix.size() + key.size()) {
+        if (size_ > short_.size()) {
+            long_.append(prefix).append(key);
+            return;
+        }
+        prefix.copy(short_.data(), prefix.size());
+        key.copy(short_.data() + prefix.size(), key.size());
+    }
+    operator Bytes() const noexcept { return size_ > short_.size() ? Bytes(long_) : Bytes(short_.data(), size_); }
+
+private:
+    std::size_t size_;
+    std::array<char, 64> short_{};
+    std::string long_{};
+};
+
+} // namespace collections
 
 // A named collection of pairs in a store of type S. It does not see the store's own keys, nor they the map.
 //
@@ -34,6 +59,7 @@ template <class Key, class Value, class S = void>
 class Map : collections::CanHoldMaps<S>, NeedsKeyCodec<Key>, NeedsValueCodec<Value> {
     using Node = collections::NodeOf<S>;
     using Definition = collections::Definition;
+    using RowKey = collections::RowKey;
     using PutOptions = typename S::PutOptions; // WriteOptions, or also .expires_in and .expires_at: <kvilt/expiry.hpp>
 
 public:
@@ -81,7 +107,7 @@ public:
     template <class K = Key>
     [[nodiscard]] Result<void> erase(const K& key, const WriteOptions& options = {}) {
         KVILT_TRY(guard_.check(node_));
-        const std::optional<std::string> row = row_of(key);
+        const std::optional<RowKey> row = row_of(key);
         if (!row) return {};
         return write(
             [&](const Definition& current) { return collections::erase_value(*node_, current, *row, options); });
@@ -130,7 +156,7 @@ public:
                 row = collection_->rows() + std::string(first.key());
             }
             KVILT_TRY_ASSIGN(key, decode_key<Key>(Bytes(row).substr(collection_->rows().size())));
-            KVILT_TRY_ASSIGN(value, take_row(row, options));
+            KVILT_TRY_ASSIGN(value, take_row(RowKey(row, {}), options));
             if (value) return std::optional(std::pair(std::move(key), std::move(*value)));
         }
     }
@@ -157,7 +183,7 @@ public:
     }
     template <class K = Key>
     void erase_in(Batch& batch, const K& key) const {
-        if (const std::optional<std::string> row = row_of(key)) collection_->erase_in(batch, *row, node_.get());
+        if (const std::optional<RowKey> row = row_of(key)) collection_->erase_in(batch, *row, node_.get());
     }
 
     /// Rewrites the rows of older types, so that later programs need no unnumbered function for them.
@@ -183,14 +209,14 @@ public:
     template <class K = Key>
     [[nodiscard]] Result<std::optional<Value>> get(const K& key) const {
         KVILT_TRY(node_.check());
-        const std::optional<std::string> row = row_of(key);
+        const std::optional<RowKey> row = row_of(key);
         return row ? collections::read_row<Value>(*node_, *row, *collection_) : std::optional<Value>();
     }
 
     template <class K = Key>
     [[nodiscard]] Result<bool> contains(const K& key) const {
         KVILT_TRY(node_.check());
-        const std::optional<std::string> row = row_of(key);
+        const std::optional<RowKey> row = row_of(key);
         return row ? node_->view(*row, std::nullopt, [](Bytes) {}) : Result<bool>(false);
     }
 
@@ -201,7 +227,7 @@ public:
     {
         using Left = decltype(node_->time_left(Bytes()));
         if (!node_.is_open()) return Left(detail::handle_is_closed());
-        const std::optional<std::string> row = row_of(key);
+        const std::optional<RowKey> row = row_of(key);
         return row ? node_->time_left(*row) : Left();
     }
 
@@ -257,14 +283,14 @@ private:
 
     // The key of a row, or nothing if no Key is equal to `key`.
     template <class K>
-    std::optional<std::string> row_of(const K& key) const {
-        std::optional<std::string> row(collection_->begin_key());
-        if (!typed::append_key_as<Key>(*row, key)) row.reset();
-        return row;
+    std::optional<RowKey> row_of(const K& key) const {
+        std::string encoded;
+        if (!typed::append_key_as<Key>(encoded, key)) return std::nullopt;
+        return std::optional<RowKey>(std::in_place, collection_->rows(), encoded);
     }
     template <class K>
-    Result<std::string> row_to_put(const K& key) const {
-        if (std::optional<std::string> row = row_of(key)) return std::move(*row);
+    Result<RowKey> row_to_put(const K& key) const {
+        if (std::optional<RowKey> row = row_of(key)) return std::move(*row);
         return failure(Errc::invalid_argument, "put",
                        "the key is out of the range of the map's keys, whose type is " + typed::key_shape_of<Key>());
     }
@@ -275,14 +301,14 @@ private:
     }
 
     template <class Options, class Change>
-    Result<bool> change_row(const std::optional<std::string>& row, const Options& options, Change change) {
+    Result<bool> change_row(const std::optional<RowKey>& row, const Options& options, Change change) {
         KVILT_TRY(guard_.check(node_));
         if (!row) return false;
         return write([&](const Definition& current) {
             return collections::change_value<Value>(*node_, *collection_, current, *row, options, change);
         });
     }
-    Result<std::optional<Value>> take_row(const std::optional<std::string>& row, const WriteOptions& options) {
+    Result<std::optional<Value>> take_row(const std::optional<RowKey>& row, const WriteOptions& options) {
         std::optional<Value> taken;
         KVILT_TRY(change_row(row, options, [&](std::optional<Value>& value) {
             taken = std::exchange(value, std::nullopt);

@@ -134,10 +134,14 @@ private:
         constexpr std::size_t legacy_bytes_max = 4'096; // every open() would decode the whole list
         const bool migrates = work_.move_staged != nullptr && history_->has_earlier_stages() &&
                               (program_->migration != 0 || !program_->indexes.empty() || !base.indexes.empty());
-        if (stored_.key == map_catalogue_key && stored_.bytes->size() > legacy_bytes_max) {
-            KVILT_TRY(catalogue_.import_legacy_list());
-        } else if (!base.upgrader.empty() && migrates != (base.staging != 0)) {
-            KVILT_TRY(abandon()); // it was begun with other functions
+        const auto is_listed = [&](const CatalogueIndex& own) { return target.find_index(own) != nullptr; };
+        if (stored_.key == map_catalogue_key && stored_.bytes->size() > legacy_bytes_max &&
+            !std::exchange(has_imported_, true)) {
+            static_cast<void>(catalogue_.import_legacy_list()); // a full or read-only store can still be opened
+        } else if (!base.upgrader.empty() &&
+                   (migrates != (base.staging != 0) ||
+                    !std::all_of(program_->indexes.begin(), program_->indexes.end(), is_listed))) {
+            KVILT_TRY(abandon()); // it was begun with other functions, or the entry is damaged
         } else if (!base.upgrader.empty()) {
             KVILT_TRY(build(target));
         } else if (base.staging != 0 && migrates) {
@@ -238,6 +242,7 @@ private:
     StoredEntry stored_{};
     std::shared_ptr<const SchemaHistory> history_{};
     CollectionUse use_{};
+    bool has_imported_ = false;
     bool has_erased_ = false;
 };
 

@@ -54,6 +54,8 @@ inline std::optional<std::string> translate_field(std::string_view from, Bytes v
     const auto older = typed::ShapeTree::parse(std::string(from));
     const auto newer = typed::ShapeTree::parse(std::string(to));
     if (!older || !newer || to.contains('{')) return std::nullopt;
+    // Both shapes may come from a damaged catalogue. A huge array of empty elements would take no input and never end.
+    if (from.contains("()") || from.contains(" 0)") || from.contains(" 00")) return std::nullopt;
     const auto translation = typed::ShapeResolver().resolve(*older, *newer);
     std::string translated;
     if (!translation || !translation->run(value, translated)) return std::nullopt;

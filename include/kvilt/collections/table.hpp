@@ -398,7 +398,9 @@ private:
 
     // The key of a row in the store, or nothing if no row can have these members.
     std::optional<std::string> find_key(const Argument<partition>& first, const Argument<sort>&... rest) const {
-        std::optional<std::string> key(indexes_.rows());
+        std::optional<std::string> key(std::in_place);
+        key->reserve(63); // most keys then allocate once
+        key->append(indexes_.rows());
         if (!collections::append_row_key(*key, first, rest...)) key.reset();
         return key;
     }

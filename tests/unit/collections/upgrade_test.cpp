@@ -353,10 +353,13 @@ TEST_CASE("a collection that a replica opens too early is that of the original")
     CHECK(ById<User>::open_existing(replica, "users").error() == Errc::not_found);
     CHECK(stored_rows(replica).size() + table_names(replica)->size() + map_names(replica)->size() == 0);
     auto early = Users<NotedUser>::open(replica, "users").value();
+    auto mistyped = ById<int>::open(replica, "counts").value();
+    Map<std::string, int>::open(original, "counts").value();
     Users<User>::open(original, "other").value().put({1, "secret"}).value();
     using Indexed = Users<NotedUser, Index<&NotedUser::name>>;
     Indexed::open(original, "users").value().put({1, "ann"}).value();
     while (const auto commit = feed.next().value()) apply(replica, *commit, "position").value();
+    CHECK(mistyped.put(1, 1).error() == Errc::incompatible);
     early.put({2, "bob"}).value(); // after a failover
     CHECK(early.get(1).value()->name == "ann");
     CHECK(Indexed::open_existing(replica, "users").value().verify().value() == 2);
