@@ -53,8 +53,9 @@ kvilt::Result<std::vector<Collection>> Collection::all_of(const Store& store) {
         std::erase_if(entry.schemas,
                       [](const auto& schema) { return schema.state == catalogue::SchemaState::retired; });
         if (entry.schemas.empty()) return catalogue::damaged_catalogue();
-        std::stable_sort(entry.schemas.begin(), entry.schemas.end(),
-                         [](const auto& a, const auto& b) { return a.stage() < b.stage(); });
+        const auto newest = std::find_if(entry.schemas.rbegin(), entry.schemas.rend(),
+                                         [&](const auto& schema) { return schema.stage() == entry.stage(); });
+        std::rotate(newest.base() - 1, newest.base(), entry.schemas.end());
         one.value = entry.schemas.back().shape;
         for (const catalogue::CatalogueSchema& schema : entry.schemas) {
             KVILT_TRY_ASSIGN(tree, kvilt::typed::ShapeTree::parse(schema.shape));
