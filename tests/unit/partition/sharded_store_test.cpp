@@ -232,6 +232,28 @@ TEST_CASE("nodes use the directories that the options name") {
     CHECK(holds_all(OnDisk<Ring>::open("copy", {}, world.environment()).value()));
 }
 
+TEST_CASE("a copy of a sharded store does not use the external shards of its original") {
+    MemoryWorld world;
+    const OnDisk<Ring>::Options options{.partition = {.nodes = {{.directory = "external"}, {}, {}}}};
+    const auto open = [&](const std::string& directory) {
+        return OnDisk<Ring>::open(directory, options, world.environment());
+    };
+    {
+        auto store = open("store").value();
+        store.checkpoint("copy").value();
+        Batch batch; // the copy lacks its parts, so it would drop the part in the external shard
+        for (int n = 0; n < 100; ++n) batch.put("key" + std::to_string(n), "value");
+        store.apply(batch).value();
+        store.close().value();
+    }
+    const auto copy = open("copy");
+    REQUIRE_FALSE(copy);
+    CHECK(copy.error().message().contains("external belongs to the store in store"));
+    world.files().rename("store", "renamed").value();
+    const auto store = open("renamed").value();
+    for (int n = 0; n < 100; ++n) REQUIRE(store.get("key" + std::to_string(n)).value() == "value");
+}
+
 TEST_CASE("opening a store refuses a list of nodes that does not fit its replicas") {
     MemoryWorld world;
     using One = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;

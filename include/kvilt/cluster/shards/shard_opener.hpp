@@ -4,6 +4,7 @@
 #include <kvilt/cluster/shards/batch_parts.hpp>
 #include <kvilt/core/node.hpp>
 #include <kvilt/engine/engine.hpp>
+#include <kvilt/engine/node_owner.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -36,12 +37,15 @@ public:
         KVILT_TRY_ASSIGN(known, engine::open_store_directory(disk_, options_));
         engine::EngineOptions<P> each = engine::options_per_shard(options_, nodes.size());
         each.create = !known;
+        for (std::size_t shard = 0; shard < nodes.size(); ++shard) KVILT_TRY(owner_of(nodes, shard).check());
         for (const NodeSpec& node : nodes) {
             auto opening = begin(each, node);
             if (!opening) return std::unexpected(std::move(opening).error());
             shards_.push_back(Shard{std::move(*opening), {}, 0, {}});
         }
         if constexpr (P::durable) KVILT_TRY(drop_incomplete_batches());
+        if (!options_.read_only)
+            for (std::size_t shard = 0; shard < nodes.size(); ++shard) KVILT_TRY(owner_of(nodes, shard).claim());
         // An engine may flush or clean when it starts, so all parts of its batches must be durable by then.
         std::vector<std::unique_ptr<engine::State<P>>> states;
         for (Shard& shard : shards_) {
@@ -68,6 +72,13 @@ private:
         Sequence highest;
         LogPosition cut;
     };
+
+    engine::NodeOwner owner_of(const NodeList& nodes, std::size_t shard) const {
+        FileSystem& files = *disk_.environment.files;
+        const std::string& chosen = nodes[NodeId{static_cast<std::uint32_t>(shard)}].directory;
+        return {files, disk_.directory, disk_.manifest ? disk_.manifest->identity() : 0,
+                chosen.empty() ? shard_directory(disk_.directory, shard) : files.absolute(chosen)};
+    }
 
     // If the user chose the directory, its manifest records the number of the shard, so that two directories cannot be
     // exchanged.

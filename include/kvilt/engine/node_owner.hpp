@@ -1,4 +1,4 @@
-// Ties a node directory outside the store's directory to one copy of its ring.
+// Ties the directory of a ring node or a shard, if it is outside the store's directory, to one copy of the store.
 // docs/formats/stamps.md, docs/decisions/0054-node-directories-have-one-owner.md
 #pragma once
 
@@ -11,25 +11,25 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::engine {
 
-// A copy of a ring's directory has the same bytes as the original, so it names the same external nodes. If it opened
-// them, they would learn generations that the original's own nodes never had, and these would count as outdated. Only
-// the location tells a copy from the original, so an external node records the path and inode of its ring's directory.
+// A copy of a store's directory has the same bytes as the original, so it leads to the same external directories. If it
+// opened them, the nodes of a ring would learn generations that the original's own nodes never had, and these would
+// count as outdated. Shards would drop every batch whose other parts the copy lacks. Only the location tells a copy
+// from the original, so an external node or shard records the path and inode of its store's directory.
 //
 // 1. A node that is physically below the store's directory belongs to that store, and needs no record.
-// 2. A node below another copy of the ring, or one whose recorded owner still exists elsewhere, is refused.
+// 2. A node below another copy of the store, or one whose recorded owner still exists elsewhere, is refused.
 // 3. If the owner is no longer at its path, it is recognised by its inode. Any other directory may be a copy of an
-// owner
-//    that was renamed or is not mounted, so the operator must confirm it by removing the record.
+//    owner that was renamed or is not mounted, so the operator must confirm it by removing the record.
 // 4. A record does not bind a copy of the node's directory.
 class NodeOwner {
 public:
     static constexpr const char* file_name = "OWNER";
 
-    // `ring` is the identity in the manifest of the directory `store`, or 0 if that has no manifest.
-    NodeOwner(FileSystem& files, std::string store, std::uint64_t ring, std::string node)
-        : files_(files), store_(std::move(store)), ring_(ring), node_(std::move(node)) {}
+    // `identity` is from the manifest of the directory `store`, or 0 if that has no manifest.
+    NodeOwner(FileSystem& files, std::string store, std::uint64_t identity, std::string node)
+        : files_(files), store_(std::move(store)), identity_(identity), node_(std::move(node)) {}
 
     // Changes nothing. Errc::incompatible: the node belongs to another directory.
     Result<void> check() const {
@@ -42,12 +42,12 @@ public:
         if (owner_is_elsewhere(*recorded, store)) {
             const auto original = files_.identify(recorded->node);
             const bool copied = original ? *original != node : recorded->node_inode != node.inode;
-            return copied ? Result<void>() : refuse_copy("the ring in " + recorded->store);
+            return copied ? Result<void>() : refuse_copy("the store in " + recorded->store);
         }
-        if (ring_ == 0 || recorded->store_inode == store.inode || recorded->node_inode != node.inode) return {};
+        if (identity_ == 0 || recorded->store_inode == store.inode || recorded->node_inode != node.inode) return {};
         return failure(Errc::incompatible, "open node",
-                       node_ + " belongs to a ring that was last opened in " + recorded->store + ", and " + store_ +
-                           " is a copy of that directory or of another ring: open the original if it still exists. " +
+                       node_ + " belongs to a store that was last opened in " + recorded->store + ", and " + store_ +
+                           " is a copy of that directory or of another store: open the original if it still exists. " +
                            "Only if this is the newest copy and the original is gone, remove " + path());
     }
 
@@ -90,7 +90,7 @@ private:
 
     std::string path() const { return node_ + "/" + file_name; }
     bool has_manifest(const std::string& directory) const {
-        return engine::Manifest::exists(files_, directory).value_or(false);
+        return Manifest::exists(files_, directory).value_or(false);
     }
 
     // Whether the node's directory exists outside the store's. Walks up by "..", which sees through symbolic links.
@@ -105,15 +105,15 @@ private:
             auto id = files_.identify(ancestor += "/..");
             if (!id || *id == *below) break;
             if (*id == store) return false;
-            if (ring_ != 0 && has_manifest(ancestor))
-                if (const auto other = engine::Manifest::read({.files = &files_}, ancestor))
-                    if (other->identity() == ring_) return refuse_copy("the ring in " + ancestor);
+            if (identity_ != 0 && has_manifest(ancestor))
+                if (const auto other = Manifest::read({.files = &files_}, ancestor))
+                    if (other->identity() == identity_) return refuse_copy("the store in " + ancestor);
             below = std::move(id);
         }
         return true;
     }
 
-    // If the ring was renamed, another store may have been created at its previous path.
+    // If the owner was renamed, another store may have been created at its previous path.
     bool owner_is_elsewhere(const Ownership& recorded, FileId store) const {
         const auto owner = files_.identify(recorded.store);
         if (!owner || *owner == store || !has_manifest(recorded.store)) return false;
@@ -137,13 +137,13 @@ private:
     std::unexpected<Error> refuse_copy(const std::string& owner) const {
         return failure(Errc::incompatible, "open node",
                        node_ + " belongs to " + owner + ", so " + store_ +
-                           " must not use it: open that ring instead, and use Backups to make an independent copy");
+                           " must not use it: open that store instead, and use Backups to make an independent copy");
     }
 
     FileSystem& files_;
     std::string store_;
-    std::uint64_t ring_;
+    std::uint64_t identity_;
     std::string node_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::engine
