@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/engine/policies.hpp>
 #include <kvilt/engine/store_directory.hpp>
 
 #include <atomic>
@@ -17,10 +18,7 @@ namespace kvilt::engine {
 // tombstone. The cleaner may use all: it must copy a segment before it can free it.
 enum class BallastUse : std::uint8_t { puts, erases, copies };
 
-// The number of ReserveAccess objects of a ring. Its engines share it: see Writer::keep_reserve().
-using ReserveUsers = std::atomic<unsigned>;
-
-// While one exists, the engines may write metadata into their reserves.
+// While one exists, the engines of a ring accept metadata even if their devices are full or their files damaged.
 class ReserveAccess {
 public:
     explicit ReserveAccess(std::shared_ptr<ReserveUsers> users) noexcept : users_(std::move(users)) { ++*users_; }
@@ -51,6 +49,12 @@ public:
         if constexpr (requires { log.drop_history(); })
             while (!kept && kept.error() == Errc::full && log.drop_history()) kept = resize(bytes, disk);
         return kept;
+    }
+
+    // Takes over the file of a killed process, which may be smaller than reserve() wants it.
+    void adopt(const StoreDirectory& disk) {
+        if (const auto file = disk.environment.files->open(path(disk), OpenMode::read))
+            bytes_.store(static_cast<std::size_t>((*file)->size().value_or(0)), std::memory_order_relaxed);
     }
 
     // Frees what it has beyond `bytes`, and the log's spare files.

@@ -74,12 +74,12 @@ public:
                              write);
     }
 
-    // If writing metadata has `ended` with Errc::full, appends it in the reserve instead: see Writer::keep_reserve().
+    // If the engine has refused metadata with `ended`, tries Writer::prepare_in_reserve() and appends it.
     template <class Append>
     Result<void> or_in_reserve(Result<void> ended, [[maybe_unused]] std::size_t body_bytes,
                                [[maybe_unused]] Append append) {
         if constexpr (P::tables && P::durable) {
-            if (ended || ended.error() != Errc::full) return ended;
+            if (ended || (ended.error() != Errc::full && ended.error() != Errc::read_only)) return ended;
             std::unique_lock lock(state_->writer);
             if (!writer_.prepare_in_reserve(body_bytes)) return ended;
             KVILT_TRY_ASSIGN(end, append());

@@ -239,6 +239,7 @@ private:
     Result<void> run_overdue_work()
         requires P::tables
     {
+        if (writer_.device_full()) return {}; // a flush would fail, and waste the rest of the active segment
         if constexpr (P::durable) {
             if (writer_.memtable_full() || state_.log->fragmented()) { // no other thread has the engine yet
                 KVILT_TRY(writer_.freeze());

@@ -9,6 +9,7 @@
 #include <kvilt/table/concept.hpp>
 
 #include <algorithm>
+#include <atomic>
 #include <memory>
 #include <string>
 #include <utility>
@@ -46,6 +47,9 @@ struct ExpiryOptions {
     std::shared_ptr<ExpiryClock<typename P::Threads>> clock{}; // shared by all engines of a store
 };
 
+// The number of ReserveAccess objects of a ring. Its engines share it.
+using ReserveUsers = std::atomic<unsigned>;
+
 template <class P>
 struct EngineOptions {
     typename P::MemTable::Options memtable{};
@@ -59,6 +63,8 @@ struct EngineOptions {
     std::vector<std::pair<std::string, std::string>> formats{};
     [[no_unique_address]] std::conditional_t<P::expires, ExpiryOptions<P>, NoOptions> expiry{};
     [[no_unique_address]] typename MonitorOf<P>::Options monitor{};
+    // For ring nodes with SSTables and a WAL: see Writer::prepare_in_reserve(). Null: the engine keeps no reserve.
+    std::shared_ptr<const ReserveUsers> reserve_users{};
 };
 
 inline constexpr std::size_t memory_bytes_least = 1_MiB;

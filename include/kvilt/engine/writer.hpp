@@ -23,7 +23,13 @@ class Writer {
 public:
     static constexpr std::size_t frozen_max = 2;
 
-    explicit Writer(State<P>& state) : state_(state), chains_(state), cleaner_(state, chains_) {}
+    explicit Writer(State<P>& state) : state_(state), chains_(state), cleaner_(state, chains_) {
+        if constexpr (P::tables && P::durable)
+            if (keeps_reserve() && !fill_reserve()) {
+                device_full_.store(true);
+                state_.ballast.adopt(state_.disk);
+            }
+    }
 
     Cleaner<P>& cleaner() noexcept { return cleaner_; }
 
@@ -198,29 +204,20 @@ public:
         }
     }
 
-    // Makes a ring node with SSTables keep at least `bytes_min` of its device in reserve, and a 256th of its data. When
-    // the device is full, the ring can then still record a change of its nodes. Call it before the first write.
-    void keep_reserve(std::size_t bytes_min, std::shared_ptr<const ReserveUsers> users)
-        requires(P::tables && P::durable)
-    {
-        reserve_bytes_min_ = bytes_min;
-        reserve_users_ = std::move(users);
-        device_full_.store(!fill_reserve());
-    }
-
-    // Whether the log of such a node could not begin its last segment for lack of space. The rest of the active segment
+    // Whether the log of a ring node could not begin its last segment for lack of space. The rest of the active segment
     // is then kept for metadata. For any thread.
     bool device_full() const noexcept { return device_full_.load(std::memory_order_relaxed); }
 
-    // Makes room for a frame of metadata after prepare() has failed with Errc::full. Returns false if the engine has no
-    // reserve, if nobody holds a ReserveAccess, or if the reserve is used up.
+    // Makes room for a frame of metadata after prepare() has failed, so that a ring can still open and record a change
+    // of its nodes. The device may be full, or maintenance may have met damage. Returns false if the engine has no
+    // reserve, if nobody holds a ReserveAccess, if a write has failed, or if the reserve is used up.
     bool prepare_in_reserve(std::size_t body_bytes)
         requires(P::tables && P::durable)
     {
-        if (reserve_users_ == nullptr || *reserve_users_ == 0 || !state_.health.healthy()) return false;
-        device_full_.store(true);
+        if (!keeps_reserve() || *state_.options.reserve_users == 0 || !state_.health.check_no_failure()) return false;
+        if (state_.health.healthy()) device_full_.store(true);
         if (state_.log->room() >= body_bytes) return true;
-        const std::size_t step = std::max(reserve_bytes_min_ / 4, body_bytes + 4_KiB);
+        const std::size_t step = std::max(reserve_bytes_min() / 4, body_bytes + 4_KiB);
         state_.log->limit_segment_bytes(step);
         for (std::size_t left = state_.ballast.bytes(); !add_segment(body_bytes);) {
             if (left == 0) return false;
@@ -231,6 +228,11 @@ public:
     }
 
 private:
+    bool keeps_reserve() const noexcept { return state_.options.reserve_users != nullptr; }
+    std::size_t reserve_bytes_min() const noexcept {
+        return std::max<std::size_t>(4 * state_.options.log.segment_bytes_min, 64_KiB);
+    }
+
     bool too_many_entries() const {
         const std::size_t max = state_.options.memtable.entries_max;
         return max != 0 && state_.active->index.count() >= max;
@@ -240,6 +242,8 @@ private:
         const bool full = memtable_full();
         if (full && !may_freeze()) return false;
         state_.free_ready();
+        if constexpr (P::durable) // freezing ends the active segment, which may be taken from the reserve
+            if (full && device_full()) KVILT_TRY(fill_reserve());
         if (full) KVILT_TRY(freeze());
         KVILT_TRY(rotate(body_bytes));
         return true;
@@ -247,7 +251,7 @@ private:
 
     Result<void> rotate(std::size_t body_bytes) {
         if constexpr (P::durable)
-            if (reserve_users_ != nullptr) {
+            if (keeps_reserve()) {
                 state_.log->limit_segment_bytes(state_.options.memtable.bytes_max / 2); // after prepare_in_reserve()
                 auto begun = fill_reserve();
                 if (begun) begun = add_segment(body_bytes);
@@ -263,7 +267,7 @@ private:
         std::uint64_t bytes = state_.log->disk_bytes();
         bytes += state_.tables->stats(*state_.current_view().tables).bytes;
         const auto share = static_cast<std::size_t>(std::min<std::uint64_t>(std::bit_floor(bytes / 256), 64_MiB));
-        return state_.ballast.reserve(reserve_bytes_min_ + share / 64_KiB * 64_KiB, state_.disk, *state_.log);
+        return state_.ballast.reserve(reserve_bytes_min() + share / 64_KiB * 64_KiB, state_.disk, *state_.log);
     }
 
     // Begins a segment, which belongs to the active memtable. Memory for its entry is allocated first: a segment that
@@ -339,8 +343,6 @@ private:
     VersionChains<P> chains_;
     [[no_unique_address]] Cleaner<P> cleaner_;
     typename P::Threads::template Atomic<bool> device_full_{false};
-    std::size_t reserve_bytes_min_ = 0;
-    std::shared_ptr<const ReserveUsers> reserve_users_{}; // null: the engine keeps no reserve for metadata
 };
 
 } // namespace kvilt::engine

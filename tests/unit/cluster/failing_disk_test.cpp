@@ -87,9 +87,10 @@ struct FullRing {
     std::array<MemoryWorld, 7> worlds;
     Disks disks{worlds};
     std::optional<Careful> store;
+    std::size_t memtable_bytes_max;
     int written = 0;
 
-    FullRing() {
+    explicit FullRing(std::size_t memtable_bytes = 64_MiB) : memtable_bytes_max(memtable_bytes) {
         open();
         for (std::size_t disk = 0; disk < 3; ++disk) worlds[disk].set_capacity(300_KiB + 40_KiB * disk);
         for (; written < 50; ++written) store->put(key(written), large(written)).value();
@@ -107,6 +108,7 @@ struct FullRing {
 
     void open() {
         auto options = small<Careful>(3);
+        options.memtable.bytes_max = memtable_bytes_max;
         options.partition.nodes = {{.directory = "0"}, {.directory = "1"}, {.directory = "2"}};
         Environment environment = worlds[6].environment();
         environment.files = &disks;
@@ -280,6 +282,59 @@ TEST_CASE("a ring whose disks are full moves to larger ones, and then accepts wr
     full.store->put("new", "value").value();
     full.store->cluster().repair().value();
     CHECK(problems(*full.store) == "");
+}
+
+TEST_CASE("restarts do not use up the reserve of a full ring") {
+    for (const std::size_t memtable_bytes : {64_MiB, 64_KiB})
+        for (const bool closes : {false, true}) {
+            CAPTURE(memtable_bytes);
+            CAPTURE(closes);
+            FullRing full(memtable_bytes);
+            for (int restart = 0; restart < 30; ++restart) {
+                CAPTURE(restart);
+                if (closes) full.store->close().value();
+                full.open();
+                REQUIRE(full.store->cluster().nodes().back().lives);
+            }
+            full.check_nothing_lost();
+            full.store->cluster().replace(NodeId{0}, {.directory = "3"}).value();
+        }
+}
+
+TEST_CASE("a ring of three nodes stays below 1 MiB if short-lived processes only read it") {
+    MemoryWorld world;
+    for (int run = 0; run < 60; ++run) {
+        Careful store = Careful::open("ring", {.partition = {.nodes = 3}}, world.environment()).value();
+        if (run == 0) store.put(key(0), value(0)).value();
+        REQUIRE(store.get(key(0)).value() == value(0));
+        store.close().value();
+        REQUIRE(world.used_bytes() <= 1_MiB);
+    }
+}
+
+TEST_CASE("a ring opens although the overdue compaction of a node meets damage, and rebuilds the node") {
+    MemoryWorld world;
+    {
+        Careful store = open(world, 3);
+        put_all(store);
+        store.flush().value();
+        const auto names = world.files().list("ring/node-1").value();
+        for (const std::string& name : names)
+            if (name.starts_with("table-")) world.flip("ring/node-1/" + name, 20'000, 1).value();
+        for (int run = 0; run < 8; ++run) { // until a compaction is due
+            (void)store.put(key(run), value(run));
+            (void)store.put(key(keys - 1 - run), value(keys - 1 - run));
+            (void)store.flush();
+        }
+        (void)store.close();
+    }
+    Careful store = open(world, 3);
+    REQUIRE(problems(store).contains("damage keeps it from reclaiming space"));
+    for (int n = 0; n < keys; ++n) REQUIRE(store.get(key(n)).value() == value(n));
+    store.cluster().crash(NodeId{1}).value();
+    store.cluster().start(NodeId{1}).value();
+    maintain(store, world, 10);
+    check_all(store);
 }
 
 TEST_CASE("a node that cannot be rebuilt because the others are full keeps running") {

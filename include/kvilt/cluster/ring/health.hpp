@@ -20,7 +20,7 @@ enum class ProblemKind : std::uint8_t {
     node_stopped,    // by the operator
     node_down,       // it has its data, as far as is known
     node_lost,       // its data are lost or damaged, so it cannot start
-    node_read_only,  // a write or a sync has failed
+    node_read_only,  // a write or a sync has failed, or maintenance has met damage
     node_damaged,    // it is running, and has met damaged data
     nodes_cut_off,   // from each other
     hints_waiting,   // writes that the node stores for others

@@ -105,8 +105,8 @@ public:
     // Whether a node that cannot start for this reason is down, and the others start. A new ring needs all its nodes.
     bool can_go_on_without(const Error& why) const noexcept {
         const Errc code = why.code;
-        return exists_already_ &&
-               (code == Errc::corruption || code == Errc::io || code == Errc::full || code == Errc::not_found);
+        return exists_already_ && (code == Errc::corruption || code == Errc::io || code == Errc::full ||
+                                   code == Errc::not_found || code == Errc::read_only);
     }
 
     std::vector<std::unique_ptr<Engine>> take_engines() noexcept { return std::move(engines_); }
@@ -128,6 +128,8 @@ public:
     Result<std::unique_ptr<Engine>> open_engine(NodeId node, bool fresh) const {
         engine::EngineOptions<P> options = options_;
         options.create = fresh;
+        if constexpr (P::tables && P::durable)
+            if (options.log.spare_bytes_max != 0) options.reserve_users = reserve_users_;
         if constexpr (P::on_disk) {
             if (fresh && exists_already_) KVILT_TRY(directories_.check_parent(node));
             KVILT_TRY(directories_.owner(node).check());
@@ -135,10 +137,6 @@ public:
             if (!engine && engine.error() == Errc::full && files().remove(directory_of(node) + "/ballast"))
                 engine = Engine::open(options, directory_of(node), disk_.environment); // after a crash on a full disk
             if (engine && fresh) KVILT_TRY(directories_.owner(node).claim());
-            if constexpr (P::tables && P::durable)
-                if (engine && options.log.spare_bytes_max != 0)
-                    (*engine)->writer().keep_reserve(std::max<std::size_t>(4 * options.log.segment_bytes_min, 64_KiB),
-                                                     reserve_users_);
             if (!engine && !fresh && engine.error() == Errc::not_found)
                 return failure(Errc::not_found, "open node",
                                directory_of(node) + " has no data of node " + std::to_string(node.number) +
@@ -162,8 +160,9 @@ public:
         return directories_.owner(node).claim();
     }
 
-    // While the result exists, nodes whose disks are full write their metadata into reserved space. Only for opening,
-    // closing and changes of the nodes: a client that keeps retrying its writes would use the reserve up.
+    // While the result exists, nodes that are full or damaged still write their metadata, if necessary into reserved
+    // space. Only for opening, closing and changes of the nodes: a client that keeps retrying its writes would use the
+    // reserve up.
     [[nodiscard]] engine::ReserveAccess use_reserve() const noexcept { return engine::ReserveAccess(reserve_users_); }
 
     RingIdentity<P>& ring_identity() noexcept { return *ring_identity_; }
@@ -355,11 +354,22 @@ private:
         NodeMetadata<P> metadata(**engine);
         if (!exists_already_) KVILT_TRY(metadata.set_complete()); // nodes of a new ring lack nothing
         KVILT_TRY_ASSIGN(is_complete, metadata.is_complete());
+        if constexpr (P::tables && P::durable) flush_short_runs(**engine);
         if (is_complete)
             engines_[node.number] = std::move(*engine);
         else
             why_down_[node.number] = incomplete_error(node);
         return {};
+    }
+
+    // Each close() logs the digests of a node, even after a run that has only read. So the WAL of short runs is mostly
+    // garbage, and is flushed earlier than the engine would. One process would have doubled the size of the segments.
+    void flush_short_runs(Engine& engine) const {
+        const auto& log = *engine.state().log;
+        const std::size_t segments = log.segments().size();
+        if (segments > 2 && log.disk_bytes() <= segments * options_.log.segment_bytes_min &&
+            !engine.writer().device_full())
+            (void)engine.flush(); // after an error, later writes retry it
     }
 
     // Compares what the nodes have recorded about the ring. Nodes that are older than the others know them stay down.
