@@ -66,10 +66,10 @@ public:
         return use;
     }
 
-    kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to) override {
+    kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to, const std::string& location) override {
         std::vector<kvilt::engine::State<P>*> states;
         for (Engine* const engine : engines_) states.push_back(&engine->state());
-        return to.add_engines(states, router_ ? &router_->disk() : nullptr, [] { return 0; });
+        return to.add_engines(states, router_ ? &router_->disk() : nullptr, [] { return 0; }, {}, location);
     }
 
     using Store::apply;

@@ -135,9 +135,7 @@ Result<void> FrozenFiles::copy_manifest(const std::string& place) {
     KVILT_TRY_ASSIGN(manifest, read(store_ + "/" + place + name));
     KVILT_TRY(add_copy(place + "CURRENT", current.view()));
     KVILT_TRY(add_copy(place + name, manifest.view()));
-    for (const char* optional : {"CLOCK", "LINEAGE"})
-        if (const auto file = read(store_ + "/" + place + optional))
-            KVILT_TRY(add_copy(place + optional, file->view()));
+    if (const auto clock = read(store_ + "/" + place + "CLOCK")) KVILT_TRY(add_copy(place + "CLOCK", clock->view()));
     return {};
 }
 

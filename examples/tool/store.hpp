@@ -69,7 +69,8 @@ public:
     // Reads all files and checks them. Returns the number of bytes.
     virtual kvilt::Result<std::uint64_t> verify() const = 0;
     virtual DiskUse disk_use() const = 0;
-    virtual kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to) = 0;
+    // `location` is the absolute path of the store, which is read from a temporary copy if a program has it open.
+    virtual kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to, const std::string& location) = 0;
 
     // With Access::write: writes all of it or nothing.
     virtual kvilt::Result<void> apply(const kvilt::Batch& batch) = 0;

@@ -12,7 +12,6 @@
 #include <algorithm>
 #include <charconv>
 #include <functional>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -144,7 +143,7 @@ public:
     ///
     /// Before it removes any, it reads the backups that stay, newest first, until it finds one without damage. If
     /// several copies of a store have backups here, such as a lost original and the store restored from it, each keeps
-    /// its own newest `count`.
+    /// its own newest `count`. A store that was moved to another path on another file system counts as a copy.
     ///
     /// @retval Errc::corruption All backups that would stay are damaged. None is removed; call add().
     /// @retval Errc::invalid_argument `count` is 0.
@@ -155,13 +154,9 @@ public:
                            "keep_last(0) would leave no backup: keep at least one, or delete " + directory_);
         KVILT_TRY_ASSIGN(lock, environment_.files->lock(directory_, LockMode::exclusive));
         KVILT_TRY_ASSIGN(places, find());
-        std::map<std::string, std::vector<const Place*>> lineages; // the newest backup first
-        for (auto one = places.rbegin(); one != places.rend(); ++one) {
-            KVILT_TRY_ASSIGN(source, engine::BackupSource::of_backup(*environment_.files, one->directory));
-            lineages[source.lineage].push_back(&*one);
-        }
+        KVILT_TRY_ASSIGN(all_series, split_by_source(places));
         std::vector<const Place*> old;
-        for (const auto& [lineage, backups] : lineages) {
+        for (const auto& [source, backups] : all_series) {
             if (backups.size() <= count) continue;
             KVILT_TRY(check_any_intact(std::span(backups).first(count)));
             old.insert(old.end(), backups.rbegin(), backups.rend() - static_cast<std::ptrdiff_t>(count));
@@ -175,12 +170,16 @@ public:
         return {};
     }
 
-    // For who has engines without a store: as add(). `root` is the directory of a store with shards or nodes. `hold`
-    // returns what must be held while the moment is chosen.
+    // Like add(), for callers that have engines without a store. `root` is the directory of a store with shards or
+    // nodes. `hold` returns the locks to hold while the moment is chosen. If the engines read a temporary copy of the
+    // files, `location` is the absolute path of the store itself.
     template <class P, class Hold>
     Result<Backup> add_engines(const std::vector<engine::State<P>*>& engines, const engine::StoreDirectory* root,
-                               Hold hold, const cluster::BackupPlaces& nodes = {}) {
+                               Hold hold, const cluster::BackupPlaces& nodes = {}, const std::string& location = {}) {
         FileSystem& files = *environment_.files;
+        const engine::StoreDirectory& disk = root == nullptr ? engines[0]->disk : *root;
+        KVILT_TRY_ASSIGN(source, engine::BackupSource::of_store(*disk.environment.files,
+                                                                location.empty() ? disk.directory : location));
         for (const engine::State<P>* const one : engines)
             if (is_within(directory_, one->disk.directory))
                 return failure(Errc::invalid_argument, "back up", directory_ + " is in the store itself");
@@ -197,7 +196,7 @@ public:
         next.list.made_s = environment_.clock->wall_us() / 1'000'000;
         KVILT_TRY(files.create_directory(next.directory));
         engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
-        if (auto written = write_all(writer, engines, root, hold, nodes); !written) {
+        if (auto written = write_all(writer, engines, root, hold, nodes, source); !written) {
             (void)remove_tree(next.directory); // it may have filled the device
             return std::unexpected(std::move(written).error());
         }
@@ -212,6 +211,25 @@ private:
     using BackupList = engine::BackupList;
     using Place = engine::BackupWriter::Place;
     static constexpr const char* incomplete = ".incomplete";
+
+    // The backups of one copy of the store.
+    struct Series {
+        engine::BackupSource source{};       // of the newest backup
+        std::vector<const Place*> backups{}; // the newest first
+    };
+
+    Result<std::vector<Series>> split_by_source(const std::vector<Place>& places) const {
+        std::vector<Series> all;
+        for (const Place& one : places) {
+            KVILT_TRY_ASSIGN(source, engine::BackupSource::of_backup(*environment_.files, one.directory));
+            std::size_t at = 0;
+            while (at < all.size() && !source.continues(all[at].source)) ++at;
+            Series& series = at < all.size() ? all[at] : all.emplace_back();
+            series.source = std::move(source);
+            series.backups.insert(series.backups.begin(), &one);
+        }
+        return all;
+    }
 
     template <class P>
     static engine::State<P>* state_of(engine::Engine<P>& engine) noexcept {
@@ -241,14 +259,13 @@ private:
 
     template <class P, class Hold>
     Result<void> write_all(engine::BackupWriter& writer, const std::vector<engine::State<P>*>& engines,
-                           const engine::StoreDirectory* root, Hold& hold, const cluster::BackupPlaces& nodes) {
+                           const engine::StoreDirectory* root, Hold& hold, const cluster::BackupPlaces& nodes,
+                           const engine::BackupSource& source) {
         FileSystem& files = *environment_.files;
         auto images = [&] {
             [[maybe_unused]] const auto held = hold();
             return engine::take_images(engines);
         }();
-        const engine::StoreDirectory& disk = root == nullptr ? engines[0]->disk : *root;
-        KVILT_TRY_ASSIGN(source, engine::BackupSource::of_store(*disk.environment.files, disk.directory));
         KVILT_TRY(
             writer.check_same_store(root == nullptr ? images[0]->identity() : root->manifest->identity(), source));
         progress_.begin(0);

@@ -33,7 +33,9 @@ private:
 // Calls Result<void> use(Bytes) for all parts of a file in order.
 template <class Use>
 Result<void> read_parts(const File& file, Use&& use) {
-    std::string part(1_MiB, '\0');
+    KVILT_TRY_ASSIGN(bytes, file.size());
+    // One byte more than a small file has, so that the first read finds its end.
+    std::string part(static_cast<std::size_t>(std::min<std::uint64_t>(bytes + 1, 1_MiB)), '\0');
     for (std::uint64_t offset = 0;;) {
         KVILT_TRY_ASSIGN(count, file.read_at(offset, part.data(), part.size()));
         if (count != 0) KVILT_TRY(use(Bytes(part).substr(0, count)));
@@ -55,27 +57,42 @@ inline Result<std::string> read_text(FileSystem& files, const std::string& path)
     return text;
 }
 
-// The store that a backup was made of. A restored backup or a checkpoint has the identity of its original, but another
-// lineage.
+// The store that a backup was made of. All copies of a store have its identity. A restored backup or a checkpoint has
+// another lineage; a copy that was made with `cp -r` differs only in its location.
 struct BackupSource {
     static constexpr const char* name = "/SOURCE";
-    std::string lineage{};   // empty for a store that is no copy, and in backups of version 0.6.0
-    std::string directory{}; // where the store was
+    std::string lineage{};   // empty for a store that kvilt has not made as a copy, and in backups of version 0.6.0
+    FileId id{};             // of the directory; only the inode is stored
+    std::string directory{}; // where the store was; empty in backups of version 0.6.0
 
     static Result<BackupSource> of_store(FileSystem& files, const std::string& directory) {
         KVILT_TRY_ASSIGN(text, read_text(files, directory + Manifest::lineage_name));
-        return BackupSource{text.substr(0, text.find('\n')), directory};
+        KVILT_TRY_ASSIGN(id, files.identify(directory));
+        return BackupSource{text.substr(0, text.find('\n')), id, directory};
     }
 
     static Result<BackupSource> of_backup(FileSystem& files, const std::string& backup) {
         KVILT_TRY_ASSIGN(text, read_text(files, backup + name));
-        const std::size_t end = text.find('\n');
-        if (end == text.npos) return BackupSource{.lineage = text};
-        if (text.ends_with('\n') && end + 1 != text.size()) text.pop_back();
-        return BackupSource{text.substr(0, end), text.substr(end + 1)};
+        BackupSource source{.lineage = text};
+        const std::size_t first = text.find('\n');
+        const std::size_t second = first == text.npos ? first : text.find('\n', first + 1);
+        if (second == text.npos) return source;
+        source.lineage.resize(first);
+        std::from_chars(text.data() + first + 1, text.data() + second, source.id.inode);
+        source.directory = text.substr(second + 1);
+        if (source.directory.ends_with('\n')) source.directory.pop_back();
+        return source;
     }
 
-    std::string encode() const { return lineage + "\n" + directory + "\n"; }
+    // Whether this is the same copy of the store as `earlier`. Either the path or the inode may have changed: a store
+    // can be renamed, and some file systems number their inodes anew at each mount.
+    bool continues(const BackupSource& earlier) const noexcept {
+        const bool located = !directory.empty() && !earlier.directory.empty();
+        return lineage == earlier.lineage &&
+               (!located || directory == earlier.directory || id.inode == earlier.id.inode);
+    }
+
+    std::string encode() const { return lineage + "\n" + std::to_string(id.inode) + "\n" + directory + "\n"; }
 };
 
 // A file of a log is stored in parts, with the offset of each at the end of its name. Removes it from the name, and
@@ -218,16 +235,19 @@ public:
     BackupList& list() noexcept { return to_.list; }
 
     // Refuses another store, and a copy of the store while the one that made the last backup is still there: restore()
-    // would give the newest data of the one to the owner of the other.
+    // would give the data of the copy to the owner of the original.
     Result<void> check_same_store(std::uint64_t identity, const BackupSource& source) const {
         if (earlier_ == nullptr) return {};
         KVILT_TRY(check_same_identity(identity));
         FileSystem& files = *environment_.files;
         KVILT_TRY_ASSIGN(last, BackupSource::of_backup(files, earlier_->directory));
-        if (last.lineage == source.lineage || last.directory.empty()) return {};
-        const auto manifest = Manifest::read(environment_, last.directory);
+        if (last.directory.empty() || last.directory == source.directory) return {};
         const auto there = BackupSource::of_store(files, last.directory);
-        if (!manifest || manifest->identity() != identity || !there || there->lineage != last.lineage) return {};
+        if (!there || there->id == source.id || there->lineage != last.lineage) return {};
+        if (source.lineage == last.lineage && source.id.inode == last.id.inode && there->id.inode != last.id.inode)
+            return {}; // the store was renamed, and a copy has taken its place
+        const auto manifest = Manifest::read(environment_, last.directory);
+        if (!manifest || manifest->identity() != identity) return {};
         return failure(
             Errc::exists, "back up",
             earlier_->directory + " is a backup of " + last.directory +

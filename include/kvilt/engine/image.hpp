@@ -59,7 +59,8 @@ public:
                 std::string name;
                 KVILT_TRY_ASSIGN(file, state_->tables->open_to_copy(table.number, name));
                 KVILT_TRY(to.add(place + name, table.bytes, [&](auto use) { return read_parts(*file, use); }));
-                KVILT_TRY(state_->tables->verify_copy(table.number, to.directory() + "/" + place + name));
+                KVILT_TRY(state_->tables->verify_copy(table.number, *to.environment().files,
+                                                      to.directory() + "/" + place + name));
             }
         if constexpr (P::expires)
             if (has_format(manifest_.formats, expiry_format)) {

@@ -137,8 +137,9 @@ struct TableStats {
 //   Result<Bytes> verify_at(const Version&, const char* address) const                  for any thread
 //       Verifies again the mapped block that contains a byte of a record, and returns the block. The result is empty if
 //       the address is in no mapped block: blocks that are read with system calls are verified by each such read.
-//   Result<void> verify_copy(std::uint64_t number, const std::string& path) const
-//       Verifies the checksums of a copy of a file. If the original is damaged, the error names the original.
+//   Result<void> verify_copy(std::uint64_t number, FileSystem& files, const std::string& path) const
+//       Verifies the checksums of a copy, which is in `files`. If the original is damaged, the error names the
+//       original.
 //   Result<void> link(const Version&, const std::string& directory) const
 //       Makes synced hard links of all files, or verified copies if the file system has no links.
 //   std::vector<TableFile> files(const Version&) const

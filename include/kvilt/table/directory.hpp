@@ -133,11 +133,11 @@ public:
         if (linked) return {};
         if (linked.error() == Errc::exists) return linked;
         KVILT_TRY(copy(from, to));
-        return verify_copy(number, to);
+        return verify_copy(number, files(), to);
     }
 
-    Result<void> verify_copy(std::uint64_t number, const std::string& copy_path) const {
-        KVILT_TRY_ASSIGN(copied, files().open(copy_path, OpenMode::read));
+    Result<void> verify_copy(std::uint64_t number, FileSystem& copy_files, const std::string& copy_path) const {
+        KVILT_TRY_ASSIGN(copied, copy_files.open(copy_path, OpenMode::read));
         auto verified = table_file::verify_checksums(*copied, copy_path);
         if (verified) return {};
         KVILT_TRY_ASSIGN(original, open_to_copy(number));

@@ -212,8 +212,8 @@ public:
         return Bytes();
     }
 
-    Result<void> verify_copy(std::uint64_t number, const std::string& path) const {
-        return directory_.verify_copy(number, path);
+    Result<void> verify_copy(std::uint64_t number, FileSystem& files, const std::string& path) const {
+        return directory_.verify_copy(number, files, path);
     }
 
     Result<void> link(const Version& version, const std::string& directory) const {

@@ -273,6 +273,8 @@ TEST_CASE("a store on a full device can be backed up to another one") {
     Tree store = Tree::open("store", {}, world.environment()).value();
     Content content;
     change(store, content, keys, 0);
+    store.flush().value();
+    change(store, content, keys, 1);
     world.inject({.kind = CallKind::create, .os_code = ENOSPC, .for_ever = true, .path = "store"});
     CHECK_FALSE(store.flush());
     Backups backups("backups", other.environment());
@@ -408,6 +410,10 @@ TEST_CASE_TEMPLATE("a clone never displaces the backups of its original", S, Tre
     backups.add(store).value();
     SUBCASE("restored") { backups.restore("clone").value(); }
     SUBCASE("a checkpoint") { store.checkpoint("clone").value(); }
+    SUBCASE("a plain copy of the files") {
+        backups.restore("clone").value();
+        world.files().remove("clone/LINEAGE").value();
+    }
     S clone = S::open("clone", {}, world.environment()).value();
     check_refused(backups.add(clone), Errc::exists, "another copy of this store that still exists");
 
@@ -421,6 +427,24 @@ TEST_CASE_TEMPLATE("a clone never displaces the backups of its original", S, Tre
     CHECK(left[0].source == "store");
     CHECK(left[1].source == "clone");
     CHECK(left[1].number == 4);
+}
+
+TEST_CASE("a store that was renamed continues its backups, also if a copy has taken its place") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    Backups backups("backups", world.environment());
+    const auto back_up = [&](const std::string& directory) {
+        Tree store = Tree::open(directory, {}, world.environment()).value();
+        backups.add(store).value();
+        backups.keep_last(1).value();
+        CHECK(backups.list().value().size() == 1);
+    };
+    back_up("store");
+    world.files().remove("backups/000001/SOURCE").value(); // as version 0.6.0 made it
+    back_up("store");
+    world.files().rename("store", "renamed").value();
+    backups.restore("store").value();
+    world.files().remove("store/LINEAGE").value();
+    back_up("renamed");
 }
 
 TEST_CASE("removing a backup follows no symbolic link") {
