@@ -138,6 +138,19 @@ public:
         return {};
     }
 
+    // Merges the small files that the flushes of short-lived processes have left, while the store is being opened.
+    Result<void> merge_small_files() {
+        constexpr std::size_t slices_max = 32; // then it only finishes its job, and the next opening continues
+        if (job_) return {};
+        for (std::size_t slice = 0; job_ || slice < slices_max; ++slice) {
+            if (!job_)
+                job_ = state_.tables->plan_small_files(current(), state_.snapshots.list(), erased_ranges_.hiding());
+            if (!job_) break;
+            KVILT_TRY(compact_slice(slice_bytes));
+        }
+        return {};
+    }
+
     // When nothing else is due: begins to merge runs if enough reads had to search more than one. Not while there is
     // more than one write to eight reads: writers need the processor, and will change the runs themselves. Returns
     // whether it began.

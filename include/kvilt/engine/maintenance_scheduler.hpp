@@ -247,7 +247,8 @@ private:
                 maintainer_.release_spare_segments();
             }
         }
-        return maintainer_.compact_overdue();
+        KVILT_TRY(maintainer_.compact_overdue());
+        return maintainer_.merge_small_files();
     }
 
     Result<void> run_overdue_work()

@@ -45,6 +45,7 @@ concept CompactionPolicy = requires {
 namespace table {
 
 inline constexpr std::uint32_t levels_max = 64;
+inline constexpr std::size_t small_files_min = 4; // a compaction merges this many small files in a row, or more
 
 // The limits of each level.
 struct Shape {
@@ -134,6 +135,18 @@ public:
         return std::nullopt;
     }
 
+    // Merges neighbouring files of a run that are each smaller than `small_bytes`. If the keys only ascend, no other
+    // compaction ever touches them again. Nothing while the store has only a few files.
+    std::optional<CompactionPlan> pick_small_files(std::uint64_t small_bytes) const {
+        constexpr std::size_t few_files = 6;
+        if (files_.size() <= few_files) return std::nullopt;
+        for (const RunBounds& run : runs_)
+            for (std::size_t file = run.begin; file < run.end; ++file)
+                if (auto row = small_files_from(file, run.end, small_bytes); !row.empty())
+                    return CompactionPlan{.inputs = std::move(row), .level = run.level, .run = run.run};
+        return std::nullopt;
+    }
+
     // Merges everything into one run, at the first level that has room for it.
     std::optional<CompactionPlan> pick_everything() const {
         if (runs_.empty()) return std::nullopt;
@@ -194,6 +207,25 @@ private:
     };
 
     std::uint32_t last() const noexcept { return level_count_ == 0 ? 0 : level_count_ - 1; }
+
+    // The longest row of small files from `begin` on that is worth merging, or none. Unless the row is tiny, no file
+    // may hold more than half of its bytes, so each byte is rewritten only a logarithmic number of times.
+    std::vector<std::size_t> small_files_from(std::size_t begin, std::size_t end, std::uint64_t small_bytes) const {
+        constexpr std::size_t row_max = 32; // they are open at the same time
+        std::vector<std::size_t> row;
+        std::size_t length = 0;
+        std::uint64_t sum = 0;
+        std::uint64_t largest = 0;
+        for (std::size_t at = begin; at < end && row.size() < row_max && sum < 4 * small_bytes; ++at) {
+            if (files_[at].bytes >= small_bytes) break;
+            row.push_back(at);
+            sum += files_[at].bytes;
+            largest = std::max(largest, files_[at].bytes);
+            if (row.size() >= small_files_min && (sum <= 1_MiB || 2 * largest <= sum)) length = row.size();
+        }
+        row.resize(length);
+        return row;
+    }
 
     // A level is over its limit if the score is above 1. Tombstones add to the score if there is a level below, where
     // merging them would free space.

@@ -100,11 +100,10 @@ private:
 
     // Merges four or more small files in a row, so that a run does not end up as many small files.
     static void merge_small_files(std::vector<OverlapSet>& overlap_sets) {
-        constexpr std::size_t row_min = 4;
         for (std::size_t begin = 0, end = 0; begin < overlap_sets.size(); begin = end + 1) {
             end = begin;
             while (end < overlap_sets.size() && overlap_sets[end].small) ++end;
-            if (end - begin < row_min) continue;
+            if (end - begin < small_files_min) continue;
             for (std::size_t at = begin; at < end; ++at) overlap_sets[at].merge = true;
         }
     }

@@ -125,6 +125,9 @@ struct TableStats {
 //   std::uint64_t merge_after_reads() const              how many look-ups lie between two such calls; 0: never call it
 //   class Job: Result<bool> step(std::size_t bytes_budget) returns true when the job is done and its outputs are
 //       synced; then TableEdit edit(). A job that is destroyed earlier removes its outputs.
+//   std::unique_ptr<Job> plan_small_files(const Version&, const Snapshots&, const RangeTombstonesPtr& erased)
+//       Plans to merge small neighbouring files, which short-lived processes leave. Called while a store is opened,
+//       until it returns null.
 //   std::uint64_t debt_bytes(const Version&) const       bytes that compactions should have merged already: to
 //                                                        slow down writers
 //   Result<bool> check_ahead(std::size_t bytes)

@@ -143,6 +143,14 @@ public:
         return job;
     }
 
+    std::unique_ptr<Job> plan_small_files(const Version& version, const Snapshots& snapshots,
+                                          const RangeTombstonesPtr& erased = nullptr) {
+        const auto plan = version.picker(shape_).pick_small_files(options_.file_bytes_max / 4);
+        if (!plan) return nullptr;
+        last_full_compaction_ = {};
+        return std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
+    }
+
     std::uint64_t merge_after_reads() const noexcept { return options_.merge_after_reads; }
     std::unique_ptr<Job> plan_for_reads(const Version& version, const Snapshots& snapshots, std::uint64_t reads,
                                         const RangeTombstonesPtr& erased = nullptr) {

@@ -128,11 +128,17 @@ TEST_CASE("flushes and compactions complete although no run is long enough for o
 }
 
 TEST_CASE("the SSTables that each close of a store without a WAL writes are compacted") {
+    int step = 0;
+    SUBCASE("if they overwrite one key") {}
+    SUBCASE("if their keys ascend") { step = 1; }
+    SUBCASE("if their keys descend") { step = -1; }
+    const auto key = [&](int run) { return std::to_string(500 + step * run); };
     MemoryWorld world;
     Footprint most;
-    for (int run = 0; run < 40; ++run) {
+    for (int run = 0; run < 100; ++run) {
         Unlogged store = open<Unlogged>(world);
-        store.put("key", std::to_string(run)).value();
+        for (int earlier = 0; earlier < run; earlier += 7) REQUIRE(store.get(key(earlier)).value() == "value");
+        store.put(key(run), "value").value();
         store.close().value();
         most.measure(world);
     }
