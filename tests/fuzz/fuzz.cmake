@@ -3,12 +3,15 @@ option(KVILT_LIBFUZZER "Link the fuzz targets with libFuzzer, instead of a main(
 
 add_library(fuzz_options INTERFACE)
 target_link_libraries(fuzz_options INTERFACE kvilt::kvilt kvilt_warnings)
-target_compile_options(fuzz_options INTERFACE -include ${CMAKE_CURRENT_LIST_DIR}/no_checksums.hpp)
 foreach(component lz4 etcd redis)
     if(TARGET kvilt::${component})
         target_link_libraries(fuzz_options INTERFACE kvilt::${component})
     endif()
 endforeach()
+
+# The other targets parse bytes that no checksum covers.
+set_source_files_properties(fuzz/stores.cpp fuzz/page_token_fuzz.cpp PROPERTIES COMPILE_OPTIONS
+    "-include;${CMAKE_CURRENT_LIST_DIR}/no_checksums.hpp")
 
 add_library(fuzz_support STATIC EXCLUDE_FROM_ALL fuzz/stores.cpp)
 target_link_libraries(fuzz_support PUBLIC fuzz_options)

@@ -1,5 +1,5 @@
-// Included before everything else in a fuzz target. It makes every checksum the same constant, so that forged bytes
-// reach the parsers behind the checksums. The library itself has no such switch.
+// Makes every checksum the same constant, so that forged bytes reach the parsers behind the checksums. The library
+// itself has no such switch. It must come before all headers of kvilt, so fuzz.cmake passes it to the compiler.
 #pragma once
 
 #define XXH_INLINE_ALL
@@ -8,7 +8,16 @@
 #include <cstddef>
 #include <cstdint>
 
-inline std::uint64_t constant_checksum(const void*, std::size_t, std::uint64_t) noexcept { return 1; }
+namespace fuzz {
+
+// Set this while creating a collection: the numbers of its rows and indexes come from the same hash function.
+inline bool real_checksums = false;
+
+inline std::uint64_t checksum(const void* data, std::size_t size, std::uint64_t seed) noexcept {
+    return real_checksums ? XXH3_64bits_withSeed(data, size, seed) : 1;
+}
+
+} // namespace fuzz
 
 #undef XXH3_64bits_withSeed
-#define XXH3_64bits_withSeed constant_checksum
+#define XXH3_64bits_withSeed fuzz::checksum

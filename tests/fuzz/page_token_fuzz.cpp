@@ -3,6 +3,7 @@
 #include <kvilt/table.hpp>
 
 #include "input.hpp"
+#include "no_checksums.hpp"
 #include <array>
 
 namespace {
@@ -34,7 +35,9 @@ void read_page(fuzz::Input& input, bool edits_text, Query query, Belongs belongs
 int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     static Store<> store;
     static const auto orders = [] {
+        fuzz::real_checksums = true;
         auto table = Orders::open(store, "orders").value();
+        fuzz::real_checksums = false;
         for (const char* customer : {"an", "ann", "anna"})
             for (int number = -2; number < 8; ++number)
                 table.put({customer, number, number % 2 == 0 ? "open" : "paid"}).value();
