@@ -2,5 +2,5 @@
 #pragma once
 
 #define KVILT_VERSION_MAJOR 0
-#define KVILT_VERSION_MINOR 6
+#define KVILT_VERSION_MINOR 7
 #define KVILT_VERSION_PATCH 0
