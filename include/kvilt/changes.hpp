@@ -127,7 +127,8 @@ template <class S, class Use>
 // Makes the changes of a commit in another store, all or nothing, and keeps the position under `position_key` there:
 //     auto feed = kvilt::follow(shop, copy.get("followed up to").value().value());
 // The copy has the maps, tables and deadlines of the original. Write nothing else to it, and open its maps with
-// open_existing().
+// open_existing(). While `position_key` is present, opening them builds no index and migrates no row; erase it to
+// promote the copy.
 template <class S, class Key>
 [[nodiscard]] Result<void> apply(S& copy, const Commit& commit, const Key& position_key) {
     KVILT_TRY(detail::NodeAccess::check(copy));
@@ -147,10 +148,13 @@ template <class S, class Key>
         records.erase(position_key);
     else
         records.put(position_key, commit.position());
-    const Result<void> applied = copy.apply(records);
     bool changes_catalogue = false;
     records.for_each(
         [&](const LogRecord& record) { changes_catalogue |= collections::is_catalogue_key(record.key()); });
+    if (changes_catalogue)
+        records.add({.key = collections::catalogue_key(collections::replica_key_prefix, ""),
+                     .cell = {.value = KeyBytes<Key>(position_key)}});
+    const Result<void> applied = copy.apply(records);
     if (changes_catalogue && detail::NodeAccess::check(copy))
         collections::CollectionsInUse::of(detail::NodeAccess::node(copy))->invalidate();
     return applied;

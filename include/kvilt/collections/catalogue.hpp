@@ -206,6 +206,14 @@ public:
         return true;
     }
 
+    // Whether apply() copies the catalogue from another store. That ends when the user erases the key of the position.
+    Result<bool> is_replica() const {
+        KVILT_TRY_ASSIGN(position_key, read_(node_, catalogue_key(replica_key_prefix, "")));
+        if (!position_key) return false;
+        KVILT_TRY_ASSIGN(position, read_(node_, *position_key));
+        return position.has_value();
+    }
+
     // Over shards, a device may keep a row and lose the entry that describes it, which is on another shard.
     Result<void> make_durable() const { return sync_(node_); }
 

@@ -172,6 +172,7 @@ inline std::uint64_t derive_number(const CatalogueEntry& entry, std::string_view
 
 inline constexpr Bytes entry_key_prefix("\xffkvilt:m\0\xf8\0e", 12);
 inline constexpr Bytes page_key_prefix("\xffkvilt:m\0\xf8\0p", 12);
+inline constexpr Bytes replica_key_prefix("\xffkvilt:m\0\xf8\0r", 12);
 inline constexpr Bytes ring_entry_key_prefix("\xffkvilt:m\0\0", 10);
 
 // All keys of the catalogue are placed like its root, so they share a shard, which checkpoints copy last.
@@ -184,7 +185,7 @@ inline std::string catalogue_key(Bytes prefix, std::string_view name) {
 
 inline bool is_catalogue_key(Bytes key) noexcept {
     return key == map_catalogue_key || key.starts_with(entry_key_prefix) || key.starts_with(page_key_prefix) ||
-           key.starts_with(ring_entry_key_prefix);
+           key.starts_with(replica_key_prefix) || key.starts_with(ring_entry_key_prefix);
 }
 
 // ---- decoding, which is safe for arbitrary bytes

@@ -273,7 +273,9 @@ private:
             KVILT_TRY_ASSIGN(history, SchemaHistory::open(declared, program_));
             next.set_history(std::move(history));
         }
-        if (entry.staging != 0) return failure(Errc::locked, "write", "a migration is in progress: try again later");
+        if (entry.staging != 0)
+            return failure(Errc::locked, "write",
+                           "a migration is unfinished: try again later, or open it again to resume the migration");
         if (declared != entry)
             return failure(unrecorded_ ? Errc::read_only : Errc::incompatible, "write",
                            "the catalogue does not list this program's type: open it again in a writable store");

@@ -264,6 +264,7 @@ public:
     // each change; without a value, the pair was erased.
     template <class Commit, class Visitor>
     [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
+        KVILT_TRY(node_.check());
         return collections::visit_rows<Key, Value>(commit, {collection_->rows(), 0, collection_.get()}, visit);
     }
 

@@ -46,6 +46,8 @@ inline Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored
 //   3. Other writers maintain `building` indexes, and are refused while there is a staging area.
 //   4. The result of a migration is stored together with its index entries, and moved atomically. So rows and indexes
 //      agree even if the function is not deterministic.
+//   5. A replica receives the original's rows with the original's index entries, so it never begins, continues or
+//      cancels an upgrade by itself.
 class Opener {
 public:
     Opener(Catalogue catalogue, Declaration program, const RowWork& work)
@@ -82,9 +84,12 @@ private:
         return target;
     }
 
-    Result<CollectionUse> use(bool exclusive) const {
+    // An exclusive use lasts until open() returns, so that no other version gets in between two steps.
+    Result<void> use(bool exclusive) {
         auto added = catalogue_.in_use()->add(stored_.entry.number, signature_, exclusive);
-        return added ? added : named(added.error());
+        if (!added) return named(added.error());
+        (exclusive ? exclusive_ : use_) = std::move(*added);
+        return {};
     }
 
     Result<bool> create(bool creates) {
@@ -97,14 +102,14 @@ private:
         entry.key = program.key;
         KVILT_TRY_ASSIGN(target, plan(entry));
         // Indexes follow as an upgrade: rows may exist already, if salvage has lost only the entry.
-        KVILT_TRY(catalogue_.replace(stored_, std::move(target)));
+        KVILT_TRY_ASSIGN(created, catalogue_.replace(stored_, std::move(target)));
+        has_created_ = created;
         return false;
     }
 
     Result<bool> step() {
         KVILT_TRY(check_kind_and_key());
-        KVILT_TRY_ASSIGN(shared, use(false));
-        use_ = std::move(shared);
+        KVILT_TRY(use(false));
         CatalogueEntry base = stored_.entry;
         if (base.upgrader != signature_ || work_.build == nullptr) base.cancel_upgrade();
         KVILT_TRY_ASSIGN(target, plan(base));
@@ -112,9 +117,21 @@ private:
             const CatalogueIndex* const found = target.find_index(own);
             return found != nullptr && found->state == IndexState::readable;
         });
+        // A published migration, or another program's upgrade, must not lock this program out of a full store.
+        const bool cleans_up = base.upgrader.empty() && (base.staging != 0 || !stored_.entry.upgrader.empty());
         Result<bool> done = advance(base, target, has_indexes);
-        if (!done && done.error() == Errc::read_only && has_indexes) return true; // for reading; writes are refused
+        if (!done && has_indexes && (done.error() == Errc::read_only || (cleans_up && done.error() == Errc::full)))
+            return true; // for reading; writes may be refused
         return done;
+    }
+
+    // Invariant 5. An entry that this call has created will be overwritten before any rows arrive.
+    Result<void> check_not_replica() const {
+        KVILT_TRY_ASSIGN(is_replica, catalogue_.is_replica());
+        if (!is_replica || has_created_) return {};
+        return named({Errc::read_only, 0, "",
+                      "this store is a replica, so its indexes must come from the original: upgrade the original "
+                      "first, or promote this store by erasing the key in which apply() keeps its position"});
     }
 
     Result<void> check_kind_and_key() const {
@@ -135,6 +152,9 @@ private:
         const bool migrates = work_.move_staged != nullptr && history_->has_earlier_stages() &&
                               (program_->migration != 0 || !program_->indexes.empty() || !base.indexes.empty());
         const auto is_listed = [&](const CatalogueIndex& own) { return target.find_index(own) != nullptr; };
+        if (migrates || !has_indexes || !target.garbage.empty() || !stored_.entry.upgrader.empty() ||
+            stored_.key == map_catalogue_key)
+            KVILT_TRY(check_not_replica());
         if (stored_.key == map_catalogue_key && stored_.bytes->size() > legacy_bytes_max &&
             !std::exchange(has_imported_, true)) {
             static_cast<void>(catalogue_.import_legacy_list()); // a full or read-only store can still be opened
@@ -144,10 +164,10 @@ private:
             KVILT_TRY(abandon()); // it was begun with other functions, or the entry is damaged
         } else if (!base.upgrader.empty()) {
             KVILT_TRY(build(target));
-        } else if (base.staging != 0 && migrates) {
+        } else if (base.staging != 0 && work_.move_staged != nullptr) {
             KVILT_TRY(move_staged());
         } else if (migrates || !has_indexes) {
-            KVILT_TRY_ASSIGN(exclusive, use(true));
+            KVILT_TRY(use(true));
             base.upgrader = signature_;
             if (migrates) base.staging = derive_number(base, "staging");
             add_missing_indexes(base, target);
@@ -197,14 +217,30 @@ private:
     Result<bool> abandon() {
         CatalogueEntry entry = stored_.entry;
         entry.cancel_upgrade();
-        KVILT_TRY_ASSIGN(replaced, catalogue_.replace(stored_, std::move(entry)));
-        if (replaced) static_cast<void>(erase_garbage(catalogue_, stored_, work_));
+        Result<bool> replaced = catalogue_.replace(stored_, entry);
+        if (!replaced && replaced.error() == Errc::full && make_room(entry.garbage))
+            replaced = catalogue_.replace(stored_, entry);
+        if (replaced == true) static_cast<void>(erase_garbage(catalogue_, stored_, work_));
         return replaced;
     }
 
+    // A store that the upgrade has filled accepts only erases, so the upgrade's keys must go before its cancellation is
+    // recorded. That is safe only if nobody else can publish them; a later attempt writes them all again.
+    bool make_room(const std::vector<std::uint64_t>& garbage) {
+        if (program_->is_shared) return false;
+        use_ = exclusive_ = nullptr;
+        const auto alone = catalogue_.in_use()->add(stored_.entry.number, "cancel " + signature_, true);
+        const auto current = catalogue_.find(program_->name);
+        if (!alone || !current || current->bytes != stored_.bytes) return false;
+        // Staged rows come last in `garbage`, because only they tell a later attempt which index entries to replace.
+        for (const std::uint64_t number : garbage)
+            if (!work_.erase(work_.node, number) || !catalogue_.make_durable()) return false;
+        return true;
+    }
+
     Result<void> build(CatalogueEntry target) {
-        KVILT_TRY_ASSIGN(exclusive, use(true));
-        const auto working = Definition::of(catalogue_, stored_, history_, exclusive);
+        KVILT_TRY(use(true));
+        const auto working = Definition::of(catalogue_, stored_, history_, nullptr);
         working->entry = target;
         Result<void> built;
         KVILT_TRY_BLOCK { built = work_.build(work_.node, *working, *program_); }
@@ -223,8 +259,8 @@ private:
     }
 
     Result<void> move_staged() {
-        KVILT_TRY_ASSIGN(exclusive, use(true));
-        const auto working = Definition::of(catalogue_, stored_, history_, exclusive);
+        KVILT_TRY(use(true));
+        const auto working = Definition::of(catalogue_, stored_, history_, nullptr);
         const Result<void> moved = work_.move_staged(work_.node, *working);
         if (!moved) return working->fence.holds() ? moved : Result<void>();
         CatalogueEntry entry = stored_.entry;
@@ -242,6 +278,8 @@ private:
     StoredEntry stored_{};
     std::shared_ptr<const SchemaHistory> history_{};
     CollectionUse use_{};
+    CollectionUse exclusive_{};
+    bool has_created_ = false;
     bool has_imported_ = false;
     bool has_erased_ = false;
 };

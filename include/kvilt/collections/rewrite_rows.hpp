@@ -116,9 +116,11 @@ private:
             set_tag(row, table_.tag);
             commit.put(staged_key, row);
         }
-        for (std::size_t n = 0; n < after.size(); ++n)
+        for (std::size_t n = 0; n < after.size(); ++n) {
+            if (before[n] == after[n]) before[n] = {}; // a cancellation may have erased the entry
             if (indexes_[n]->state == IndexState::building)
                 KVILT_TRY(commit.change_entry(table_.entry, *indexes_[n], before[n], after[n]));
+        }
         return commit.commit({});
     }
 

@@ -181,9 +181,11 @@ public:
     // elements have fields that it lacks, so nobody can tell which new element they belong to.
     Result<void> merge(const Field& stored, Bytes as_read, const Field& written) {
         if (fit_of(stored.part->text, written.part->text) == Fit::lossless) return take(written);
-        if (as_read == written.value) return take(stored);
         const auto is_struct = [](const Field& one) { return one.part->text.starts_with('{'); };
-        if (!is_struct(stored) || !is_struct(written)) return cannot_keep(stored);
+        const bool are_structs = is_struct(stored) && is_struct(written);
+        // An unchanged struct is merged too: the row may lack fields whose initializers a later program changes.
+        if (as_read == written.value && (!are_structs || stored.part->text.contains('^'))) return take(stored);
+        if (!are_structs) return cannot_keep(stored);
         KVILT_TRY_ASSIGN(old_fields, split_fields(stored));
         KVILT_TRY_ASSIGN(read_fields, split_fields({written.part, as_read}));
         KVILT_TRY_ASSIGN(new_fields, split_fields(written));

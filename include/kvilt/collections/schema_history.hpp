@@ -134,6 +134,7 @@ public:
 
     // Returns a row as ValueCodec encodes the program's type.
     // Errc::gap: the row comes from history, and the program no longer has the function for it.
+    // Errc::invalid_argument: a function has changed the primary key.
     Result<std::string> upgrade(Bytes stored) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
         std::string converted;
@@ -147,7 +148,10 @@ public:
                 return failure(Errc::corruption, "decode row",
                                std::to_string(stored.size()) + " bytes are not a valid value of type " +
                                    std::string(route->source.root().text));
-            if (route->conversion == nullptr) return value;
+            if (route->conversion == nullptr) {
+                if (route != found.route && key_) KVILT_TRY(check_key_stays(found, Bytes(value).substr(tag_bytes)));
+                return value;
+            }
             KVILT_TRY_ASSIGN(result, route->conversion->convert(value));
             converted = std::move(result);
             body = Bytes(converted).substr(tag_bytes);
@@ -228,8 +232,27 @@ private:
         return failure(row->shape.empty() ? Errc::gap : route->error().code, "decode row", route->error().subject);
     }
 
+    // A row stays under its key, so with other key fields it could be neither found nor updated.
+    Result<void> check_key_stays(const Located& stored, Bytes converted) const {
+        KVILT_TRY_ASSIGN(before, split_fields({&stored.route->source.root(), stored.row.body}));
+        KVILT_TRY_ASSIGN(after, split_fields({&known_[own_].route->source.root(), converted}));
+        for (const typed::ShapePart& member : key_->root().type->parts) {
+            const Field* const old = find_field(before, member.name);
+            const Field* const now = find_field(after, member.name);
+            if (old != nullptr && now != nullptr && old->part->text == now->part->text && old->value != now->value)
+                return failure(Errc::invalid_argument, "convert row",
+                               entry_.name + ": the function has changed the field `" + std::string(member.name) +
+                                   "` of the primary key: keep it, or copy the rows into another table");
+        }
+        return {};
+    }
+
     Result<void> add_routes() {
         const std::string& present = program_->type.text;
+        if (program_->kind == "table" && !program_->conversions.empty()) {
+            KVILT_TRY_ASSIGN(key, typed::ShapeTree::parse(program_->key));
+            key_.emplace(std::move(key));
+        }
         own_ = entry_.find_schema(present, program_->migration);
         for (const Conversion& conversion : program_->conversions) {
             CatalogueSchema result = entry_.schemas[own_];
@@ -333,9 +356,10 @@ private:
 
     CatalogueEntry entry_{};
     std::shared_ptr<const Declaration> program_{};
-    std::size_t own_ = 0;         // the position of the program's schema
-    std::vector<Known> known_{};  // parallel to entry_.schemas
-    std::vector<Route> onward_{}; // from the result of each conversion
+    std::size_t own_ = 0;                   // the position of the program's schema
+    std::vector<Known> known_{};            // parallel to entry_.schemas
+    std::vector<Route> onward_{};           // from the result of each conversion
+    std::optional<typed::ShapeTree> key_{}; // only for a table with functions
     bool has_unknown_fields_ = false;
     bool has_earlier_stages_ = false;
     mutable std::mutex mutex_{};

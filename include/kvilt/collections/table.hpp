@@ -47,6 +47,8 @@ public:
     ///         migrated the table.
     /// @retval Errc::exists Two rows have the same fields in a new unique index.
     /// @retval Errc::locked An index or migration is due, and this process has the table open in another version.
+    /// @retval Errc::invalid_argument A function has changed the primary key of a row.
+    /// @retval Errc::read_only An index is due, and the store is read-only or a replica.
     /// After any of these, and after the error of a migration, the table is as it was.
     template <class S, class... Functions>
     [[nodiscard]] static Result<In<S>> open(S& store, std::string_view name, const Functions&... functions) {
@@ -239,6 +241,7 @@ public:
     // Calls visit(std::tuple of the key, std::optional<Row>) for each change of a commit: see <kvilt/changes.hpp>.
     template <class Commit, class Visitor>
     [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
+        KVILT_TRY(node_.check());
         return collections::visit_rows<Members, Row>(commit, {indexes_.rows(), 2, &collection()}, visit);
     }
 

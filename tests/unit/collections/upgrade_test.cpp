@@ -98,10 +98,79 @@ TEST_CASE("an upgrade that fails changes no row, and the old program continues")
     SUBCASE("an error") {
         CHECK(Users<TitledUser>::open(store, "users", migration<1>(refuse)).error() == Errc::invalid_argument);
     }
+    SUBCASE("another key") {
+        const auto renumber = migration<1>([](User user) { return user.id += user.id == 15, user; });
+        CHECK(Users<User>::open(store, "users", renumber).error() == Errc::invalid_argument);
+    }
     SUBCASE("an exception") { CHECK_THROWS((void)Users<TitledUser>::open(store, "users", migration<1>(interrupt))); }
     CHECK(stored_rows(store) == before);
     CHECK(Users<User>::open(store, "users").value().put({20, "user 3"}));
     CHECK(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).value().get(15).value()->title == "user 15");
+}
+
+TEST_CASE("an upgrade that runs out of space frees what it has taken") {
+    InMemory store({.memory_bytes_max = 1_MiB});
+    auto users = std::optional(Users<User>::open(store, "users").value());
+    for (int id = 0; id < 80; ++id) users->put({id, std::string(4'000, 'x')}).value();
+    users.reset();
+    const auto before = stored_rows(store);
+    SUBCASE("an index") { CHECK(Users<User, Index<&User::name>>::open(store, "users").error() == Errc::full); }
+    SUBCASE("a migration") {
+        CHECK(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).error() == Errc::full);
+    }
+    CHECK(stored_rows(store).size() == before.size());
+    CHECK(Users<User>::open(store, "users").value().put({80, "ann"}));
+}
+
+TEST_CASE("a disk that fills up during a migration leaves the table readable for one of the two programs") {
+    const auto pad = migration<1>([](const User& user) { return TitledUser{user.id, std::string(10'000, 'x')}; });
+    int cancelled = 0;
+    int unfinished = 0;
+    for (std::uint64_t capacity = 200_KiB; capacity < 2_MiB; capacity += 200_KiB) {
+        MemoryWorld world;
+        auto store = Tree::open("store", {}, world.environment()).value();
+        add_users(store, 50);
+        world.set_capacity(capacity);
+        if (auto titled = Users<TitledUser>::open(store, "users", pad)) {
+            CHECK(titled->verify().value() == 50);
+            unfinished += collections::catalogue_of(store)->find("users")->entry.staging != 0;
+        } else {
+            CHECK(Users<User>::open(store, "users").value().verify().value() == 50);
+            ++cancelled;
+        }
+        world.set_capacity(1'000_MiB);
+        CHECK(Users<TitledUser>::open(store, "users", pad).value().put({50}));
+    }
+    CHECK(cancelled > 0);
+    CHECK(unfinished > 0);
+}
+
+TEST_CASE("a table accepts writes after an unnumbered function has removed its last index") {
+    InMemory store;
+    Users<User, Index<&User::name>>::open(store, "users").value().put({1, "ann"}).value();
+    CHECK(Users<TitledUser>::open(store, "users", to_titled).value().put({2, "bob"}));
+    CHECK(Users<TitledUser>::open(store, "users").value().get(1).value()->title == "ann");
+    CHECK(stored_rows(store).size() == 2);
+}
+
+TEST_CASE("a field that was written with its initial value keeps it beside unknown fields") {
+    struct Unpaid {
+        std::int32_t id = 0;
+        std::int32_t cents = 0;
+    };
+    struct Priced {
+        std::int32_t id = 0;
+        std::int32_t cents = 500;
+    };
+    struct Named {
+        std::int32_t id = 0;
+        std::string name{};
+    };
+    InMemory store;
+    ById<Named>::open(store, "users").value().put(1, {1, "ann"}).value();
+    ById<Unpaid>::open(store, "users").value().put(1, {1, 0}).value();
+    CHECK(ById<Priced>::open(store, "users").value().get(1).value()->cents == 0);
+    CHECK(ById<Named>::open(store, "users").value().get(1).value()->name == "ann");
 }
 
 TEST_CASE("an older program keeps the fields and indexes that it does not know") {
@@ -363,6 +432,47 @@ TEST_CASE("a collection that a replica opens too early is that of the original")
     early.put({2, "bob"}).value(); // after a failover
     CHECK(early.get(1).value()->name == "ann");
     CHECK(Indexed::open_existing(replica, "users").value().verify().value() == 2);
+}
+
+TEST_CASE("a replica leaves upgrades to the original until it is promoted") {
+    using Indexed = Users<User, Index<&User::name>>;
+    using Titled = Users<TitledUser, UniqueIndex<&TitledUser::title>>;
+    MemoryWorld world;
+    auto original = Followed::open("store", {}, world.environment()).value();
+    InMemory replica;
+    auto feed = follow(original).value();
+    const auto catch_up = [&](auto after_each) {
+        while (const auto commit = feed.next().value()) apply(replica, *commit, "position").value(), after_each();
+    };
+    add_users(original, 3);
+    catch_up([] {});
+    const auto before = stored_rows(replica);
+    CHECK(Indexed::open_existing(replica, "users").error() == Errc::read_only);
+    const auto rename = migration<1>(to_titled);
+    CHECK(Users<TitledUser>::open_existing(replica, "users", rename).value().get(1).value()->title == "user 1");
+    CHECK(stored_rows(replica) == before);
+
+    SUBCASE("the original is upgraded while another version starts on the replica") {
+        Titled::open(original, "users", rename).value();
+        catch_up([&] { CHECK(Users<TitledUser>::open_existing(replica, "users", rename).value().verify() == 3U); });
+        CHECK(Titled::open_existing(replica, "users", rename).value().verify().value() == 3);
+    }
+    SUBCASE("the replica is promoted") {
+        replica.erase("position").value();
+        CHECK(Indexed::open_existing(replica, "users").value().verify().value() == 3);
+    }
+}
+
+TEST_CASE("a subscriber's collection does not read the catalogue of a closed store") {
+    MemoryWorld world;
+    auto store = Followed::open("store", {}, world.environment()).value();
+    const auto older = ById<User>::open(store, "users").value();
+    auto newer = ById<NotedUser>::open(store, "users").value();
+    auto feed = follow(store).value();
+    newer.put(1, {}).value();
+    const Commit commit = feed.next().value().value();
+    store.close().value();
+    CHECK(older.visit_changes(commit, [](int, const auto&) {}).error() == Errc::closed);
 }
 
 TEST_CASE("rows are converted in all shards of a store that writes to two") {
