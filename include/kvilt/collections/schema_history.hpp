@@ -306,7 +306,8 @@ private:
         for (const std::string& path : field_paths(shape))
             if (!passed.contains(path) && wanted.contains(path))
                 return refuse("its rows have the field `" + path.substr(1) + "`, which would be lost because the " +
-                              "function takes " + conversion.from.text + ": let it take " + shape);
+                              "function takes " + conversion.from.text +
+                              ": add that field to its argument, and keep the others");
         return {};
     }
 

@@ -70,7 +70,10 @@ public:
         const std::string from = files_->absolute(given_from);
         const std::string to = files_->absolute(given_to);
         KVILT_TRY_ASSIGN(originals, inspect(from, to));
-        KVILT_TRY(engine::prepare_checkpoint(options_.environment, to));
+        if (auto prepared = engine::prepare_checkpoint(options_.environment, to); !prepared) {
+            prepared.error().operation = "salvage";
+            return std::unexpected(std::move(prepared).error());
+        }
         for (const Inventory& original : originals)
             KVILT_TRY(copy_shard(original, sharded() ? cluster::shard_directory(to, writers_.size()) : to));
         report_partial_commits();
