@@ -133,9 +133,11 @@ Keys keys_around(Bytes file, std::size_t offset) {
     Keys found;
     if (const auto header = FileHeader::read(file, "log")) {
         LogPosition at{header->number, FileHeader::bytes};
-        for (; const auto frame = frame_at(file, header->identity, at); at.offset = std::uint32_t(frame->end()))
+        while (const auto frame = frame_at(file, header->identity, at)) {
             if (at.offset <= offset && offset < frame->end())
                 frame->for_each([&](const LogRecord& record) { found.emplace(record.key()); });
+            at.offset = std::uint32_t(frame->end());
+        }
         return found;
     }
     using namespace table_file;
