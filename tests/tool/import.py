@@ -85,11 +85,11 @@ def check_shards(tool, golden):
     sys.path.insert(0, str(golden))
     reader = importlib.import_module("reader")
 
-    def shards_with(store, text):
+    def shards_with(store, part):
         shards = [reader.Shard(Path(store) / f"shard-{number}") for number in range(2)]
         while any([shard.cut(shards) for shard in shards]):
             pass
-        return [number for number in range(2) if any(text.encode() in key for key in shards[number].pairs())]
+        return [number for number in range(2) if any(part in key for key in shards[number].pairs())]
 
     keys = [f"new_{n}_" for n in range(8)]
     shutil.copytree(golden / "present/shards", "shards")
@@ -97,15 +97,17 @@ def check_shards(tool, golden):
     need(code == 0, f"import into shards: {err}")
     for key in keys:
         expected = reader.mix(reader.xxh3(key.encode())) % 2  # docs/policies/partition.md
-        need(shards_with("shards", key) == [expected], f"{key} is not in shard {expected}")
+        need(shards_with("shards", key.encode()) == [expected], f"{key} is not in shard {expected}")
 
     shutil.copytree(golden / "present/tables", "tables")
-    before = shards_with("tables", "\1cellar")
+    # The table's number ends with this byte. Index entries also contain the sensor, and may be in any shard.
+    row_of_cellar = b"\xeccellar"
+    before = shards_with("tables", row_of_cellar)
     need(len(before) == 1, "all rows of a sensor are in one shard")
     row = {"sensor": "cellar", "second": 5, "celsius": -3}
     code, _, err = run(tool, "import", "tables", "readings", rows=[row])
     need(code == 0, f"import into a table over shards: {err}")
-    need(shards_with("tables", "\1cellar") == before, "the new row is in another shard")
+    need(shards_with("tables", row_of_cellar) == before, "the new row is in another shard")
     code, out, err = run(tool, "get", "tables", "readings", '["cellar",5]')
     need(code == 0 and json.loads(out) == row, f"the row is then {out}{err}")
 
