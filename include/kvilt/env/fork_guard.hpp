@@ -23,11 +23,15 @@ public:
     Result<void> check_is_current() const {
         if (is_current()) [[likely]]
             return {};
+        return inherited();
+    }
+
+private:
+    [[gnu::cold, gnu::noinline]] static std::unexpected<Error> inherited() {
         return failure(Errc::closed, "use store",
                        "the parent process opened it before fork(): open the store in this process instead");
     }
 
-private:
     std::uint32_t forks_ = forks.load(std::memory_order_relaxed);
 };
 

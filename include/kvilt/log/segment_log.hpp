@@ -330,7 +330,8 @@ public:
     Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = ~std::size_t{0}) const {
         const Segment* segment = find(from.number);
         if (segment == nullptr) return from.offset;
-        return detail::verify_frames(contents(from.number), context().identity, from, until, segment->path);
+        const Bytes bytes(segment->span().data(), segment->end.load(std::memory_order_acquire));
+        return detail::verify_frames(bytes, context().identity, from, until, segment->path);
     }
 
     Result<Bytes> verify_at(const char* address) const {

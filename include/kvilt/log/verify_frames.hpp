@@ -17,8 +17,9 @@ namespace kvilt::log::detail {
 
 // Verifies the frames that begin in [from.offset, until), and returns where the last one ends. `segment` ends with
 // its last frame. Never stops at a frame without records, because a LogCursor steps over those into the next frame.
-inline Result<std::uint32_t> verify_frames(Bytes segment, std::uint64_t identity, LogPosition from, std::size_t until,
-                                           const std::string& path) {
+// Flattened, because the cleaner runs it for every record: the calls would slow down each overwrite.
+[[gnu::flatten]] inline Result<std::uint32_t> verify_frames(Bytes segment, std::uint64_t identity, LogPosition from,
+                                                            std::size_t until, const std::string& path) {
     from.offset = std::max<std::uint32_t>(from.offset, FileHeader::bytes);
     for (bool more = true; more && from.offset < segment.size();) {
         const auto frame = frame_at(segment, identity, from);
