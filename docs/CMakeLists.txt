@@ -8,11 +8,11 @@ endif()
 set(sources
     any_store.hpp autoscaler.hpp backup.hpp bulk_load.hpp changes.hpp copy.hpp crdt.hpp dual_store.hpp etcd.hpp
     kvilt.hpp map.hpp monitoring.hpp presets.hpp redis.hpp ring.hpp ring_presets.hpp session.hpp store.hpp table.hpp
-    transaction.hpp
+    expiry.hpp salvage.hpp salvage/report.hpp transaction.hpp
     cluster/quorum/write_operation.hpp cluster/ring/rebuild.hpp cluster/ring/request_options.hpp
     cluster/ring/ring_handle.hpp
     collections/copy_options.hpp collections/map.hpp collections/primary_key.hpp collections/query.hpp
-    collections/row_range.hpp
+    collections/conversion.hpp collections/row_range.hpp
     collections/secondary_index.hpp collections/table.hpp
     compose/composition.hpp
     conflict/concept.hpp conflict/crdt.hpp conflict/last_write_wins.hpp conflict/overwrite.hpp conflict/vector_clock.hpp

@@ -57,8 +57,10 @@ Result<Layout> layout_of(const typename S::Options& options) {
 /// This is not a ring's repair(), which restores a damaged node from its replicas without loss.
 ///
 /// @tparam S The type of the store.
+/// @param from The directory of the damaged store.
 /// @param to Must be empty or absent. After an error it does not open as a store: remove it before you try again.
 /// @param store_options The options that the store is opened with. Only `.partition` matters.
+/// @param options The environment, and where to find a lost catalogue.
 /// @retval Errc::locked The store is open for writing. Close it first.
 /// @retval Errc::not_found `from` holds no files of a store.
 /// @retval Errc::exists `to` is not empty.
