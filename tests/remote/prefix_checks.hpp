@@ -1,4 +1,4 @@
-// What every engine promises for stores whose prefixes start alike.
+// Checks that stores whose prefixes start alike are isolated, on every engine.
 #pragma once
 
 #include <kvilt/collections/copy_rows.hpp>

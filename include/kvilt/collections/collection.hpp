@@ -155,7 +155,7 @@ struct Definition {
 // Shared by all copies of a Map or TableIn and by their scans. Thread-safe.
 class Collection {
 public:
-    // `history` is that of the declared entry. `stored` has all indexes of the program.
+    // `history` belongs to the declared entry. `stored` has all indexes of the program.
     Collection(Catalogue catalogue, std::shared_ptr<const Declaration> program, const StoredEntry& stored,
                std::shared_ptr<const SchemaHistory> history, CollectionUse use)
         : catalogue_(std::move(catalogue)), program_(std::move(program)), rows_(rows_of(stored.entry)),

@@ -1,4 +1,4 @@
-// What one process knows about the maps and tables of a store: their newest generations, and which programs use them.
+// Per-process state of a store's maps and tables: their newest generations, and which programs use them.
 // docs/decisions/0049-schema-changes.md
 #pragma once
 

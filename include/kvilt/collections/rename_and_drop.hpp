@@ -12,7 +12,7 @@
 
 namespace kvilt::collections {
 
-// What remains under the name of a collection that was dropped or renamed.
+// The entry that remains under the name of a dropped or renamed collection.
 inline CatalogueEntry vacated(const CatalogueEntry& entry) {
     return {.name = entry.name, .number = entry.number, .generation = entry.generation, .garbage = entry.garbage};
 }

@@ -68,7 +68,7 @@ public:
     }
 
     // Does the maintenance that earlier processes have left undone, while the store is being opened. Otherwise writes
-    // pay for it in slices, which a short-lived process never completes. An error is reported like that of a slice.
+    // pay for it in slices, which a short-lived process never completes. An error is reported like an error in a slice.
     // docs/decisions/0053-short-runs-continue-the-wal.md
     [[gnu::cold]] void catch_up() {
         if constexpr (P::on_disk) {

@@ -120,7 +120,7 @@ private:
         return owner->inode == recorded.store_inode || store.inode != recorded.store_inode;
     }
 
-    // A damaged record counts as none, like that of a node which an earlier release has written.
+    // A damaged record counts as none, as if an earlier release had written the node.
     Result<std::optional<Ownership>> read() const {
         const auto file = files_.open(path(), OpenMode::read);
         if (!file && file.error() == Errc::not_found) return std::optional<Ownership>();

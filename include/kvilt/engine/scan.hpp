@@ -250,7 +250,7 @@ private:
         return load() && (shows(record_->cell) || skip_erased_keys(true));
     }
 
-    // This scan has found that all keys before the present one are erased or expired.
+    // This scan has found that all keys before the current one are erased or expired.
     void remember_empty_start() {
         if (rows_ == MapRows::hidden && first_byte(record_->key) >= first_byte(row_marker)) return; // or are hidden
         const std::unique_lock lock(state_->writer, std::try_to_lock);

@@ -22,7 +22,7 @@ class TransactionScan {
 public:
     using Place = engine::ReadSet::Place;
 
-    // What a scan reads: the store at the snapshot `at`, and the writes of the transaction as `own` sees them.
+    // The inputs of a scan: the store at the snapshot `at`, and the writes of the transaction as `own` sees them.
     struct Source {
         const Node* node;
         std::optional<typename Node::SnapshotMark> at;

@@ -25,7 +25,7 @@ struct SalvageOptions {
 
 namespace salvaging {
 
-// What salvage must know of a composition.
+// The properties of a composition that salvage depends on.
 struct Layout {
     engine::Formats formats{};
     std::vector<std::string> shard_directories{}; // none without shards; an empty name stands for "shard-N"

@@ -48,7 +48,7 @@ template <typed::BuiltInValue T>
 struct ValueCodec<T> {
     using BuiltIn = void;
     static constexpr std::uint32_t schema = typed::schema_of<T>();
-    // What kvilt 0.6 has stored in front of the same bytes. It differs if a variant has named alternatives.
+    // The hash that kvilt 0.6 stored in front of the same bytes. It differs if a variant has named alternatives.
     static constexpr std::uint32_t unnamed_schema = typed::unnamed_schema_of<T>();
 
     static void append(std::string& to, const T& value) {

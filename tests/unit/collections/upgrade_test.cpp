@@ -1,4 +1,4 @@
-// What happens to the rows and indexes of a collection when versions of a program take turns.
+// Tests of a collection's rows and indexes when versions of a program take turns.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
 #include <kvilt/dual_store.hpp>

@@ -67,7 +67,7 @@ void write_one_segment_per_key(const std::string& directory, int keys) {
     manifest.rewrite(state).value();
 }
 
-// What this process has sent to block devices; 0 where the system does not say.
+// Bytes that this process has sent to block devices; 0 where the system does not say.
 std::uint64_t bytes_written_to_devices() {
     std::ifstream counters("/proc/self/io");
     std::uint64_t bytes = 0;

@@ -81,7 +81,7 @@ public:
         return run(std::move(change), progress);
     }
 
-    // The rescued data are with the other nodes when the table changes. If the program ends afterwards, the node is
+    // The rescued data is with the other nodes when the table changes. If the program ends afterwards, the node is
     // down and must be rebuilt in the new directory.
     Result<RebuildReport> replace(NodeId node, NodeSpec spec) {
         KVILT_TRY(check_member(node));

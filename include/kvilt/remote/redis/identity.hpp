@@ -13,7 +13,7 @@
 
 namespace kvilt::remote::redis {
 
-/// What distinguishes one Redis deployment from another. Redis has no ID for a whole cluster or for a data set.
+/// The facts that identify a Redis deployment. Redis has no ID for a whole cluster or for a data set.
 struct Identity {
     bool is_cluster = false;
     /// Sorted. In a cluster, the IDs of all nodes, which survive restarts. For a single server, the run ID and the
@@ -32,7 +32,7 @@ struct Identity {
     }
 };
 
-/// What a server reports about itself.
+/// A server's description of itself.
 struct ServerReport {
     Identity identity{};
     std::vector<SlotRange> slots{}; ///< Empty for a single server.
