@@ -101,16 +101,14 @@ inline bool records_well_formed(Bytes records) noexcept {
     __atomic_store_n(reinterpret_cast<std::uint32_t*>(at), sum, __ATOMIC_RELEASE);
 }
 
-// Returns the frame at `position.offset` of `file`, or nothing if there is no valid one: at the end of the log, in a
-// gap or after damage. Safe for any bytes, and reads no more of them than the frame claims to have. `file` is 8-byte
-// aligned.
-inline std::optional<Frame> frame_at(Bytes file, std::uint64_t identity, LogPosition position) noexcept {
-    if (position.offset % 8 != 0 || file.size() < position.offset) return std::nullopt;
-    const Bytes rest = file.substr(position.offset);
-    if (rest.size() < Frame::header_bytes) return std::nullopt;
-    const auto sum = coding::load<std::uint32_t>(rest.data());
-    const std::size_t length = coding::load<std::uint32_t>(rest.data() + 4);
-    const auto synced_and_kind = coding::load<std::uint64_t>(rest.data() + 8);
+namespace detail {
+
+// The rest of frame_at(), given the two words of the header. `rest` begins with that header.
+[[gnu::always_inline]] inline std::optional<Frame> frame_with_header(Bytes rest, std::uint64_t identity,
+                                                                     LogPosition position, std::uint64_t sum_and_length,
+                                                                     std::uint64_t synced_and_kind) noexcept {
+    const auto sum = static_cast<std::uint32_t>(sum_and_length);
+    const std::size_t length = sum_and_length >> 32;
     const auto kind = static_cast<std::uint8_t>(synced_and_kind & 7);
     if (sum == 0 || length % 8 != 0 || length > rest.size() - Frame::header_bytes || kind >= frame_kinds) return {};
     const Bytes records = rest.substr(Frame::header_bytes, length);
@@ -118,6 +116,19 @@ inline std::optional<Frame> frame_at(Bytes file, std::uint64_t identity, LogPosi
     if (synced > position || !detail::records_well_formed(records)) return std::nullopt;
     if (detail::frame_checksum(detail::frame_seed(identity, position), synced_and_kind, records) != sum) return {};
     return Frame{position, synced, static_cast<FrameKind>(kind), records};
+}
+
+} // namespace detail
+
+// Returns the frame at `position.offset` of `file`, or nothing if there is no valid one: at the end of the log, in a
+// gap or after damage. Safe for any bytes, and reads no more of them than the frame claims to have. `file` is 8-byte
+// aligned.
+inline std::optional<Frame> frame_at(Bytes file, std::uint64_t identity, LogPosition position) noexcept {
+    if (position.offset % 8 != 0 || file.size() < position.offset) return std::nullopt;
+    const Bytes rest = file.substr(position.offset);
+    if (rest.size() < Frame::header_bytes) return std::nullopt;
+    return detail::frame_with_header(rest, identity, position, coding::load<std::uint64_t>(rest.data()),
+                                     coding::load<std::uint64_t>(rest.data() + 8));
 }
 
 // The first 64 bytes of every log segment and manifest.
