@@ -6,6 +6,7 @@
 // docs/damage.md
 #pragma once
 
+#include <kvilt/collections/node_access.hpp>
 #include <kvilt/salvage/salvager.hpp>
 #include <kvilt/store.hpp>
 
