@@ -53,6 +53,7 @@ Result<Layout> layout_of(const typename S::Options& options) {
 ///
 /// The new store opens as an `S` and is durable on return. It has a new identity, so it needs a new directory for its
 /// backups, and subscribers of its change feed must start again. All its shards are below `to`.
+/// One exception: if any record has a TTL but `S` has none, the new store opens only with conflict::Expiring.
 ///
 /// Reads all files once, and holds the WAL of one shard in memory. For a store without SSTables that is all its data.
 /// This is not a ring's repair(), which restores a damaged node from its replicas without loss.
