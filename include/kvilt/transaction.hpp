@@ -208,7 +208,7 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// function that waits for another writer, or for a mutex that a writer holds, causes that delay but no deadlock. Bulk
 /// loads do not wait. On etcd every attempt is optimistic.
 ///
-/// What the function does without `t` is not part of the transaction. The store's own put() and its like take effect at
+/// Calls that bypass `t` are not part of the transaction. The store's own put() and its like take effect at
 /// once. These fail with Errc::invalid_argument while it runs: writes by a map or table of the store itself, opening
 /// one, closing the store, and another transact() on it.
 ///

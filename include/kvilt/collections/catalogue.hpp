@@ -23,7 +23,7 @@ struct StoredEntry {
     CatalogueEntry entry{};
     std::string key{};
     std::optional<std::string> bytes{};
-    // A generation that this process had seen before the read, if known. It exceeds that of the entry if the catalogue
+    // A generation that this process had seen before the read, if known. It exceeds the entry's own if the catalogue
     // was overwritten or evicted since.
     std::uint64_t newest = 0;
 };

@@ -140,8 +140,8 @@ public:
         return {};
     }
 
-    // Whether a log that was just recovered is mostly garbage. The slack is far below that of a running store, because
-    // every opening reads the whole log.
+    // Whether a log that was just recovered is mostly garbage. The slack is far smaller than in a running store,
+    // because every opening reads the whole log.
     bool overdue() {
         sweep_ranges(~std::size_t{0});
         return sizes_.log_bytes() > 2 * state_.live_bytes + 4 * sizes_.first_segment_bytes();

@@ -16,7 +16,7 @@ namespace kvilt {
 // `Node`: over all shards, or over `one_shard`.
 //
 // A transaction that drains a queue scans again and again behind the keys that it has erased. So a scan records long
-// runs of such keys in the write set, and later scans skip them, as those of an engine do (engine/empty_ranges.hpp).
+// runs of such keys in the write set, and later scans skip them, as an engine's scans do (engine/empty_ranges.hpp).
 template <class Node, class Cursor, bool one_shard>
 class TransactionScan {
 public:

@@ -41,7 +41,7 @@ public:
         if (table_.listed) lost_from_ = table_.listed->key_first;
     }
 
-    // Replaces `records` by those of the next intact blocks, which stay valid until the next call. At the end of the
+    // Fills `records` from the next intact blocks. The records stay valid until the next call. At the end of the
     // file they are empty, and it must not be called again. Adds to `losses` what it had to skip.
     Result<void> next(std::vector<Record>& records, std::vector<SalvageLoss>& losses) {
         records.clear();

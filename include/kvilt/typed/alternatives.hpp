@@ -170,7 +170,7 @@ private:
         return are_versions_of_one_name(a.substr(first_a.size() + 1), b.substr(first_b.size() + 1));
     }
 
-    // Compares the names of fields at any depth. A shape without fields matches those of the same kind.
+    // Compares the names of fields at any depth. A shape without fields matches shapes of the same kind.
     static bool has_all_fields(std::string_view shape, std::string_view of) {
         const std::vector<std::string_view> wanted = fields_of(of);
         if (wanted.empty()) return shape.substr(0, 1) == of.substr(0, 1);
