@@ -32,7 +32,8 @@ Result<Layout> layout_of(const typename S::Options& options) {
     using P = engine::EnginePolicies<typename C::MemTable, typename C::Log, typename C::Table, typename C::Conflict>;
     KVILT_TRY(C::validate(options));
     Layout layout{.formats = detail::engine_options<C, P>(options).formats,
-                  .decompressor = Decompressor::of<compression::None>()};
+                  .decompressor = Decompressor::of<compression::None>(),
+                  .allows_ttl = S::template has<Capability::expires>};
     if constexpr (P::tables) layout.decompressor = Decompressor::of<typename C::Table::Compression>();
     if constexpr (S::template has<Capability::sharded>) {
         const typename C::Partition::Map map(options.partition);
@@ -53,7 +54,6 @@ Result<Layout> layout_of(const typename S::Options& options) {
 ///
 /// The new store opens as an `S` and is durable on return. It has a new identity, so it needs a new directory for its
 /// backups, and subscribers of its change feed must start again. All its shards are below `to`.
-/// One exception: if any record has a TTL but `S` has none, the new store opens only with conflict::Expiring.
 ///
 /// Reads all files once, and holds the WAL of one shard in memory. For a store without SSTables that is all its data.
 /// This is not a ring's repair(), which restores a damaged node from its replicas without loss.
@@ -67,7 +67,8 @@ Result<Layout> layout_of(const typename S::Options& options) {
 /// @retval Errc::not_found `from` holds no files of a store.
 /// @retval Errc::exists `to` is not empty.
 /// @retval Errc::invalid_argument `to` is inside `from`.
-/// @retval Errc::incompatible Another composition or a later version wrote `from`, or it is a backup.
+/// @retval Errc::incompatible Another composition or a later version wrote `from`, it has TTLs and `S` has none, or it
+///         is a backup.
 template <class S>
 [[nodiscard]] Result<SalvageReport> salvage(const std::string& from, const std::string& to,
                                             const typename S::Options& store_options = {},

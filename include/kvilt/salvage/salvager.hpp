@@ -31,6 +31,7 @@ struct Layout {
     std::vector<std::string> shard_directories{}; // none without shards; an empty name stands for "shard-N"
     std::size_t catalogue_shard = 0;              // holds map_catalogue_key
     Decompressor decompressor{};
+    bool allows_ttl = true; // false if the composition is known, and cannot open a store that has TTLs
 };
 
 inline std::string format_of(const engine::Formats& formats, Bytes slot) {
@@ -78,7 +79,6 @@ public:
             KVILT_TRY(copy_shard(original, sharded() ? cluster::shard_directory(to, writers_.size()) : to));
         report_partial_commits();
         KVILT_TRY(write_catalogue(from));
-        expires_ = expires_ && format_of(layout_.formats, "conflict") == "overwrite";
         for (std::size_t shard = 0; shard < writers_.size(); ++shard) {
             engine::Formats formats = layout_.formats;
             if (expires_ && shard == 0) {
@@ -113,6 +113,9 @@ private:
         if (!sharded()) shards.push_back(std::move(root));
         if (std::all_of(shards.begin(), shards.end(), [](const Inventory& one) { return one.empty(); }))
             return failure(Errc::not_found, "salvage", from + " holds no files of a store");
+        for (const Inventory& shard : shards)
+            if (shard.has_clock || engine::has_format(shard.manifest.formats, engine::expiry_format))
+                KVILT_TRY(found_ttl(shard.directory));
         return shards;
     }
 
@@ -135,13 +138,21 @@ private:
         return {};
     }
 
+    // Called for each sign that the original has TTLs. Dropping them would make expired values permanent.
+    Result<void> found_ttl(const std::string& directory) {
+        if (format_of(layout_.formats, "conflict") != "overwrite") return {}; // its stamps are not deadlines
+        if (!layout_.allows_ttl)
+            return failure(Errc::incompatible, "salvage",
+                           directory + " has values with a TTL: salvage it as a store with conflict::Expiring");
+        expires_ = true;
+        return {};
+    }
+
     Result<void> copy_shard(const Inventory& original, const std::string& to) {
         const std::size_t shard = writers_.size();
         if (sharded()) KVILT_TRY(engine::prepare_checkpoint(options_.environment, to));
         ShardWriter& writer = writers_.emplace_back(options_.environment, to, tables_);
         ShardReader reader(*files_, original, layout_.decompressor, !tables_);
-        expires_ =
-            expires_ || original.has_clock || engine::has_format(original.manifest.formats, engine::expiry_format);
         KVILT_TRY(reader.run([&](const Record& record) {
             if (auto observed = catalogue_.observe(record); !observed) return observed;
             if (is_catalogue_record(record)) {
@@ -149,7 +160,8 @@ private:
                 found_catalogue_shard_ = true;
             }
             report_.entries += !collections::is_catalogue_key(record.key);
-            expires_ = expires_ || !record.cell.stamp.empty();
+            if (!expires_ && !record.cell.stamp.empty())
+                if (auto allowed = found_ttl(original.directory); !allowed) return allowed;
             return writer.add(record);
         }));
         for (SalvageLoss& loss : reader.losses) report_.losses.emplace_back(std::move(loss)).shard = shard;

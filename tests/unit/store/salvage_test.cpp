@@ -457,6 +457,23 @@ TEST_CASE("salvage keeps TTLs, and reports a commit over shards of which a part 
     CHECK_FALSE(saved.get("session").value());
 }
 
+TEST_CASE("salvage refuses to write TTLs into a store whose type has none") {
+    using WithoutTtl = Store<memtable::Art<>, log::Mapped, table::None, partition::HashMod>;
+    MemoryWorld world(small_files);
+    Shards store = open<Shards>(world).value();
+    store.put("session", "open", {.expires_in = std::chrono::hours(1)}).value();
+    store.close().value();
+    SUBCASE("the files say so") {}
+    SUBCASE("only the record says so") {
+        for (const auto& [path, bytes] : files_in(world))
+            if (!path.contains("/log-")) world.files().remove(path).value();
+    }
+    const auto report = salvage_store<WithoutTtl>(world);
+    REQUIRE_FALSE(report);
+    CHECK(report.error().code == Errc::incompatible);
+    CHECK(report.error().message().contains("conflict::Expiring"));
+}
+
 TEST_CASE("after salvage, indexes agree with the rows, and no new collection adopts old rows") {
     MemoryWorld world(small_files);
     Tree store = open<Tree>(world).value();
