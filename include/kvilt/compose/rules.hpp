@@ -1,4 +1,5 @@
-// Applies the rules of rules.def: as compile errors, and as a list for programs.
+// Applies the composition rules in rules.def: Rules reports violations as compile-time errors, explain() as values.
+// The rules are an X-macro because static_assert needs a literal message: docs/decisions/0058-hana-lists-the-slots.md
 #pragma once
 
 #include <kvilt/compose/facts.hpp>
@@ -8,7 +9,9 @@
 
 namespace kvilt::compose {
 
-// The base class of Store. For each broken rule the compiler reports the rule's name and its sentence.
+/// Fails to compile, with the rule's diagnostic, for each rule that `Composition` breaks.
+///
+/// Store lists this class as its first base, so that the diagnostic precedes any error from inside the engine.
 template <class Composition>
 struct Rules {
 private:
@@ -16,25 +19,27 @@ private:
     static constexpr const Facts& c = Composition::facts;
 
 public:
-#define KVILT_RULE(name, condition, sentence)                                                                          \
-    static constexpr bool name = condition;                                                                            \
+#define KVILT_RULE(name, applies, requirement, sentence)                                                               \
+    static constexpr bool name = !(applies) || (requirement);                                                          \
     static_assert(name, sentence);
 #include <kvilt/compose/rules.def>
 #undef KVILT_RULE
 };
 
+/// A composition rule. Both strings have static storage duration.
 struct Rule {
-    std::string_view name{};
-    std::string_view sentence{};
+    std::string_view name{};     ///< The identifier in rules.def, such as "evicting_memtable_stands_alone".
+    std::string_view sentence{}; ///< The diagnostic, which states the problem and how to fix it.
 };
 
-#define KVILT_RULE(name, condition, sentence) +1
+#define KVILT_RULE(...) +1
+/// The number of composition rules.
 inline constexpr std::size_t rule_count = std::size_t{}
 #include <kvilt/compose/rules.def>
 ;
 #undef KVILT_RULE
 
-// The rules that a composition breaks, in the order of rules.def.
+/// The rules that a composition breaks, in the order of rules.def.
 class BrokenRules {
 public:
     constexpr std::size_t size() const noexcept { return count_; }
@@ -43,6 +48,7 @@ public:
     constexpr const Rule* end() const noexcept { return rules_.data() + count_; }
     constexpr const Rule& operator[](std::size_t index) const noexcept { return rules_[index]; }
 
+    /// Returns whether the rule called `name` is broken.
     constexpr bool has(std::string_view name) const noexcept {
         for (const Rule& rule : *this)
             if (rule.name == name) return true;
@@ -56,17 +62,22 @@ private:
     std::size_t count_ = 0;
 };
 
+/// Returns the rules that a composition with the facts `c` breaks. The result is empty for a valid composition.
 constexpr BrokenRules explain(const Facts& c) noexcept {
     using enum Capability;
     BrokenRules broken;
-#define KVILT_RULE(name, condition, sentence)                                                                          \
-    if (!condition) broken.add({#name, sentence});
+#define KVILT_RULE(name, applies, requirement, sentence)                                                               \
+    if ((applies) && !(requirement)) broken.add({#name, sentence});
 #include <kvilt/compose/rules.def>
 #undef KVILT_RULE
     return broken;
 }
 
-// Takes any policies in any order: explain<memtable::Cache<>, log::Mapped>()[0].sentence.
+/// Returns the rules that `Policies` break, without causing a compile-time error.
+///
+/// The policies may be listed in any order. An omitted slot contributes nothing; it does not get the default of Store.
+///
+///     explain<memtable::Cache<>, log::Mapped>()[0].sentence
 template <Policy... Policies>
 constexpr BrokenRules explain() noexcept {
     return explain((Facts{} | ... | facts_of<Policies>()));
