@@ -68,7 +68,7 @@ public:
     using PutResult = typename Chosen::Put;    // Result<void>, or Result<WriteSummary> with replication
     using ScanOptions = typename Chosen::Scan; // RingReadOptions with replication, else no options
     static constexpr Capabilities provides = Composition::provides;
-    static constexpr auto policies = Composition::policies;
+    static constexpr decltype(Composition::policies) policies{}; // with `auto`, clang would instantiate it eagerly
     template <Capability one>
     static constexpr bool has = provides.has(one);
 

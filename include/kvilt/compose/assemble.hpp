@@ -1,4 +1,4 @@
-// Sorts policies, given in any order, into their slots, and fills the other slots with defaults.
+// Builds a store type from policies given in any order, with defaults for the remaining slots.
 #pragma once
 
 #include <kvilt/core/policy.hpp>
@@ -9,7 +9,7 @@ namespace kvilt::compose {
 
 namespace detail {
 
-// Simple recursion that ends at the first match: compiles several times faster than a search in a Hana tuple.
+// Plain recursion compiles faster than hana::find_if: docs/decisions/0058-hana-lists-the-slots.md
 template <Slot slot, class Default, class... Ps>
 struct Pick {
     using type = Default;
@@ -18,37 +18,31 @@ template <Slot slot, class Default, class P, class... Ps>
 struct Pick<slot, Default, P, Ps...>
     : std::conditional_t<P::slot == slot, std::type_identity<P>, Pick<slot, Default, Ps...>> {};
 
-template <Policy... Ps>
-constexpr bool has_duplicate_slot() noexcept {
-    unsigned seen = 0;
-    bool two = false;
-    [[maybe_unused]] const auto look = [&](Slot slot) {
-        const unsigned bit = 1U << static_cast<unsigned>(slot);
-        two = two || (seen & bit) != 0;
-        seen |= bit;
-    };
-    (look(Ps::slot), ...);
-    return two;
-}
+template <Slot slot, Policy... Ps>
+inline constexpr int policies_in_slot = (0 + ... + (Ps::slot == slot ? 1 : 0));
 
 } // namespace detail
 
-// The policy among Ps that fills this slot, or Default.
+/// The first policy in `Ps` that belongs to `slot`, or `Default` if there is none.
 template <Slot slot, class Default, Policy... Ps>
 using pick = typename detail::Pick<slot, Default, Ps...>::type;
 
+/// The default policies for Slots. The list must contain one policy for each of the six slots.
 template <Policy... Ps>
 struct Defaults {};
 
 template <class Defaults, Policy... Ps>
 struct Slots;
 
-// The six slots, filled with Ps and otherwise with the defaults Ds, which must fill all six:
-//   using Chosen = Slots<Defaults<memtable::Art<>, log::None, ...>, log::Mapped, memtable::Hash<>>;
-//   Chosen::Log is log::Mapped, Chosen::Table is the default.
+/// Assigns each policy in `Ps` to its slot, and fills the remaining slots from the defaults `Ds`.
+///
+/// Two policies for the same slot are a compile-time error.
+///
+///     using Chosen = Slots<Defaults<memtable::Art<>, log::None, ...>, log::Mapped, memtable::Hash<>>;
+///     // Chosen::Log is log::Mapped; Chosen::Table is the default.
 template <Policy... Ds, Policy... Ps>
 struct Slots<Defaults<Ds...>, Ps...> {
-    static constexpr bool one_policy_for_each_slot = !detail::has_duplicate_slot<Ps...>();
+    static constexpr bool one_policy_for_each_slot = ((detail::policies_in_slot<Ps::slot, Ps...> == 1) && ...);
     static_assert(one_policy_for_each_slot,
                   "kvilt: two policies were given for one slot. Each policy names its slot (P::slot); leave one out.");
 
@@ -63,8 +57,8 @@ struct Slots<Defaults<Ds...>, Ps...> {
     using Conflict = at<Slot::conflict>;
 };
 
-// What assemble<Ps...> is: <kvilt/store.hpp> defines it for policies, <kvilt/remote/store.hpp> for an engine on other
-// machines.
+/// Computes the type behind kvilt::assemble. <kvilt/store.hpp> specializes it for policies, and
+/// <kvilt/remote/store.hpp> for remote engines.
 template <class... Ps>
 struct Assembled;
 
@@ -72,8 +66,9 @@ struct Assembled;
 
 namespace kvilt {
 
-// The store made of these policies, which may be in any order. A slot without a policy gets the default of Store.
-// Or a store on other machines, which has one engine in the place of all policies: assemble<remote::Etcd>.
+/// The Store made of `Policies`, which may be listed in any order. Omitted slots get the defaults of Store.
+///
+/// A single remote engine in place of the policies selects a remote store: `assemble<remote::Etcd>`.
 template <class... Policies>
 using assemble = typename compose::Assembled<Policies...>::type;
 

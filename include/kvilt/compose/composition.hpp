@@ -1,4 +1,4 @@
-// A composition: six policies as one type, with their capabilities, their options, and a list of them for Hana.
+// Combines six policies into one type with their joint capabilities and options.
 // docs/compose.md
 #pragma once
 
@@ -18,10 +18,24 @@
 
 namespace kvilt::compose {
 
-// A slot as a value whose type names it, for Hana.
+/// A slot as a Boost.Hana constant, for comparison with the keys of Composition::policies.
 template <Slot S>
 inline constexpr auto slot_c = boost::hana::integral_c<Slot, S>;
 
+namespace detail {
+
+// Spelling out the type lets the compiler skip the tuple in programs that never use it. Clang instantiates the
+// initializer of an `auto` member together with its class.
+template <class... Ps>
+using PoliciesBySlot =
+    boost::hana::tuple<boost::hana::pair<boost::hana::integral_constant<Slot, Ps::slot>, boost::hana::type<Ps>>...>;
+
+} // namespace detail
+
+/// One policy for each slot. A Store exposes its composition as `Store::Composition`.
+///
+/// Each policy must satisfy the concept of its slot. Whether the policies are compatible with each other is checked
+/// separately, by `compose::Rules`.
 template <MemTablePolicy M, LogPolicy L, TablePolicy T, PartitionPolicy P, ReplicationPolicy R, ConflictPolicy C>
 struct Composition {
     using MemTable = M;
@@ -32,48 +46,60 @@ struct Composition {
     using Conflict = C;
     using Threads = typename M::Threads;
 
+    /// The combined properties of the six policies, which are the input of the composition rules.
     static constexpr Facts facts =
         facts_of<M>() | facts_of<L>() | facts_of<T>() | facts_of<P>() | facts_of<R>() | facts_of<C>();
+    /// Every capability that at least one of the policies provides.
     static constexpr Capabilities provides = facts.provides;
 
+    /// Whether the composition provides the capability `one`.
     template <Capability one>
     static constexpr bool has = provides.has(one);
 
-    // Pairs of a slot and a hana::type.
-    static constexpr auto policies =
-        boost::hana::make_tuple(boost::hana::make_pair(slot_c<Slot::memtable>, boost::hana::type_c<M>),
-                                boost::hana::make_pair(slot_c<Slot::log>, boost::hana::type_c<L>),
-                                boost::hana::make_pair(slot_c<Slot::table>, boost::hana::type_c<T>),
-                                boost::hana::make_pair(slot_c<Slot::partition>, boost::hana::type_c<P>),
-                                boost::hana::make_pair(slot_c<Slot::replication>, boost::hana::type_c<R>),
-                                boost::hana::make_pair(slot_c<Slot::conflict>, boost::hana::type_c<C>));
+    /// The policies in slot order, as a Boost.Hana tuple of pairs of a `slot_c` and a `hana::type_c`.
+    static constexpr detail::PoliciesBySlot<M, L, T, P, R, C> policies{};
 
-    // Whether each write must be synced: linearizable replicas may not lose what they have acknowledged, even by power
-    // loss.
+    /// Whether every write must be synced. A linearizable replica must not lose an acknowledged write, even in a power
+    /// failure, unless the user has opted out with `unsafe::volatile_replicas`.
     static constexpr bool must_sync = facts.has(Capability::replicated) && facts.has(Capability::linearizable) &&
                                       facts.has(Capability::syncs) && !facts.has(Capability::volatile_replicas);
 
+    /// Returns the default options of the log, with `sync` set to `Sync::every_write` if `must_sync` is true.
     static constexpr typename L::Options log_options() {
         typename L::Options options{};
         if constexpr (must_sync) options.sync = Sync::every_write;
         return options;
     }
 
+    /// The options of a store: one member for each slot, followed by the store-wide settings.
+    ///
+    /// Every member has a default, so designated initializers need to name only the changes:
+    /// `{.log = {.sync = Sync::every_write}, .create = false}`.
     struct Options {
         typename M::Options memtable{};
-        typename L::Options log = log_options(); // must_sync sets .sync to Sync::every_write
+        typename L::Options log = log_options();
         typename T::Options table{};
         typename P::Options partition{};
         typename R::Options replication{};
         typename C::Options conflict{};
-        std::size_t memory_bytes_max = 0; // a memory limit for the whole store; 0: each part has its own
-        [[no_unique_address]] typename EventHookOf<M>::type on_event{}; // of a store with a monitor
-        bool read_only = false;         // open() fails while a writer has the store open
-        bool create = true;             // create the store if it does not exist; never with read_only
-        std::uint64_t lock_wait_us = 0; // how long open() waits for another store to release the directory
+        /// The memory budget of the whole store, in bytes. With 0, only the limits of the individual policies apply.
+        std::size_t memory_bytes_max = 0;
+        /// The event hook. Setting it is a compile-time error unless the store is `Monitored`.
+        [[no_unique_address]] typename EventHookOf<M>::type on_event{};
+        /// Opens the store for reading only. open() fails while a writer has the store open.
+        bool read_only = false;
+        /// Creates the store if it does not exist. Ignored if `read_only` is set.
+        bool create = true;
+        /// How long open() waits for another store to release the directory lock, in microseconds. With 0, open()
+        /// fails immediately.
+        std::uint64_t lock_wait_us = 0;
     };
 
-    // Checks the options of each policy, then what depends on several of them.
+    /// Validates the options of each policy in slot order, then the constraints that span several policies.
+    ///
+    /// Every store calls this function when it is opened.
+    ///
+    /// @retval Errc::invalid_option The message describes the first invalid option.
     static Result<void> validate(const Options& options) {
         KVILT_TRY(M::validate(options.memtable));
         KVILT_TRY(L::validate(options.log));

@@ -1,4 +1,4 @@
-// Describes a composition as text.
+// Formats a composition as a table of slots, policies and capabilities.
 #pragma once
 
 #include <kvilt/core/policy.hpp>
@@ -13,7 +13,7 @@
 
 namespace kvilt::compose {
 
-// Returns for example "ordered_keys, versions", or "-" if there are none.
+/// Returns the names of the capabilities in `set`, such as "ordered_keys, versions", or "-" if the set is empty.
 inline std::string to_string(Capabilities set) {
     std::string text;
     for (unsigned i = 0; i < static_cast<unsigned>(Capability::count_); ++i) {
@@ -25,8 +25,9 @@ inline std::string to_string(Capabilities set) {
     return text.empty() ? "-" : text;
 }
 
-// Returns a line for each slot and one for all together, for a Composition or a Store:
-//   memtable     memtable::Art        ordered_keys, versions
+/// Describes `S`, a Composition or a Store, with one line per slot and a final line for the combined capabilities.
+///
+///     memtable     memtable::Art                     ordered_keys, versions
 template <class S>
 std::string describe() {
     std::string text;

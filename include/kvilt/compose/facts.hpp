@@ -1,4 +1,4 @@
-// The facts about a policy or a composition that the rules check.
+// The input of the composition rules: the properties of a policy or a composition, as a constexpr value.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -9,15 +9,18 @@
 
 namespace kvilt::compose {
 
-// A value and not a type, so that tests can check the rules for thousands of compositions without a template for each.
+/// The properties of one policy, or of several policies combined with `|`.
+///
+/// Because this is a value rather than a type, explain() can check thousands of combinations without instantiating a
+/// template for each. A default-constructed value is the identity of `|`.
 struct Facts {
     Capabilities provides{};
-    Capabilities needs{};
-    std::size_t copies = 1;
-    std::size_t stamp_bytes = 0;
-    std::size_t reads = 1;      // replicas that a read asks
-    std::size_t writes = 1;     // replicas that a write needs
-    bool needs_present = false; // a write must see the present cell
+    Capabilities needs{};        ///< Capabilities that some policy of the composition must provide.
+    std::size_t copies = 1;      ///< The replication factor, N.
+    std::size_t stamp_bytes = 0; ///< Minimum size of the conflict policy's version stamp; 0 if it has none.
+    std::size_t reads = 1;       ///< The read quorum, R.
+    std::size_t writes = 1;      ///< The write quorum, W.
+    bool needs_present = false;  ///< Whether a write must read the replica's current value first.
 
     constexpr bool has(Capability one) const noexcept { return provides.has(one); }
 
@@ -29,6 +32,7 @@ struct Facts {
     }
 };
 
+/// Returns the facts that policy `P` contributes to a composition.
 template <Policy P>
 constexpr Facts facts_of() noexcept {
     Facts facts{.provides = P::provides, .needs = P::needs};
@@ -37,12 +41,14 @@ constexpr Facts facts_of() noexcept {
     }
     if constexpr (P::slot == Slot::replication) {
         facts.copies = P::copies;
+        // Only quorum policies declare R and W. A policy that claims to be linearizable without them and without a
+        // leader keeps R = W = 1, so the rule linearizable_quorums_intersect rejects it.
         if constexpr (requires { P::reads; }) facts.reads = P::reads;
         if constexpr (requires { P::writes; }) facts.writes = P::writes;
     }
     if constexpr (P::slot == Slot::conflict) {
         facts.stamp_bytes = P::stamp_bytes;
-        if constexpr (requires { P::needs_present; }) facts.needs_present = P::needs_present;
+        if constexpr (P::stamp_bytes > 0) facts.needs_present = P::needs_present;
     }
     return facts;
 }

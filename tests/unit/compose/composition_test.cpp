@@ -4,7 +4,6 @@
 #include <kvilt/compose/rules.hpp>
 #include <kvilt/replication/quorum.hpp>
 
-#include <boost/hana/length.hpp>
 #include <doctest/doctest.h>
 
 #include "minimal_policies.hpp"
@@ -107,8 +106,20 @@ TEST_CASE("assemble puts policies into their slots in any order, with defaults f
     static_assert(std::is_same_v<compose::Slots<Standard>::Conflict, conflict::Overwrite>);
 }
 
+TEST_CASE("policies is a Hana tuple that pairs each slot with its policy") {
+    namespace hana = boost::hana;
+    using compose::slot_c;
+    constexpr auto expected =
+        hana::make_tuple(hana::make_pair(slot_c<Slot::memtable>, hana::type_c<minimal::Ordered>),
+                         hana::make_pair(slot_c<Slot::log>, hana::type_c<minimal::DurableLog>),
+                         hana::make_pair(slot_c<Slot::table>, hana::type_c<table::None>),
+                         hana::make_pair(slot_c<Slot::partition>, hana::type_c<partition::Single>),
+                         hana::make_pair(slot_c<Slot::replication>, hana::type_c<replication::None>),
+                         hana::make_pair(slot_c<Slot::conflict>, hana::type_c<conflict::Overwrite>));
+    static_assert(std::is_same_v<decltype(Plain::policies), decltype(expected)>);
+}
+
 TEST_CASE("describe lists slots, policies and capabilities") {
-    static_assert(decltype(boost::hana::length(Plain::policies))::value == 6);
     const std::string text = compose::describe<Plain>();
     INFO(text);
     CHECK(text.starts_with("memtable     minimal::MemTable"));
