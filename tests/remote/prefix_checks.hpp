@@ -42,6 +42,10 @@ public:
         check_new_stores("shop", "shop2");
         check_new_stores("cart2", "cart");
         check_new_stores("bank2/", "bank");
+        check_new_stores("mall", "mall#");
+        check_new_stores("park", "park#kvilt");
+        check_new_stores("yard", "yard\xff");
+        check_plain_store_within_terminator();
         check_store_of_0_6();
         CHECK(Store::open({.endpoints = endpoints_, .prefix = "shop#kvilt:keys/"}).error() == Errc::invalid_option);
     }
@@ -60,6 +64,20 @@ private:
         }
         CHECK(keys_of(first) == Keys{"x", "2x", "2/x"});
         CHECK(keys_of(second) == Keys{"x", "2x", "2/x"});
+    }
+
+    void check_plain_store_within_terminator() const {
+        Store shorter = open("hall");
+        shorter.put("a", "1").value();
+        open("").put("hall#b", "2").value(); // as kvilt 0.6.0 wrote it
+        Store plain = open("hall#");
+        CHECK(keys_of(plain) == Keys{"b"});
+        CHECK(plain.put("kvilt:keys/a", "3").error() == Errc::invalid_argument);
+        if constexpr (Store::template has<Capability::ordered_keys>) {
+            plain.erase_range(all()).value();
+            CHECK(keys_of(plain).empty());
+        }
+        CHECK(shorter.get("a").value() == "1");
     }
 
     // kvilt 0.6.0 wrote the prefix and the key, and no layout record.

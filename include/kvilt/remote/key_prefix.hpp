@@ -34,13 +34,23 @@ inline constexpr Bytes terminated_layout("terminated");
 /// The bytes that precede every key of a store on the server.
 struct KeyPrefix {
     std::string bytes{};
-    bool shared = false; ///< Names that start with `bytes` may belong to stores with longer prefixes.
+    bool shared = false; ///< Names that start with `bytes` may belong to stores with other prefixes.
 
     /// Returns false for layout records and for keys of terminated stores. `key` is a name without `bytes`.
     bool owns(Bytes key) const noexcept {
         if (!shared) return key != layout_key;
         if (is_row_key(key)) return key != layout_key;
-        return key.find(reserved_word) == Bytes::npos && !key.ends_with(layout_key);
+        return key.find(reserved_word) == Bytes::npos && !key.ends_with(layout_key) &&
+               completed_bytes(prefix_terminator, key) == 0 && completed_bytes(layout_key, key) == 0;
+    }
+
+    /// If `word` begins within `bytes` and ends within `key`, returns how many of its bytes are in `key`; otherwise 0.
+    /// For example, the store "shop#" finds the key "x" of the terminated store "shop" as "kvilt:keys/x".
+    std::size_t completed_bytes(Bytes word, Bytes key) const noexcept {
+        for (std::size_t split = 1; split < word.size(); ++split)
+            if (key.starts_with(word.substr(split)) && Bytes(bytes).ends_with(word.substr(0, split)))
+                return word.size() - split;
+        return 0;
     }
 
     /// @retval Errc::invalid_argument The key would have a name that is reserved for another store.
@@ -48,7 +58,8 @@ struct KeyPrefix {
         if (!shared || owns(key)) [[likely]]
             return {};
         return failure(Errc::invalid_argument, "use key",
-                       "keys that contain \"#kvilt:\" belong to stores with longer prefixes: use another key");
+                       "the prefix and this key form a name with \"#kvilt:\", which belongs to another store: use "
+                       "another key");
     }
 };
 
@@ -84,7 +95,7 @@ public:
             return KeyPrefix{prefix, automatic && !prefix.empty()};
         };
         if (automatic && !prefix.empty() && !prefix.ends_with('/') && !prefix.ends_with(':')) {
-            KVILT_TRY_ASSIGN(layout, find_or_record());
+            KVILT_TRY_ASSIGN(layout, find_or_record(prefix));
             if (layout == plain_layout || layout == terminated_layout) return result(layout);
             return failure(Errc::incompatible, "open store",
                            "the store has a key layout that this version of kvilt does not know: use a newer version");
@@ -97,11 +108,11 @@ public:
     }
 
 private:
-    Result<std::string> find_or_record() {
+    Result<std::string> find_or_record(const std::string& prefix) {
         for (;;) {
             KVILT_TRY_ASSIGN(recorded, read(layout_key));
             if (recorded) return std::move(*recorded);
-            const Result<Bytes> detected = detect();
+            const Result<Bytes> detected = detect(prefix);
             if (!detected)
                 return failure(detected.error().code, "open store",
                                "cannot list the keys to detect their layout, so set .key_layout: " +
@@ -120,8 +131,8 @@ private:
     }
 
     // A store is plain if some name under its prefix cannot be attributed to another store.
-    Result<Bytes> detect() {
-        const KeyPrefix plain{{}, true};
+    Result<Bytes> detect(const std::string& prefix) {
+        const KeyPrefix plain{prefix, true};
         bool terminated = false; // its layout record was evicted
         bool has_candidates = false;
         std::set<std::string, std::less<>> nested;

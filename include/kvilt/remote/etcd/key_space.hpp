@@ -290,6 +290,9 @@ private:
 
     // Returns the range around a name that belongs to another store, or that is our layout record.
     Result<Range> keys_to_skip(Bytes key) const {
+        for (const Bytes word : {prefix_terminator, layout_key}) // of a store with a shorter prefix
+            if (const std::size_t bytes = prefix_.completed_bytes(word, key); bytes != 0)
+                return kvilt::prefix(key.substr(0, bytes));
         if (const std::size_t at = key.find(reserved_word); at != Bytes::npos)
             return kvilt::prefix(key.substr(0, at + reserved_word.size()));
         const Range only_this = between(key, key);
