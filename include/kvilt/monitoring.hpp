@@ -44,6 +44,9 @@ struct MonitoredNodeOf<P, Node> {
 // before open() has returned, such as `opened`. While it runs, that thread does nothing else; a slow hook loses events
 // (Metrics::lost_events). It must not close or destroy the store. For the events that close() delivers,
 // its calls of the store fail with Errc::closed. What it throws is ignored.
+//
+// During a transaction of any monitored store, the thread's events wait until the attempt ends. They are dropped if
+// their store is closed before. Until then, do not hand a store with threads::One to another thread.
 template <class S, class Hook = NoHook>
 using Monitored = typename detail::MonitoredStore<S, Hook>::type;
 

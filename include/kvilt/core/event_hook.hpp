@@ -1,6 +1,9 @@
 // The option .on_event, which only a store with a monitor has: see <kvilt/monitoring.hpp>.
 #pragma once
 
+#include <kvilt/core/exceptions.hpp>
+
+#include <memory>
 #include <type_traits>
 #include <utility>
 
@@ -43,27 +46,38 @@ public:
 
     static void begin() noexcept { ++depth_; }
     static void end() noexcept {
-        if (--depth_ == 0 && monitor_ != nullptr) deliver_(std::exchange(monitor_, nullptr));
+        if (--depth_ == 0 && first_ != nullptr) deliver_all();
     }
 
-    // Returns whether the delivery must wait. Only the last monitor is remembered; the events of another one stay
-    // queued until its next delivery.
-    static bool defers(void* monitor, Deliver deliver) noexcept {
-        if (depth_ == 0) return false;
-        monitor_ = monitor;
-        deliver_ = deliver;
-        return true;
-    }
+    static bool is_active() noexcept { return depth_ != 0; }
 
-    // For a monitor that is about to be destroyed.
-    static void forget(const void* monitor) noexcept {
-        if (monitor_ == monitor) monitor_ = nullptr;
+    // Calls deliver(monitor) when the last deferral ends, if the monitor still exists: another thread may close its
+    // store before. Without memory for that, the events stay queued until the monitor's next delivery.
+    static void defer(const std::weak_ptr<void>& monitor, Deliver deliver) noexcept {
+        Deferred** last = &first_;
+        for (; *last != nullptr; last = &(*last)->next)
+            if (!(*last)->monitor.owner_before(monitor) && !monitor.owner_before((*last)->monitor)) return;
+        KVILT_TRY_BLOCK { *last = new Deferred{monitor, deliver}; }
+        KVILT_CATCH(const std::bad_alloc&) {}
     }
 
 private:
+    struct Deferred {
+        std::weak_ptr<void> monitor;
+        Deliver deliver;
+        Deferred* next = nullptr;
+    };
+
+    // A hook may begin and end deferrals, so the list is consistent during each call.
+    [[gnu::cold, gnu::noinline]] static void deliver_all() noexcept {
+        while (first_ != nullptr) {
+            const std::unique_ptr<Deferred> one(std::exchange(first_, first_->next));
+            if (const std::shared_ptr<void> monitor = one->monitor.lock()) one->deliver(monitor.get());
+        }
+    }
+
     static inline constinit thread_local unsigned depth_ = 0;
-    static inline constinit thread_local void* monitor_ = nullptr;
-    static inline constinit thread_local Deliver deliver_ = nullptr;
+    static inline constinit thread_local Deferred* first_ = nullptr; // owns the list: see PerThread on destructors
 };
 
 // The type of every mutex whose holder calls a store's node, which is where hooks are called.

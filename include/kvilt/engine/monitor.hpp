@@ -23,7 +23,7 @@ namespace kvilt::engine {
 
 // All shards of a store share one. Thread-safe under threads::Many.
 template <ThreadsTag Threads, class Hook>
-class Monitor {
+class Monitor : public std::enable_shared_from_this<Monitor<Threads, Hook>> {
     using Count = typename Threads::template Atomic<std::uint64_t>;
 
 public:
@@ -31,7 +31,6 @@ public:
     using Mutex = typename Threads::Mutex;
 
     explicit Monitor(Hook hook) : hook_(std::move(hook)) {}
-    ~Monitor() { kvilt::detail::HookDeferral::forget(this); }
 
     // For a store on disk, before anything is measured.
     void use(const Clock* clock) noexcept { clock_ = clock; }
@@ -85,7 +84,8 @@ public:
     void deliver() noexcept {
         if constexpr (has_hook) {
             constexpr auto later = [](void* self) noexcept { static_cast<Monitor*>(self)->deliver(); };
-            if (kvilt::detail::HookDeferral::defers(this, later)) return;
+            using kvilt::detail::HookDeferral;
+            if (HookDeferral::is_active()) return HookDeferral::defer(this->weak_from_this(), later);
             std::vector<Event> events;
             for (std::unique_lock lock(mutex_); !delivering_ && !stopped_ && !waiting_.empty();) {
                 delivering_ = true;

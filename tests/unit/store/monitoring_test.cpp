@@ -442,3 +442,20 @@ TEST_CASE_TEMPLATE("the hook may open maps while the program opens maps or runs 
     CHECK(noted == events);
     store = nullptr;
 }
+
+TEST_CASE("the events of other stores wait for the end of a transaction, during which any thread may close them") {
+    Watched<WatchedTree> outer;
+    Watched<WatchedTree> first;
+    Watched<WatchedTree> second;
+    Watched<WatchedTree> closed;
+    CHECK(transact(*outer.store, [&](auto&) {
+        for (Watched<WatchedTree>* const one : {&first, &second, &closed}) {
+            one->store->put("key", value).value();
+            one->store->flush().value();
+            CHECK(one->of(EventKind::flush).empty());
+        }
+        std::thread([&] { closed.store.reset(); }).join();
+    }));
+    CHECK(first.of(EventKind::flush).size() == 1);
+    CHECK(second.of(EventKind::flush).size() == 1);
+}
