@@ -57,7 +57,7 @@ struct CatalogueIndex {
 // The value of an indexed field in rows that lack it. All programs must agree on it, whatever their initializers say.
 struct CatalogueDefault {
     std::uint32_t migration = 0;
-    std::string field{};
+    std::string field{}; // its name, or its path if it is within an indexed field: see NestedField
     std::string shape{};
     std::string value{};
     bool pending = false; // added by the upgrade in progress

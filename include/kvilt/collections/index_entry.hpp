@@ -37,8 +37,9 @@ struct IndexEntry {
 inline bool append_indexed_field(std::string& key, const Definition& table, const std::vector<Field>& fields,
                                  const typed::ShapePart& member) {
     const Field* const field = find_field(fields, member.name);
-    const auto value = field != nullptr ? translate_field(field->part->text, field->value, member.text)
-                                        : pinned_default(table.entry, table.entry.stage().first, member);
+    const auto value = field != nullptr
+                           ? translate_field(field->part->text, field->value, member.text)
+                           : pinned_default(table.entry, table.entry.stage().first, member.name, member.text);
     if (!value) return false;
     coding::Reader from(*value);
     return ValueWalker(from, &key).walk(member) && from.done();

@@ -190,15 +190,22 @@ private:
             index.number = derive_number(entry, (index.unique ? "unique " : "index ") + index.members);
             entry.indexes.push_back(index);
             target.indexes.push_back(index);
-            const auto row = typed::ShapeTree::parse(program_->type.text);
-            if (!row || !program_->type.text.starts_with('{')) continue; // a row with a codec has no stored fields
-            const auto indexed = field_paths(index.members);
-            const std::vector<typed::ShapePart>& fields = row->root().type->parts;
-            for (std::size_t n = 0; n < fields.size(); ++n)
-                if (indexed.contains("." + std::string(fields[n].name)) &&
-                    !pinned_default(entry, program_->migration, fields[n]))
-                    entry.defaults.push_back({program_->migration, std::string(fields[n].name),
-                                              std::string(fields[n].text), program_->type.defaults[0][n], true});
+            pin_defaults(entry, index);
+        }
+    }
+
+    // Also pins the fields within an indexed field: a row may have the struct, but lack a field that it gained later.
+    void pin_defaults(CatalogueEntry& entry, const CatalogueIndex& index) const {
+        const auto row = typed::ShapeTree::parse(program_->type.text);
+        const auto members = typed::ShapeTree::parse(index.members);
+        if (!row || !members || !program_->type.text.starts_with('{')) return; // a codec stores no fields
+        const std::vector<NestedField> indexed = nested_fields(*members);
+        for (const NestedField& field : nested_fields(*row)) {
+            const auto is_it = [&](const NestedField& one) { return one.path == field.path; };
+            if (std::any_of(indexed.begin(), indexed.end(), is_it) &&
+                !pinned_default(entry, program_->migration, field.path, field.shape))
+                entry.defaults.push_back({program_->migration, field.path, std::string(field.shape),
+                                          program_->type.defaults[field.owner][field.position], true});
         }
     }
 

@@ -47,6 +47,35 @@ inline std::set<std::string> field_paths(std::string_view shape) {
     return paths;
 }
 
+// A field of a struct at any depth of a shape.
+struct NestedField {
+    std::string path;       // "address.street"; "pair.1.street" in a type that has several unnamed parts
+    std::string_view shape; // points into the ShapeTree
+    std::size_t owner;      // its initializer is ShapeWithDefaults::defaults[owner][position]
+    std::size_t position;
+};
+
+// `structs` counts the structs that begin before `part`.
+inline void add_nested_fields(std::vector<NestedField>& to, const typed::ShapePart& part, const std::string& prefix,
+                              std::size_t& structs) {
+    if (part.text.starts_with('^')) return;
+    const std::vector<typed::ShapePart>& parts = part.type->parts;
+    const bool is_struct = part.type->kind == typed::ShapeNode::Kind::structure;
+    const std::size_t owner = is_struct ? structs++ : 0;
+    for (std::size_t n = 0; n < parts.size(); ++n) {
+        const std::string path = prefix + (is_struct ? std::string(parts[n].name) : std::to_string(n));
+        if (is_struct) to.push_back({path, parts[n].text, owner, n});
+        add_nested_fields(to, parts[n], is_struct || parts.size() > 1 ? path + '.' : prefix, structs);
+    }
+}
+
+inline std::vector<NestedField> nested_fields(const typed::ShapeTree& tree) {
+    std::vector<NestedField> fields;
+    std::size_t structs = 0;
+    add_nested_fields(fields, tree.root(), "", structs);
+    return fields;
+}
+
 // Returns the encoded value of a field as another type. Fails for differing types with structs in them, because the
 // result could depend on initializers that only another program knows.
 inline std::optional<std::string> translate_field(std::string_view from, Bytes value, std::string_view to) {

@@ -62,12 +62,13 @@ inline std::uint32_t tag_of(std::string_view shape, std::uint32_t migration = 0)
 // Requires that `row` has a tag.
 inline void set_tag(std::string& row, std::uint32_t tag) noexcept { coding::store(row.data(), tag); }
 
-// The value that the catalogue prescribes for a field in rows that lack it, encoded as `field`'s type.
+// The value that the catalogue prescribes for a field in rows that lack it, encoded as `shape`. `path` is a
+// NestedField::path.
 inline std::optional<std::string> pinned_default(const CatalogueEntry& entry, std::uint32_t migration,
-                                                 const typed::ShapePart& field) {
+                                                 std::string_view path, std::string_view shape) {
     for (const CatalogueDefault& one : entry.defaults)
-        if (one.migration == migration && one.field == field.name)
-            if (auto value = translate_field(one.shape, one.value, field.text)) return value;
+        if (one.migration == migration && one.field == path)
+            if (auto value = translate_field(one.shape, one.value, shape)) return value;
     return std::nullopt;
 }
 
@@ -314,10 +315,10 @@ private:
     std::vector<std::vector<std::string>> defaults_for(const typed::ShapeWithDefaults& type,
                                                        const typed::ShapeTree& tree, std::uint32_t migration) const {
         std::vector<std::vector<std::string>> defaults = type.defaults;
-        if (!type.text.starts_with('{')) return defaults;
-        const std::vector<typed::ShapePart>& fields = tree.root().type->parts;
-        for (std::size_t n = 0; n < fields.size(); ++n)
-            if (auto pinned = pinned_default(entry_, migration, fields[n])) defaults[0][n] = std::move(*pinned);
+        if (entry_.defaults.empty() || !type.text.starts_with('{')) return defaults;
+        for (const NestedField& field : nested_fields(tree))
+            if (auto pinned = pinned_default(entry_, migration, field.path, field.shape))
+                defaults[field.owner][field.position] = std::move(*pinned);
         return defaults;
     }
 

@@ -30,7 +30,27 @@ struct Link {
     std::int32_t hits = 0;
     bool operator==(const Link&) const = default;
 };
+struct Place {
+    std::string city;
+};
+struct Shop {
+    std::int32_t id = 0;
+    Place office;
+    std::vector<Place> places;
+};
 } // namespace first
+
+template <int initializer>
+struct ZipPlace {
+    std::string city;
+    std::int32_t zip = initializer;
+};
+template <int initializer>
+struct ZipShop {
+    std::int32_t id = 0;
+    ZipPlace<initializer> office;
+    std::vector<ZipPlace<initializer>> places;
+};
 
 namespace second { // a member more, and one less
 struct Link {
@@ -419,6 +439,21 @@ TEST_CASE("indexes fit rows of all generations") {
     const auto loud = LoudOrders::open(store, "orders", shout).value();
     CHECK(loud.by<&Loud::status>("paid!").page().value().rows.size() == 2);
     CHECK(loud.verify().value() == 4);
+}
+
+TEST_CASE("an index on a struct stays correct when the initializer of a field in that struct changes") {
+    using Plain = Table<first::Shop, PrimaryKey<&first::Shop::id>>;
+    using Zip1 = Table<ZipShop<1>, PrimaryKey<&ZipShop<1>::id>, Index<&ZipShop<1>::places>>;
+    using Zip2 = Table<ZipShop<2>, PrimaryKey<&ZipShop<2>::id>, Index<&ZipShop<2>::places>>;
+    InMemory store;
+    for (int id : {1, 2}) Plain::open(store, "shops").value().put({id, {"Rome"}, {{"Oslo"}}}).value();
+    Zip1::open(store, "shops").value();
+    auto shops = Zip2::open(store, "shops").value();
+    const ZipShop<2> shop = shops.get(1).value().value();
+    CHECK(shop.places.at(0).zip == 1);
+    CHECK(shop.office.zip == 2); // not indexed
+    shops.erase(1).value();
+    CHECK(shops.verify() == 1U);
 }
 
 TEST_CASE("a transaction reads older rows as the present type") {
