@@ -200,7 +200,13 @@ public:
         return count;
     }
 
-    // Returns the first rows, at most limit() of them, and a token with which a later query continues.
+    /// Returns the first rows, at most limit() of them, and a token with which a later query continues.
+    ///
+    /// Loop over `page().value().rows`, or give the page a name. Before g++ 15 and clang 19, a range-for loop over
+    /// `page()->rows` reads a destroyed vector, because `->` cannot extend the lifetime of the result.
+    ///
+    /// @retval Errc::invalid_argument The limit is 0, or the token of after() is from another query.
+    /// @retval Errc::closed The store was closed.
     [[nodiscard]] OwningResult<Page> page() const {
         if (rows_max_ == 0) return failure(Errc::invalid_argument, "read page", "limit(0) allows no row: allow one");
         KVILT_TRY_ASSIGN(rows, cursor(std::max(rows_max_, rows_max_ + 1))); // the last one shows that there are more

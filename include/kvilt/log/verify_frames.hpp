@@ -32,6 +32,8 @@ namespace kvilt::log::detail {
 
 // Verifies the frame that contains the byte at `inside`, and returns its records. A record does not point to its
 // frame, so this searches backwards for a valid header. The search is as long as the frame, unless that is damaged.
+// If bytes of a value look like a header, checking that false frame may read a link while a writer changes it. The
+// checksum rejects the false frame whatever the link is, but ThreadSanitizer can report the read.
 inline Result<Bytes> verify_frame_around(Bytes segment, std::uint64_t identity, LogPosition inside,
                                          const std::string& path) {
     for (std::uint32_t at = inside.offset & ~7U; at >= FileHeader::bytes; at -= 8) {
