@@ -78,6 +78,9 @@ public:
     // A hint for skipping holes: returns the first offset at or after `offset` where a byte may be non-zero, or at
     // least the file's length if there is none. Returns `offset` if nothing is known.
     virtual std::uint64_t seek_data(std::uint64_t offset) const noexcept { return offset; }
+    /// Whether the file has more than one hard link, so that a write would also change it under another path. Returns
+    /// false if nothing is known.
+    virtual bool has_other_links() const noexcept { return false; }
     virtual Result<std::uint64_t> size() const = 0;
     // Truncates the file, or extends it with zeros, which may take no space on the device.
     virtual Result<void> resize(std::uint64_t bytes) = 0;

@@ -35,15 +35,15 @@ inline int allocate(int descriptor, off_t bytes) noexcept { return ::fallocate(d
 
 #endif
 
-// Whether no directory has this open file any more. Where it can, it asks for nothing but the number of links: after a
+// The number of hard links of an open file; 1 if it is unknown. Where it can, it asks for nothing else: after a
 // question for a file's times, Linux writes the inode too at the next sync, which costs a quarter of a synced put.
-inline bool is_removed(int descriptor) noexcept {
+inline nlink_t link_count(int descriptor) noexcept {
 #if defined(STATX_NLINK)
     struct statx status{};
-    return ::statx(descriptor, "", AT_EMPTY_PATH, STATX_NLINK, &status) == 0 && status.stx_nlink == 0;
+    return ::statx(descriptor, "", AT_EMPTY_PATH, STATX_NLINK, &status) == 0 ? status.stx_nlink : 1;
 #else
     struct stat status{};
-    return ::fstat(descriptor, &status) == 0 && status.st_nlink == 0;
+    return ::fstat(descriptor, &status) == 0 ? status.st_nlink : 1;
 #endif
 }
 

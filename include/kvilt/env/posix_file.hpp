@@ -115,7 +115,7 @@ public:
     // fdatasync also writes the length and the pages changed through shared mappings.
     Result<void> sync() override {
         if (detail::retry_interrupted([&] { return detail::sync_data(fd()); }) == -1) return failed("sync");
-        if (detail::is_removed(fd())) return detail::removed_while_open("sync", path_);
+        if (detail::link_count(fd()) == 0) return detail::removed_while_open("sync", path_);
         return {};
     }
 
@@ -142,6 +142,8 @@ public:
 #endif
         return offset;
     }
+
+    bool has_other_links() const noexcept override { return detail::link_count(fd()) > 1; }
 
     Result<std::uint64_t> size() const override {
         struct stat status{};

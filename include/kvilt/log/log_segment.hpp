@@ -37,6 +37,9 @@ struct LogSegment {
     Result<void> written{};   // after the error of a write or sync, the content of the file is unknown
     bool recyclable = true;   // not if the file was closed or replaced, or if subscribers may still read it
     bool small_pages = false; // see SegmentLog::adapt_to_syncs(); for the writer only
+    // A copy of the store, as `cp -al` makes it, may have a hard link to the file. So the file gets no new frames and
+    // is not recycled, and its mapping is private, because the links between records are addresses in this process.
+    bool shared = false;
 
     SegmentNumber number = 0;                                // 0 if the file has no segment
     typename Threads::template Atomic<std::uint32_t> end{0}; // end of the last frame
@@ -64,7 +67,7 @@ struct LogSegment {
     bool reopen(FileSystem& files) {
         constexpr std::size_t room_min = 256; // less is used up by the first commits
         const std::uint32_t at = end.load(std::memory_order_relaxed);
-        if (capacity - at < room_min) return false;
+        if (shared || capacity - at < room_min) return false;
         if (file == nullptr) file = files.open(path, OpenMode::write).value_or(nullptr);
         if (file == nullptr || !is_zero_from(span(), *file, at)) return false;
         if (!file->reserve(capacity)) return false; // a copy of the file may be sparse

@@ -208,11 +208,12 @@ private:
             add_leftover(segment->path);
             return {};
         }
-        KVILT_TRY(segment->memory.load(*segment->file, segment->capacity, context_.read_only));
+        segment->shared = segment->file->has_other_links();
+        KVILT_TRY(segment->memory.load(*segment->file, segment->capacity, context_.read_only || segment->shared));
         segment->number = header->number;
         segment->header = *header;
         segment->listed = state.find_sealed(header->number) != nullptr;
-        segment->recyclable = !segment->listed;
+        segment->recyclable = !segment->listed && !segment->shared;
         if (segment->listed) segment->file.reset();
         if (header->number == state.reopened.number) segment->rewritten_end = state.reopened.offset;
         add_newer(segments, std::move(segment));

@@ -8,6 +8,7 @@
 
 #include "../../from_environment.hpp"
 #include "../env/temporary_directory.hpp"
+#include <filesystem>
 #include <fstream>
 #include <sys/resource.h>
 
@@ -302,4 +303,34 @@ TEST_CASE_TEMPLATE("a small synced put sends at most 8 KiB to the device, also a
     store.close().value();
     S reopened = S::open(directory / "store", options).value();
     CHECK(bytes_per_sync(reopened) <= 8_KiB);
+}
+
+TEST_CASE_TEMPLATE("a store and a copy that was made with hard links do not change each other", S, Tree, Cleaned) {
+    namespace fs = std::filesystem;
+    const TemporaryDirectory root;
+    const auto open_at = [&](const char* name) { return S::open(root / name, small_segments<S>()).value(); };
+    {
+        S store = open_at("original");
+        for (const char* const value : {"older", "old"}) store.put("key", value, {.sync = true}).value();
+    }
+    fs::copy(root / "original", root / "copy", fs::copy_options::recursive | fs::copy_options::create_hard_links);
+    fs::remove(root / "copy/LOCK");
+    {
+        S original = open_at("original");
+        original.put("key", "new").value();
+        original.sync().value();
+        S copy = open_at("copy");
+        CHECK(copy.get("key").value() == "old");
+        copy.put("other", "copied").value();
+        copy.close().value();
+        CHECK(original.get("key").value() == "new");
+        for (int round = 0; round < 3; ++round) { // frees segments, and reuses their files
+            original.compact().value();
+            original.put("key", "newest").value();
+        }
+    }
+    const S copy = open_at("copy");
+    CHECK(copy.get("key").value() == "old");
+    CHECK(copy.get("other").value() == "copied");
+    CHECK(!open_at("original").get("other").value());
 }
