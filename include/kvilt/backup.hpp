@@ -4,6 +4,7 @@
 
 #include <kvilt/cluster/ring/backup_nodes.hpp>
 #include <kvilt/collections/node_access.hpp>
+#include <kvilt/core/running_transaction.hpp>
 #include <kvilt/engine/engine.hpp>
 #include <kvilt/engine/image.hpp>
 #include <kvilt/env/posix.hpp>
@@ -59,6 +60,7 @@ public:
     [[nodiscard]] Result<Backup> add(S& store) {
         KVILT_TRY(detail::NodeAccess::check(store));
         auto& node = detail::NodeAccess::node(store);
+        const detail::RunningCallback running(&node); // for on_progress()
         if constexpr (!S::template has<Capability::durable> && requires { node.opened_read_only(); })
             if (!node.opened_read_only()) KVILT_TRY(node.flush()); // otherwise what is not in tables is in the log
         if constexpr (requires { node.node_slot(NodeId{}); })

@@ -16,6 +16,7 @@
 #include <kvilt/collections/catalogue_entry.hpp>
 #include <kvilt/collections/collections_in_use.hpp>
 #include <kvilt/collections/node_access.hpp>
+#include <kvilt/core/running_transaction.hpp>
 #include <kvilt/front/erase_range.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/log/with_history.hpp>
@@ -109,6 +110,7 @@ template <class S, class Use>
     KVILT_TRY(detail::NodeAccess::check(store));
     const auto ref = detail::NodeAccess::ref(store);
     auto& node = *ref;
+    const detail::RunningCallback running(&node);
     const detail::FollowedMoment moment(node);
     KVILT_TRY(node.sync());
     Batch records;

@@ -7,6 +7,7 @@
 // docs/beyond_one_machine.md
 #pragma once
 
+#include <kvilt/core/running_transaction.hpp>
 #include <kvilt/remote/etcd/change_feed.hpp>
 #include <kvilt/remote/etcd/transaction.hpp>
 #include <kvilt/remote/store.hpp>
@@ -70,6 +71,7 @@ template <class Use>
     constexpr std::size_t part_bytes = 256_KiB;
     KVILT_TRY(detail::NodeAccess::check(store));
     const remote::etcd::Node& node = detail::NodeAccess::node(store);
+    const detail::RunningCallback running(&node);
     KVILT_TRY_ASSIGN(seen, remote::etcd::ChangeFeed::current_position(node.keys()));
     const Deadline now = node.now();
     Batch records;

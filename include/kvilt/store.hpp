@@ -170,7 +170,7 @@ public:
     }
 
     // Calls use(Bytes) with the value in place, without a copy, and returns false if the key is absent. The bytes are
-    // valid until `use` returns, which may write to this store.
+    // valid until `use` returns, which may write to this store, but must not close or destroy it.
     template <class Key, class Use>
     [[nodiscard]] Result<bool> view(const Key& key, Use&& use) const {
         const KeyBytes<Key> bytes(key);
@@ -332,6 +332,7 @@ public:
     // Makes every acknowledged write durable, closes the files and unlocks the directory, also if it returns an error.
     // Every later call fails with Errc::closed, also through maps, scans and other handles; an uncommitted bulk load
     // is dropped. A store that is destroyed without close() keeps what is in its log.
+    // Errc::invalid_argument: a callback of this store has called it, and the store stays open: see docs/threads.md.
     [[nodiscard]] Result<void> close() {
         KVILT_TRY(check_not_forked());
         KVILT_TRY(detail::check_may_close(*node_));

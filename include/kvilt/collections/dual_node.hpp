@@ -4,6 +4,7 @@
 
 #include <kvilt/collections/change_value.hpp>
 #include <kvilt/collections/copy_rows.hpp>
+#include <kvilt/core/running_transaction.hpp>
 
 #include <algorithm>
 #include <atomic>
@@ -130,6 +131,8 @@ public:
     // After an error it goes on with what was missed. Else it reads all keys again, also if some were missed since the
     // last call: other processes may have missed others.
     Result<CopyProgress> copy(const CopyOptions& options) {
+        const detail::RunningCallback in_first(&detail::NodeAccess::node(from_)); // for options.on_progress
+        const detail::RunningCallback in_second(&detail::NodeAccess::node(to_));
         const std::uint64_t lost = lost_.load();
         if (copied_ != lost || !std::exchange(goes_on_, false)) {
             copied_.reset();

@@ -40,6 +40,7 @@ public:
     }
     static void leave(Slot& slot) noexcept { --slot.depth; }
     ReclaimEpoch oldest(ReclaimEpoch none) const noexcept { return slot_.depth == 0 ? none : slot_.epoch; }
+    bool held_by_this_thread() const noexcept { return slot_.depth != 0; }
 
 private:
     Slot slot_{};
@@ -80,6 +81,12 @@ public:
                     epoch = std::min(epoch, seen);
         }
         return epoch;
+    }
+    bool held_by_this_thread() const noexcept {
+        if (!PerThread<ThreadNumber>::exists()) return false; // place() would allocate
+        const ThreadNumber::Place& place = ThreadNumber::place();
+        const Block* block = blocks_[place.block].load(std::memory_order_acquire);
+        return block != nullptr && (*block)[place.in_block].depth != 0;
     }
     std::uint64_t reads() const noexcept {
         std::uint64_t sum = 0;
@@ -194,6 +201,9 @@ public:
     // The current epoch. A reader that holds a pin and sees the same epoch as under its previous pin may continue to
     // use what it saw then, because nothing was retired in between.
     ReclaimEpoch now() const noexcept { return epoch_.load(std::memory_order_seq_cst); }
+
+    // Whether the calling thread holds a short pin.
+    bool pinned_by_this_thread() const noexcept { return short_pins_.held_by_this_thread(); }
 
     // The sum of all look-ups that pins have counted.
     std::uint64_t reads() const noexcept

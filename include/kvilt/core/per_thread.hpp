@@ -22,13 +22,21 @@ class PerThread {
 public:
     // Returns the object of the calling thread. Throws what the constructor of T throws, and std::bad_alloc.
     static T& current() {
-        static constinit thread_local T* own = nullptr;
+        T*& own = pointer();
         if (own == nullptr) [[unlikely]]
             make(own);
         return *own;
     }
 
+    // Whether current() has created the object of the calling thread.
+    static bool exists() noexcept { return pointer() != nullptr; }
+
 private:
+    [[gnu::always_inline]] static T*& pointer() noexcept {
+        static constinit thread_local T* own = nullptr;
+        return own;
+    }
+
     // The system runs the destructors of pthread keys after all others, and runs them again if they create new objects.
     struct Key {
         Key() {

@@ -1,5 +1,5 @@
-// Knows whether this thread runs the function of a transact(), so that calls are refused that would silently not be
-// part of the transaction.
+// Knows whether this thread runs the function of a transact() or another callback of a store. So the store can refuse
+// calls that would silently not be part of the transaction, and a close() that would free what the caller still uses.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -8,19 +8,51 @@
 
 namespace kvilt {
 
-// While it exists, this thread runs such a function.
-class RunningTransaction {
+namespace detail {
+
+// While it exists, this thread is inside a call of one kind on a store. Each `Kind` has its own stack of scopes.
+template <class Kind>
+class CallScope {
 public:
     // `store` is what the Store forwards its calls to.
-    explicit RunningTransaction(const void* store) noexcept : store_(store), outer_(std::exchange(innermost_, this)) {}
-    RunningTransaction(const RunningTransaction&) = delete;
-    RunningTransaction& operator=(const RunningTransaction&) = delete;
-    ~RunningTransaction() { innermost_ = outer_; }
+    explicit CallScope(const void* store) noexcept : store_(store), outer_(std::exchange(innermost_, this)) {}
+    CallScope(const CallScope&) = delete;
+    CallScope& operator=(const CallScope&) = delete;
+    ~CallScope() { innermost_ = outer_; }
+
+    static bool any() noexcept { return innermost_ != nullptr; }
+    static bool exists_for(const void* store) noexcept {
+        for (const CallScope* at = innermost_; at != nullptr; at = at->outer_)
+            if (at->store_ == store) return true;
+        return false;
+    }
+
+private:
+    static inline constinit thread_local const CallScope* innermost_ = nullptr;
+
+    const void* store_;
+    const CallScope* outer_;
+};
+
+// For a call that runs a callback of the user, and uses the store again afterwards. Point reads of a local engine need
+// none, because their epoch pin shows the same at no cost.
+using RunningCallback = CallScope<struct CallbackKind>;
+
+[[gnu::cold]] inline std::unexpected<Error> closed_by_callback() {
+    return failure(Errc::invalid_argument, "close store", "a callback of this store has called this; close it later");
+}
+
+} // namespace detail
+
+// While it exists, this thread runs the function of a transact().
+class RunningTransaction : detail::CallScope<RunningTransaction> {
+public:
+    using CallScope::CallScope;
 
     // Errc::invalid_argument: this thread runs a transaction of `store`. `advice` says what to do instead of
     // `operation`.
     static Result<void> check_none(const void* store, const char* operation, const char* advice) {
-        if (innermost_ == nullptr) [[likely]]
+        if (!any()) [[likely]]
             return {};
         return check_others(store, operation, advice);
     }
@@ -28,20 +60,12 @@ public:
 private:
     [[gnu::cold, gnu::noinline]] static Result<void> check_others(const void* store, const char* operation,
                                                                   const char* advice) {
-        for (const RunningTransaction* at = innermost_; at != nullptr; at = at->outer_)
-            if (at->store_ == store)
-                return failure(
-                    Errc::invalid_argument, operation,
-                    std::string("the function of transact() has called this, and it would not be part of the "
-                                "transaction: ") +
-                        advice);
-        return {};
+        if (!exists_for(store)) return {};
+        return failure(
+            Errc::invalid_argument, operation,
+            std::string("the function of transact() has called this, and it would not be part of the transaction: ") +
+                advice);
     }
-
-    static inline constinit thread_local const RunningTransaction* innermost_ = nullptr;
-
-    const void* store_;
-    const RunningTransaction* outer_;
 };
 
 } // namespace kvilt

@@ -40,11 +40,26 @@ struct MonitoredNodeOf {
     using type = Node;
 };
 
+// Whether this thread is inside a point read, whose callback or codec then runs under an epoch pin.
+template <class Node>
+bool is_inside_read(Node& node) noexcept {
+    if constexpr (requires { typename Node::Ring; }) {
+        return false; // a ring calls back after it has left its engines
+    } else if constexpr (requires { node.shards(); }) {
+        for (const auto& shard : node.shards())
+            if (is_inside_read(*shard)) return true;
+        return false;
+    } else {
+        return node.state().epochs.pinned_by_this_thread();
+    }
+}
+
 // Errc::invalid_argument: this thread runs code that the store has called.
 template <class Node>
-Result<void> check_may_close(const Node& node) {
+Result<void> check_may_close(Node& node) {
     KVILT_TRY(RunningTransaction::check_none(&node, "close store", "close it later"));
-    if constexpr (requires { node.check_outside_hook(); }) return node.check_outside_hook();
+    if constexpr (requires { node.check_outside_hook(); }) KVILT_TRY(node.check_outside_hook());
+    if (RunningCallback::exists_for(&node) || is_inside_read(node)) return closed_by_callback();
     return {};
 }
 

@@ -130,11 +130,13 @@ public:
     [[nodiscard]] Result<bool> view(const Key& key, Use&& use) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
+        const detail::RunningCallback running(node_.get());
         return node_->view(bytes, std::nullopt, std::forward<Use>(use));
     }
     template <class Key, class Use>
     [[nodiscard]] Result<void> view_many(std::span<const Key> keys, Use&& use) const {
         KVILT_TRY(check_usable());
+        const detail::RunningCallback running(node_.get());
         return view_values(*node_, keys, use);
     }
 
@@ -190,9 +192,11 @@ public:
     [[nodiscard]] auto stats() const { return node_.get() ? node_->stats() : decltype(node_->stats())(); }
 
     // Ends the connections. Every later call fails with Errc::closed.
+    // Errc::invalid_argument: a callback of this store has called it, and the store stays open: see docs/threads.md.
     [[nodiscard]] Result<void> close() {
         KVILT_TRY(check_usable());
         KVILT_TRY(RunningTransaction::check_none(node_.get(), "close store", "close it later"));
+        if (detail::RunningCallback::exists_for(node_.get())) return detail::closed_by_callback();
         return node_.close();
     }
 

@@ -363,3 +363,23 @@ TEST_CASE("handles of a ring, a remote store and a DualStore survive a move, and
     CHECK(error_of(both.put("k", "w")) == Errc::closed);
     CHECK(error_of(orders.get("ann", 1)) == Errc::closed);
 }
+
+TEST_CASE("close() is refused while a DualStore copies, and in view() of a remote store") {
+    Ring ring(Ring::Options{.partition = {.nodes = 3}});
+    auto remote = Remote::open().value();
+    auto both = write_to_both(ring, remote).value();
+    both.put("k", "v").value();
+    int refused = 0;
+    const auto close_remote = [&](const auto&...) { refused += error_of(remote.close()) == Errc::invalid_argument; };
+    const std::vector<Bytes> keys{"k"};
+    remote.view("k", close_remote).value();
+    remote.view_many(std::span(keys), close_remote).value();
+    CHECK(refused == 2);
+    const auto close_both = [&](const CopyProgress&) {
+        CHECK(error_of(ring.close()) == Errc::invalid_argument);
+        close_remote();
+    };
+    both.copy({.on_progress = close_both}).value();
+    CHECK(refused > 2);
+    CHECK(remote.close());
+}

@@ -138,6 +138,30 @@ TEST_CASE("a store may be closed by the visitor of a scan or the function of an 
     }
 }
 
+TEST_CASE("close() is refused in a callback after which the call still uses the store") {
+    int refused = 0;
+    const auto check_reads = [&](auto& store) {
+        const auto close = [&](const auto&...) { refused += error_of(store.close()) == Errc::invalid_argument; };
+        const std::vector<Bytes> keys{"a", "b", "c", "d"};
+        for (const Bytes key : keys) store.put(key, long_text).value();
+        refused = 0;
+        for (const Bytes key : keys) store.view(key, close).value();
+        store.view_many(std::span(keys), close).value();
+        store.snapshot().view("a", close).value();
+        CHECK(refused == 9);
+        return close;
+    };
+    MemoryWorld world;
+    Shards shards = Shards::open("store", {}, world.environment()).value();
+    copy_and_follow(shards, check_reads(shards)).value();
+    CHECK(refused == 10);
+
+    Store<> store;
+    check_reads(store);
+    store.view("a", [&](Bytes) { CHECK(shards.close()); }).value(); // another store
+    CHECK(store.close());
+}
+
 TEST_CASE("the scan of an AnyStore outlives it") {
     auto store = std::make_unique<AnyStore>(Store<>());
     store->put("k", "v").value();

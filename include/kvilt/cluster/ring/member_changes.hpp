@@ -4,6 +4,7 @@
 
 #include <kvilt/cluster/ring/cluster.hpp>
 #include <kvilt/cluster/ring/rebuild.hpp>
+#include <kvilt/core/running_transaction.hpp>
 
 #include <algorithm>
 #include <functional>
@@ -23,7 +24,8 @@ struct MoveReport {
     std::uint64_t remaining = 0; // replicas of shards that have yet to move
 };
 
-// Is called after each batch of shards, in the thread that makes the change. It may read and write the store.
+// Is called after each batch of shards, in the thread that makes the change. It may read and write the store, but
+// cannot close it.
 using MoveProgress = std::function<void(const MoveReport&)>;
 
 } // namespace kvilt
@@ -303,6 +305,7 @@ private:
         Clock& clock = *cluster_.upkeep().environment.clock;
         MoveReport report{.node = change.node};
         const UnderWay under_way(cluster_);
+        const kvilt::detail::RunningCallback running(&cluster_);
         for (bool settled = false; !settled;) {
             std::uint64_t began_us = 0;
             {

@@ -2,6 +2,7 @@
 // docs/beyond_one_machine.md
 #pragma once
 
+#include <kvilt/core/running_transaction.hpp>
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/remote/etcd/key_space.hpp>
 #include <kvilt/remote/etcd/scan.hpp>
@@ -141,6 +142,7 @@ public:
 
     template <class Use>
     Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+        const kvilt::detail::RunningCallback running(this); // a Snapshot calls this directly
         return keys_.find(key, {}, at, [&](const KeyValue& one) { use(one.value); });
     }
     // The same with the whole record, whose stamp is its deadline.
