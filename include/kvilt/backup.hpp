@@ -16,7 +16,6 @@
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -147,6 +146,10 @@ public:
     /// several copies of a store have backups here, such as a lost original and the store restored from it, each keeps
     /// its own newest `count`. A store that was moved to another path on another file system counts as a copy.
     ///
+    /// The backup of a ring lacks the nodes that were down. An older backup is removed only if a newer, intact one
+    /// stays that lacks no other nodes than the older one. So more than `count` backups may stay, among them the newest
+    /// complete one, until add() has made another complete backup.
+    ///
     /// @retval Errc::corruption All backups that would stay are damaged. None is removed; call add().
     /// @retval Errc::invalid_argument `count` is 0.
     /// @retval Errc::locked Another object uses the directory.
@@ -160,8 +163,8 @@ public:
         std::vector<const Place*> old;
         for (const auto& [source, backups] : all_series) {
             if (backups.size() <= count) continue;
-            KVILT_TRY(check_any_intact(std::span(backups).first(count)));
-            old.insert(old.end(), backups.rbegin(), backups.rend() - static_cast<std::ptrdiff_t>(count));
+            KVILT_TRY_ASSIGN(superseded, find_superseded(backups, count));
+            old.insert(old.end(), superseded.rbegin(), superseded.rend());
         }
         for (const Place* const one : old) {
             const std::string& path = one->directory;
@@ -414,19 +417,38 @@ private:
         return lost;
     }
 
-    Result<void> check_any_intact(std::span<const Place* const> backups) const {
-        engine::CopyProgress unseen;
-        for (const Place* const one : backups) {
-            bool intact = !one->list.files.empty();
-            for (auto file = one->list.files.begin(); intact && file != one->list.files.end(); ++file) {
-                KVILT_TRY_ASSIGN(good, is_intact(one->directory + "/" + file->path, *file, unseen));
-                intact = good;
+    // Returns the backups of one series that keep_last(count) removes. Both lists begin with the newest backup.
+    Result<std::vector<const Place*>> find_superseded(const std::vector<const Place*>& backups,
+                                                      std::size_t count) const {
+        KVILT_TRY_ASSIGN(missing, cluster::missing_nodes(*environment_.files, backups));
+        std::vector<std::size_t> intact; // positions of backups that stay and were verified
+        std::vector<const Place*> superseded;
+        for (std::size_t n = 0; n < backups.size(); ++n) {
+            if (n == count && intact.empty())
+                return failure(Errc::corruption, "remove backups",
+                               "the backups that would stay, up to " + backups.front()->directory +
+                                   ", are damaged, so none was removed: add a new backup first");
+            const auto supersedes = [&](std::size_t newer) {
+                return std::includes(missing[n].begin(), missing[n].end(), missing[newer].begin(),
+                                     missing[newer].end());
+            };
+            if (std::any_of(intact.begin(), intact.end(), supersedes)) {
+                if (n >= count) superseded.push_back(backups[n]);
+            } else {
+                KVILT_TRY_ASSIGN(good, is_intact(*backups[n]));
+                if (good) intact.push_back(n);
             }
-            if (intact) return {};
         }
-        return failure(Errc::corruption, "remove backups",
-                       "the backups that would stay, up to " + backups.front()->directory +
-                           ", are damaged, so none was removed: add a new backup first");
+        return superseded;
+    }
+
+    Result<bool> is_intact(const Place& one) const {
+        engine::CopyProgress unseen;
+        for (const engine::BackupFile& file : one.list.files) {
+            KVILT_TRY_ASSIGN(good, is_intact(one.directory + "/" + file.path, file, unseen));
+            if (!good) return false;
+        }
+        return !one.list.files.empty();
     }
 
     Result<bool> is_intact(const std::string& path, const engine::BackupFile& file,

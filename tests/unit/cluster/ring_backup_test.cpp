@@ -1,12 +1,16 @@
 // A backup of a ring opens again as a ring, and nodes that it lacks are rebuilt from the others.
 #include <kvilt/backup.hpp>
 
+#include "../error_of.hpp"
 #include "ring.hpp"
 
 using namespace kvilt;
 using namespace ring;
 
 namespace {
+
+using Growing = assemble<memtable::Art<>, log::Mapped, partition::Slots<64>, replication::Quorum<3, 2, 2>,
+                         conflict::LastWriteWins<>>;
 
 Strict open(MemoryWorld& world, const std::string& directory = "ring") {
     return Strict::open(directory, small<Strict>(), world.environment()).value();
@@ -25,6 +29,18 @@ std::string file_of(MemoryWorld& world, const std::string& directory, const std:
     for (const std::string& name : names)
         if (name.starts_with(prefix)) return directory + "/" + name;
     return "";
+}
+
+using Numbers = std::vector<std::uint64_t>;
+
+// Returns the numbers of the backups that stay.
+Numbers add_and_keep_one(Backups& backups, auto& store) {
+    backups.add(store).value();
+    backups.keep_last(1).value();
+    Numbers numbers;
+    const std::vector<Backup> list = backups.list().value();
+    for (const Backup& one : list) numbers.push_back(one.number);
+    return numbers;
 }
 
 } // namespace
@@ -95,9 +111,51 @@ TEST_CASE("nodes that are down or damaged in a backup are rebuilt from the other
     CHECK(world.files().list("nothing").value().empty());
 }
 
+TEST_CASE("keep_last() keeps an older backup of a ring while the newer ones lack some of its nodes") {
+    MemoryWorld world;
+    Backups backups("backups", world.environment());
+    auto store = open(world);
+    put_all(store, 0, 20);
+    backups.add(store).value();
+    CHECK(add_and_keep_one(backups, store) == Numbers{2});
+    store.cluster().stop(NodeId{1}).value();
+    CHECK(add_and_keep_one(backups, store) == Numbers{2, 3});
+    CHECK(add_and_keep_one(backups, store) == Numbers{2, 4});
+    store.cluster().stop(NodeId{2}).value();
+    CHECK(add_and_keep_one(backups, store) == Numbers{2, 4, 5});
+    store.cluster().start(NodeId{1}).value();
+    store.cluster().start(NodeId{2}).value();
+    CHECK(add_and_keep_one(backups, store) == Numbers{6});
+}
+
+TEST_CASE("keep_last() misses a node that has joined, but not one that has left") {
+    MemoryWorld world;
+    Backups backups("backups", world.environment());
+    auto store = Growing::open("ring", small<Growing>(3), world.environment()).value();
+    backups.add(store).value();
+    const NodeId joined = store.cluster().join().value().node;
+    store.cluster().leave(NodeId{0}).value();
+    store.cluster().stop(joined).value();
+    CHECK(add_and_keep_one(backups, store) == Numbers{1, 2});
+    store.cluster().start(joined).value();
+    CHECK(add_and_keep_one(backups, store) == Numbers{3});
+}
+
+TEST_CASE("a ring cannot be closed by the progress callback of a backup or of a join") {
+    MemoryWorld world;
+    auto store = Growing::open("ring", small<Growing>(3), world.environment()).value();
+    int refused = 0;
+    const auto close = [&](const auto&...) { refused += error_of(store.close()) == Errc::invalid_argument; };
+    store.cluster().join({}, close).value();
+    CHECK(std::exchange(refused, 0) > 0);
+    Backups backups("backups", world.environment());
+    backups.on_progress(close);
+    backups.add(store).value();
+    CHECK(refused > 0);
+    CHECK(store.close());
+}
+
 TEST_CASE("a backup of a ring that a node has joined opens without the disks that the ring had") {
-    using Growing = assemble<memtable::Art<>, log::Mapped, partition::Slots<64>, replication::Quorum<3, 2, 2>,
-                             conflict::LastWriteWins<>>;
     MemoryWorld world;
     Backups backups("backups", world.environment());
     const auto open = [&](const std::string& directory) {

@@ -4,10 +4,13 @@
 #include <kvilt/cluster/ring/members_file.hpp>
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/node.hpp>
+#include <kvilt/engine/backup_files.hpp>
 
 #include <charconv>
 #include <cstdint>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -80,6 +83,33 @@ inline NodeId node_of(Bytes path) {
     NodeId node = no_node;
     if (path.starts_with(prefix)) std::from_chars(path.data() + prefix.size(), path.data() + path.size(), node.number);
     return node;
+}
+
+// For each backup of one store, the numbers of the members that it lacks. All are empty unless the store is a ring.
+// A backup without a member table is of a ring that has never changed, so its members are the nodes that occur in any
+// such backup.
+inline Result<std::vector<std::set<std::uint32_t>>>
+missing_nodes(FileSystem& files, const std::vector<const engine::BackupWriter::Place*>& backups) {
+    std::vector<std::optional<MemberTable>> tables;
+    std::set<std::uint32_t> first_members;
+    for (const auto* const backup : backups) {
+        std::optional<MemberTable>& table = tables.emplace_back();
+        for (const engine::BackupFile& file : backup->list.files) {
+            if (!MembersFile::is_its_name(file.path)) continue;
+            KVILT_TRY_ASSIGN(found, MembersFile(files, backup->directory).read());
+            table = std::move(found);
+        }
+        for (const engine::BackupFile& file : backup->list.files)
+            if (const NodeId node = node_of(file.path); !table && node != no_node) first_members.insert(node.number);
+    }
+    std::vector<std::set<std::uint32_t>> missing(backups.size());
+    for (std::size_t n = 0; n < backups.size(); ++n) {
+        if (!tables[n]) missing[n] = first_members;
+        for (std::uint32_t number = 0; tables[n] && number < tables[n]->members.size(); ++number)
+            if (tables[n]->is_member(NodeId{number})) missing[n].insert(number);
+        for (const engine::BackupFile& file : backups[n]->list.files) missing[n].erase(node_of(file.path).number);
+    }
+    return missing;
 }
 
 } // namespace kvilt::cluster
