@@ -3,38 +3,10 @@
 
 #include <kvilt/engine/engine.hpp>
 
-#include <mutex>
 #include <optional>
 #include <span>
 
 namespace kvilt::engine {
-
-// Applies the batch if holds() is true, a Result<bool>. It runs with the writer lock held, and for the last time when
-// it has returned true. Returns whether it applied the batch.
-template <class P, class Condition>
-    requires std::invocable<Condition&>
-Result<bool> apply_if(Engine<P>& engine, Condition&& holds, const Batch& batch, const WriteOptions& options) {
-    KVILT_TRY(batch.check());
-    KVILT_TRY(Engine<P>::check_sync(options));
-    if constexpr (P::erases_ranges && P::on_disk)
-        if (batch.erases_ranges()) KVILT_TRY(begin_range_tombstones(engine.state()));
-    for (;;) {
-        {
-            std::unique_lock lock(engine.state().writer);
-            KVILT_TRY_ASSIGN(ready, engine.writer().prepare(batch.bytes().size(), batch.grows()));
-            if (ready) {
-                KVILT_TRY_ASSIGN(wanted, holds());
-                if (!wanted) return false;
-                if (batch.empty()) return true;
-                KVILT_TRY_ASSIGN(end, engine.writer().append(batch));
-                lock.unlock();
-                KVILT_TRY(engine.after_commit(end, batch.bytes().size() + Frame::header_bytes, options));
-                return true;
-            }
-        }
-        KVILT_TRY(engine.maintenance().wait_for_room());
-    }
-}
 
 // A key with the value that it must have. An empty optional stands for an absent key.
 struct ExpectedValue {
@@ -58,7 +30,7 @@ Result<bool> all_present(const Node& node, std::span<const ExpectedValue> expect
 template <class P>
 Result<bool> apply_if(Engine<P>& engine, std::span<const ExpectedValue> expected, const Batch& batch,
                       const WriteOptions& options) {
-    return apply_if(engine, [&] { return all_present(engine, expected); }, batch, options);
+    return engine.commit(batch, [&] { return all_present(engine, expected); }, options);
 }
 
 } // namespace kvilt::engine

@@ -20,6 +20,15 @@
 
 namespace kvilt::engine {
 
+// Who syncs the log after a commit, if the log's options or those of the write ask for it. A caller that commits many
+// frames, or that holds a lock, syncs once afterwards.
+enum class SyncBy : std::uint8_t { commit, caller };
+
+// The check of an unconditional commit.
+struct Always {
+    Result<bool> operator()() const noexcept { return true; }
+};
+
 // Thread-safe under threads::Many. Calls do not keep references to the bytes that they are given.
 template <class P>
 class Engine {
@@ -69,9 +78,9 @@ public:
     // replaces the one before, so they may exceed the memory budget, as erases may.
     Result<void> put_metadata(Bytes key, Bytes value) {
         const Record record{.key = key, .cell = {.kind = Kind::put, .value = value}};
+        const std::size_t bytes = LogRecord::bytes_for(record);
         const auto write = [&] { return append(record); };
-        return or_in_reserve(commit(LogRecord::bytes_for(record), false, {}, write), LogRecord::bytes_for(record),
-                             write);
+        return or_in_reserve(commit_frame(bytes, false, Always(), write, {}), bytes, write);
     }
 
     // If the engine has refused metadata with `ended`, tries Writer::prepare_in_reserve() and appends it.
@@ -92,9 +101,26 @@ public:
     Result<void> apply(const Batch& batch, const WriteOptions& options) {
         KVILT_TRY(batch.check());
         if (batch.empty()) return {};
-        if constexpr (P::erases_ranges && P::on_disk)
-            if (batch.erases_ranges()) KVILT_TRY(begin_range_tombstones(*state_));
-        return commit(batch.bytes().size(), batch.grows(), options, [&] { return writer_.append(batch); });
+        KVILT_TRY(begin_range_tombstones_for(batch));
+        const auto write = [&] { return writer_.append(batch); };
+        return commit_frame(batch.bytes().size(), batch.grows(), Always(), write, options);
+    }
+
+    // Applies the batch if check() returns true, as a Result<bool>. Returns whether it did. See commit_frame().
+    template <class Check>
+    Result<bool> commit(const Batch& batch, Check&& check, const WriteOptions& options) {
+        KVILT_TRY(batch.check());
+        KVILT_TRY(check_sync(options));
+        KVILT_TRY(begin_range_tombstones_for(batch));
+        bool passed = false;
+        const auto has_work = [&]() -> Result<bool> {
+            KVILT_TRY_ASSIGN(verdict, check());
+            passed = verdict;
+            return passed && !batch.empty();
+        };
+        const auto write = [&] { return writer_.append(batch); };
+        KVILT_TRY(commit_frame(batch.bytes().size(), batch.grows(), has_work, write, options));
+        return passed;
     }
 
     // Writes `desired` if the present value is `expected`. An empty optional stands for an absent key, so this can also
@@ -105,12 +131,12 @@ public:
         KVILT_TRY(check_sizes(key.size(), value.size()));
         const Record record{.key = key, .cell = {.kind = desired ? Kind::put : Kind::tombstone, .value = value}};
         bool equal = false;
-        KVILT_TRY(commit(LogRecord::bytes_for(record), desired.has_value(), options, [&]() -> Result<LogPosition> {
+        const auto compare = [&]() -> Result<bool> {
             KVILT_TRY_ASSIGN(same, current_value_is(key, expected));
-            equal = same;
-            if (!equal) return LogPosition{};
-            return append(record);
-        }));
+            return equal = same;
+        };
+        const auto write = [&] { return append(record); };
+        KVILT_TRY(commit_frame(LogRecord::bytes_for(record), desired.has_value(), compare, write, options));
         return equal;
     }
 
@@ -317,17 +343,18 @@ public:
         return {};
     }
 
-    // ---- for records that expire
+    // ---- committing
 
     template <std::same_as<Fence>... Fences>
     Result<void> write(const Record& record, const WriteOptions& options, const Fences&... fences) {
         KVILT_TRY(check_sizes(record.key.size(), record.cell.value.size()));
-        return commit(LogRecord::bytes_for(record), record.cell.kind == Kind::put, options,
-                      [&]() -> Result<LogPosition> {
-                          if (!(fences.holds() && ...)) [[unlikely]]
-                              return Fence::stale();
-                          return append(record);
-                      });
+        const auto append_fenced = [&]() -> Result<LogPosition> {
+            if (!(fences.holds() && ...)) [[unlikely]]
+                return Fence::stale();
+            return append(record);
+        };
+        const bool grows = record.cell.kind == Kind::put;
+        return commit_frame(LogRecord::bytes_for(record), grows, Always(), append_fenced, options);
     }
 
     [[gnu::always_inline]] Result<LogPosition> append(const Record& record) {
@@ -338,18 +365,48 @@ public:
         });
     }
 
-    // Runs `append` with the writer lock held and with room for its frame.
-    template <class Append>
-    Result<void> commit(std::size_t body_bytes, bool grows, const WriteOptions& options, Append append) {
+    // Commits a frame whose size is known in advance: at most `body_bytes`. For `grows` see Writer::prepare(), and for
+    // check() and append() see commit_loop().
+    template <SyncBy sync_by = SyncBy::commit, class Check, class Append>
+    Result<void> commit_frame(std::size_t body_bytes, bool grows, Check check, Append append,
+                              const WriteOptions& options) {
+        const auto prepare = [&]() __attribute__((always_inline)) { return writer_.prepare(body_bytes, grows); };
+        return commit_loop(body_bytes, prepare, check, append, options, sync_by);
+    }
+
+    // The commit protocol of one engine. Every write takes this path, except a batch that spans shards
+    // (cluster/shards/batch_writer.hpp) and metadata that is written into the reserve of a full device.
+    //   prepare() -> Result<bool>         whether there is room for the frame; it may set `body_bytes`
+    //   check() -> Result<bool>           whether to commit
+    //   append() -> Result<LogPosition>   appends the frame and returns its end
+    //
+    // 1. All three run in one hold of the writer lock, so no other commit comes between a check and its append.
+    // 2. Without room, the writer waits without the writer lock, because making room takes the maintainer lock, which
+    //    precedes it in the lock order. Then it starts over.
+    // 3. check() runs only once there is room. So after it has returned true the commit never starts over, and check()
+    //    may release what the caller has held until then, such as a snapshot.
+    // 4. Readers see the frame as soon as it is appended. Back-pressure and the sync follow after the lock is released,
+    //    so that concurrent writers share one sync (group commit). A commit that check() declines causes neither.
+    // 5. An error from the sync comes after the frame has become visible. The store is then read-only.
+    template <class Prepare, class Check, class Append>
+    [[gnu::always_inline]] Result<void> commit_loop(const std::size_t& body_bytes, const Prepare& prepare,
+                                                    [[maybe_unused]] const Check& check, const Append& append,
+                                                    const WriteOptions& options, SyncBy sync_by) {
         KVILT_TRY(check_sync(options));
         for (;;) {
             {
                 std::unique_lock lock(state_->writer);
-                KVILT_TRY_ASSIGN(ready, writer_.prepare(body_bytes, grows));
+                KVILT_TRY_ASSIGN(ready, prepare());
                 if (ready) {
+                    if constexpr (!std::same_as<Check, Always>) { // keeps a put small enough to be inlined
+                        KVILT_TRY_ASSIGN(passed, check());
+                        if (!passed) return {};
+                    }
                     KVILT_TRY_ASSIGN(end, append());
                     lock.unlock();
-                    return after_commit(end, body_bytes + Frame::header_bytes, options);
+                    if (sync_by == SyncBy::commit) return after_commit(end, body_bytes + Frame::header_bytes, options);
+                    maintenance_.after_commit(body_bytes + Frame::header_bytes);
+                    return {};
                 }
             }
             KVILT_TRY(maintenance_.wait_for_room());
@@ -357,6 +414,12 @@ public:
     }
 
 private:
+    Result<void> begin_range_tombstones_for([[maybe_unused]] const Batch& batch) {
+        if constexpr (P::erases_ranges && P::on_disk)
+            if (batch.erases_ranges()) return begin_range_tombstones(*state_);
+        return {};
+    }
+
     Result<bool> current_value_is(Bytes key, std::optional<Bytes> expected) const {
         bool same = false;
         KVILT_TRY_ASSIGN(live, view(key, std::nullopt, [&](Bytes value) { same = expected && *expected == value; }));

@@ -83,17 +83,20 @@ Result<bool> compare_and_set_unexpired(Engine<P>& engine, Bytes key, std::option
     KVILT_TRY(check_sizes(key.size(), value.size()));
     const std::size_t bytes_max = LogRecord::bytes_for(DeadlineStamp::bytes_max, key.size(), value.size());
     bool equal = false;
-    KVILT_TRY(engine.commit(bytes_max, desired.has_value(), options, [&]() -> Result<LogPosition> {
-        DeadlineStamp next(deadline.value_or(no_deadline));
+    DeadlineStamp next(deadline.value_or(no_deadline));
+    const auto compare = [&]() -> Result<bool> {
         KVILT_TRY_ASSIGN(present, view_unexpired(engine, key, std::nullopt, [&](const Record& record) {
                              equal = expected && *expected == record.cell.value;
                              if (!deadline) next = DeadlineStamp(DeadlineStamp::read(record.cell));
                          }));
         if (!present) equal = !expected;
-        if (!equal) return LogPosition{};
+        return equal;
+    };
+    const auto append = [&] {
         if (!desired) return engine.append({.key = key, .cell = {.kind = Kind::tombstone}});
         return engine.append({.key = key, .cell = {.stamp = next.bytes(), .value = value}});
-    }));
+    };
+    KVILT_TRY(engine.commit_frame(bytes_max, desired.has_value(), compare, append, options));
     return equal;
 }
 

@@ -107,8 +107,7 @@ public:
     template <class Condition>
         requires std::invocable<Condition&>
     Result<bool> apply_if(Condition&& holds, const Batch& batch, const WriteOptions& options) {
-        return expiry_.write(batch.bytes().size(),
-                             [&] { return engine::apply_if(static_cast<Base&>(*this), holds, batch, options); });
+        return expiry_.write(batch.bytes().size(), [&] { return Base::commit(batch, holds, options); });
     }
 
     // Applies the batch if these keys have the expected values, and the first one this deadline. Returns whether it

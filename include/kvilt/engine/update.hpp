@@ -10,9 +10,6 @@ namespace kvilt::engine {
 // Whether to write the cell that `decide` has made. If not, the present record stays.
 using Decision = Result<bool>;
 
-// Who syncs after an update, if the log or the options ask for it. A caller with many updates syncs once for all.
-enum class SyncBy : std::uint8_t { update, caller };
-
 // Keys may be longer than those of users, by key_prefix_bytes_max. The caller has checked their length.
 template <class P>
 class Updater {
@@ -26,31 +23,25 @@ public:
     // wrote.
     template <class Look, class Decide>
     Result<bool> update(Bytes key, const WriteOptions& options, Look&& needs_current, Decide&& decide,
-                        SyncBy sync_by = SyncBy::update) {
-        KVILT_TRY(Engine<P>::check_sync(options));
-        for (;;) {
-            Outcome outcome;
-            {
-                const std::lock_guard lock(state_.writer);
-                KVILT_TRY(needs_current() ? read_and_append(key, decide, outcome)
-                                          : append(key, nullptr, decide, outcome));
-            }
-            if (!outcome.blocked) [[likely]] {
-                if (outcome.bytes == 0) return false;
-                if (sync_by == SyncBy::caller)
-                    engine_.maintenance().after_commit(outcome.bytes);
-                else
-                    KVILT_TRY(engine_.after_commit(outcome.end, outcome.bytes, options));
-                return true;
-            }
-            KVILT_TRY(engine_.maintenance().wait_for_room());
-        }
+                        SyncBy sync_by = SyncBy::commit) {
+        // The size of the frame is known only during the lookup, and the new cell may refer to bytes that are valid
+        // only then. So the first step of the commit does all the work, and the other two report its outcome.
+        Outcome outcome;
+        const auto attempt = [&]() __attribute__((always_inline)) -> Result<bool> {
+            outcome = {};
+            KVILT_TRY(needs_current() ? read_and_append(key, decide, outcome) : append(key, nullptr, decide, outcome));
+            return !outcome.blocked;
+        };
+        const auto written = [&]() -> Result<bool> { return outcome.bytes != 0; };
+        const auto end = [&]() -> Result<LogPosition> { return outcome.end; };
+        KVILT_TRY(engine_.commit_loop(outcome.bytes, attempt, written, end, options, sync_by));
+        return outcome.bytes != 0;
     }
 
 private:
     struct Outcome {
-        bool blocked = false; // there was no room
-        std::size_t bytes = 0;
+        bool blocked = false;  // there was no room
+        std::size_t bytes = 0; // of the appended frame's body; 0: nothing was appended
         LogPosition end{};
     };
 
@@ -84,7 +75,7 @@ private:
             LogRecord::write(at, record);
         };
         KVILT_TRY_ASSIGN(end, engine_.writer().append(FrameKind::records, bytes, 1, fill));
-        outcome.bytes = bytes + Frame::header_bytes;
+        outcome.bytes = bytes;
         outcome.end = end;
         return {};
     }

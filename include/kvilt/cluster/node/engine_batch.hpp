@@ -3,7 +3,7 @@
 
 #include <kvilt/engine/engine.hpp>
 
-#include <mutex>
+#include <utility>
 #include <vector>
 
 namespace kvilt::cluster {
@@ -46,35 +46,21 @@ private:
 // here for which other threads must not wait during a sync.
 template <class P>
 Result<void> write_batch(engine::Engine<P>& engine, const EngineBatch& records) {
-    auto& state = engine.state();
     const Bytes body = records.bytes();
     if (body.size() > batch_bytes_max)
         return failure(Errc::invalid_argument, "write", "more than 2 GiB were to be written as one");
+    bool had_room = false;
     const auto append = [&] {
+        had_room = true;
         return engine.writer().append(FrameKind::records, body.size(), records.count(), [&](char* at, Sequence first) {
             engine::Writer<P>::copy_numbered(at, body, first);
         });
     };
-    const auto without_room = [&](Result<void> failed) {
-        return records.is_metadata() ? engine.or_in_reserve(std::move(failed), body.size(), append) : failed;
-    };
-    for (;;) {
-        {
-            std::unique_lock lock(state.writer);
-            auto ready = engine.writer().prepare(body.size(), records.grows());
-            if (!ready) [[unlikely]] {
-                lock.unlock();
-                return without_room(std::unexpected(std::move(ready).error()));
-            }
-            if (*ready) {
-                KVILT_TRY(append());
-                lock.unlock();
-                engine.maintenance().after_commit(body.size() + Frame::header_bytes);
-                return {};
-            }
-        }
-        if (auto waited = engine.maintenance().wait_for_room(); !waited) return without_room(std::move(waited));
-    }
+    auto written = engine.template commit_frame<engine::SyncBy::caller>(body.size(), records.grows(), engine::Always(),
+                                                                        append, {});
+    if (!had_room && records.is_metadata()) [[unlikely]]
+        written = engine.or_in_reserve(std::move(written), body.size(), append);
+    return written;
 }
 
 } // namespace kvilt::cluster

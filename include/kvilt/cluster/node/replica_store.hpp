@@ -51,7 +51,7 @@ public:
     // the message that brings the cell.
     [[gnu::always_inline]] Result<bool> write(ShardId shard, Bytes key, const Cell& cell, bool sync,
                                               std::uint64_t fence_epoch,
-                                              engine::SyncBy sync_by = engine::SyncBy::update) {
+                                              engine::SyncBy sync_by = engine::SyncBy::commit) {
         const std::uint64_t time = C::time(cell);
         KVILT_TRY(metadata_.reserve_time(time, time_step));
         const std::size_t leaf = tree_.prefetch(shard, key);
@@ -66,13 +66,13 @@ public:
             if (!C::covers(cell, here)) made = C::join(here, cell, scratch);
             return true;
         };
-        const bool syncs = sync_by == engine::SyncBy::update && begin_synced(sync, leaf);
+        const bool syncs = sync_by == engine::SyncBy::commit && begin_synced(sync, leaf);
         auto written = updater_.update(
             stored(shard, key), {.sync = sync}, [&] { return !newest_wins || time <= newest_; }, join, sync_by);
         if (syncs) end_synced(Unsynced::slot_of(leaf));
         if (written.value_or(true)) // after an error, too: the cell may be stored although its sync failed
             tree_.mark_dirty(leaf);
-        else if (sync_by == engine::SyncBy::update)
+        else if (sync_by == engine::SyncBy::commit)
             KVILT_TRY(sync_if_needed(sync));
         return written;
     }

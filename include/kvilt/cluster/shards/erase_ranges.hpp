@@ -93,7 +93,7 @@ private:
             while (all.size() < shards_.size()) all.push_back(all.size());
             return node_.commit_if(std::move(all), unchanged, keys_, options);
         } else {
-            return apply_if(node_, unchanged, keys_, options);
+            return node_.commit(keys_, unchanged, options);
         }
     }
 

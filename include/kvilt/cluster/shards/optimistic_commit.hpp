@@ -63,7 +63,7 @@ void forget_snapshot(engine::Engine<P>& engine, const typename engine::Engine<P>
 template <class P, class Condition>
 Result<bool> apply_if(engine::Engine<P>& engine, const std::vector<std::size_t>&, Condition&& unchanged,
                       const Batch& batch, const WriteOptions& options) {
-    return engine::apply_if(engine, unchanged, batch, options);
+    return engine.commit(batch, unchanged, options);
 }
 
 // ---- the same for the engines of all shards

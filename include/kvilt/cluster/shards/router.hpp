@@ -125,7 +125,7 @@ public:
                 return holds();
             };
             if (parts.size() != 1 || !read.empty()) return batches_.apply(parts, read, fenced, rest);
-            return apply_if(*shards_[parts[0].shard], holds, batch, rest); // of engine/conditional_batch.hpp
+            return shards_[parts[0].shard]->commit(batch, holds, rest);
         });
     }
 
