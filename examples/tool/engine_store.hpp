@@ -25,7 +25,6 @@ public:
         const kvilt::Environment& environment = kvilt::Environment::system();
         kvilt::engine::EngineOptions<P> options{
             .read_only = access == Access::read, .create = false, .formats = formats};
-        kvilt::engine::add_clock(options, directory, environment);
         auto store = std::make_unique<EngineStore>();
         if (partition.shards == 0) {
             KVILT_TRY_ASSIGN(engine, Engine::open(std::move(options), directory, environment));
@@ -76,26 +75,16 @@ public:
     kvilt::Result<void> apply(const kvilt::Batch& batch) override {
         bool has_deadlines = false;
         batch.for_each([&](const kvilt::LogRecord& record) { has_deadlines |= !record.stamp().empty(); });
-        for (Engine* const engine : engines_)
-            if (has_deadlines) KVILT_TRY(kvilt::engine::begin_expiry(engine->state()));
+        if (has_deadlines) KVILT_TRY(engines_.front()->expiry().enable());
         return router_ ? router_->apply(batch, {}) : engine_->apply(batch, {});
     }
 
     kvilt::Result<void> compact() override {
-        for (Engine* const engine : engines_) {
-            const typename kvilt::engine::ExpiringSnapshots<typename P::Threads>::TimeHold time(
-                engine->state().snapshots);
-            KVILT_TRY(engine->compact());
-        }
+        for (Engine* const engine : engines_) KVILT_TRY(engine->compact());
         return {};
     }
 
-    kvilt::Result<void> close() override {
-        if (router_) KVILT_TRY(router_->close());
-        if (engine_) KVILT_TRY(engine_->close());
-        engines_.front()->state().snapshots.clock().settle();
-        return {};
-    }
+    kvilt::Result<void> close() override { return router_ ? router_->close() : engine_->close(); }
 
 private:
     class Merged final : public Cursor {

@@ -35,9 +35,7 @@ kvilt::Result<std::unique_ptr<Store>> open_with_tables(const std::string& direct
 kvilt::Result<Speeds> measure_speeds(const std::string& directory, std::uint64_t rows, std::size_t value_bytes) {
     constexpr std::uint64_t syncs = 200;
     const kvilt::Environment& environment = kvilt::Environment::system();
-    kvilt::engine::EngineOptions<StoreWithTables::P> options{};
-    kvilt::engine::add_clock(options, directory, environment);
-    KVILT_TRY_ASSIGN(engine, StoreWithTables::Engine::open(std::move(options), directory, environment));
+    KVILT_TRY_ASSIGN(engine, StoreWithTables::Engine::open({}, directory, environment));
     std::string value(value_bytes, 'v');
     const auto any = [rows](std::uint64_t n) { return key_of(kvilt::mix(n) % rows); };
     KVILT_TRY_ASSIGN(puts, speed_of(rows, [&](std::uint64_t n) { return engine->put(any(n), value, {}); }));

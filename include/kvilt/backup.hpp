@@ -64,8 +64,6 @@ public:
             if (!node.opened_read_only()) KVILT_TRY(node.flush()); // otherwise what is not in tables is in the log
         if constexpr (requires { node.node_slot(NodeId{}); })
             return add_nodes(node);
-        else if constexpr (requires { node.router(); })
-            return add_shards(node, node.router().disk());
         else if constexpr (requires { node.shards(); })
             return add_shards(node, node.disk());
         else

@@ -64,20 +64,17 @@ template <class S>
 // The monitor measures each attempt of a transaction as a whole, from its beginning to the end of its commit. The hook
 // runs after the attempt: inside it, its writes would be refused or wait for the locks of the transaction.
 template <class Base, class P>
-struct TransactionNodeOf<cluster::MonitoredNode<Base, P>> {
-    class type : detail::HookDeferral, public TransactionNodeOf<Base>::type {
-        using Unmonitored = typename TransactionNodeOf<Base>::type;
-        using Node = cluster::MonitoredNode<Base, P>;
+struct TransactionMonitor<cluster::MonitoredNode<Base, P>> {
+    using Node = cluster::MonitoredNode<Base, P>;
+    using Unmonitored = Base;
 
-    public:
-        explicit type(Node& node) : Unmonitored(node), monitored_(node), span_(node, StoreCall::transaction) {}
+    explicit TransactionMonitor(Node& node) : node_(node), span_(node, StoreCall::transaction) {}
+    Result<bool> reported(Result<bool> committed) const { return node_.reported(std::move(committed)); }
 
-        Result<bool> commit(const WriteOptions& options) { return monitored_.reported(Unmonitored::commit(options)); }
-
-    private:
-        Node& monitored_;
-        typename Node::Span span_;
-    };
+private:
+    detail::HookDeferral deferral_{}; // ends last
+    Node& node_;
+    typename Node::Span span_;
 };
 
 } // namespace kvilt

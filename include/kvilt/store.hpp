@@ -35,11 +35,6 @@ class RingClient;
 template <class Ring>
 class RingHandle;
 
-namespace detail {
-template <class Conflict, class S>
-struct MoreCalls {}; // what a store has because of its conflict policy: see <kvilt/expiry.hpp>
-} // namespace detail
-
 // A key-value store made of six policies. It contains the code of these policies and nothing else. Move-only.
 // Keys have at most 64 KiB, values at most 1 GiB; both may contain any bytes. Codecs convert other types (typed/).
 // Lifetime: calls keep no references to their arguments. Maps, tables, scans, snapshots and other handles stay valid
@@ -51,8 +46,7 @@ template <MemTablePolicy MemTable = memtable::Art<>, LogPolicy Log = log::None, 
           PartitionPolicy Partition = partition::Single, ReplicationPolicy Replication = replication::None,
           ConflictPolicy Conflict = conflict::Overwrite>
 class Store : compose::Rules<compose::Composition<MemTable, Log, Table, Partition, Replication, Conflict>>,
-              public detail::RangeErase<Store<MemTable, Log, Table, Partition, Replication, Conflict>>,
-              public detail::MoreCalls<Conflict, Store<MemTable, Log, Table, Partition, Replication, Conflict>> {
+              public detail::RangeErase<Store<MemTable, Log, Table, Partition, Replication, Conflict>> {
     static constexpr bool replicated = Replication::kind != ReplicationKind::none;
     static constexpr bool sharded = Partition::provides.has(Capability::sharded);
     using Chosen = detail::BackendOf<MemTable, Log, Table, Partition, Replication, Conflict>;
@@ -124,6 +118,19 @@ public:
         return node_->apply(batch, options);
     }
 
+    /// Adds a put with a TTL to a batch that this store will apply. The TTL counts from this call, not from apply().
+    ///
+    /// The first TTL changes the format of a store on disk, so the call can fail as a write does. It needs
+    /// <kvilt/expiry.hpp>.
+    template <class Key, class Value>
+    [[nodiscard]] Result<void> put_in(Batch& batch, const Key& key, const Value& value, const PutOptions& options)
+        requires(has<Capability::expires>) && (!replicated)
+    {
+        const KeyBytes<Key> bytes(key);
+        KVILT_TRY(check_writable(bytes));
+        return node_->add_to(batch, bytes, ValueBytes<Value>(value), options);
+    }
+
     // Writes `value` if `key` is absent. Returns whether it wrote.
     template <class Key, class Value>
     [[nodiscard]] Result<bool> put_if_absent(const Key& key, const Value& value, const PutOptions& options = {})
@@ -183,6 +190,19 @@ public:
     [[nodiscard]] Result<void> view_many(std::span<const Key> keys, Use&& use) const {
         KVILT_TRY(check_usable());
         return view_values(*node_, keys, use);
+    }
+
+    /// Returns the remaining TTL of `key`. Costs one point lookup, and needs <kvilt/expiry.hpp>.
+    ///
+    /// @return `forever` if the value has no TTL; an empty optional if the key is absent or has expired.
+    template <class Key>
+    [[nodiscard]] Result<std::optional<std::chrono::microseconds>> time_left(const Key& key) const
+        requires(has<Capability::expires>)
+    {
+        const KeyBytes<Key> bytes(key);
+        KVILT_TRY(check_not_forked());
+        KVILT_TRY(check_no_row_key(bytes));
+        return node_->time_left(bytes);
     }
 
     // Returns the pairs of `range` in key order, as of now: for (auto [key, value] : store.scan(prefix("a"))) ...

@@ -6,7 +6,6 @@
 #include <kvilt/collections/node_access.hpp>
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/running_transaction.hpp>
-#include <kvilt/front/expiring_transaction.hpp>
 #include <kvilt/front/scan_range.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/front/transaction_node.hpp>
@@ -57,7 +56,8 @@ concept CollectionOf = requires(const C& collection, T& transaction) { collectio
 // writes. For one thread. Its scans and collections fail with Errc::closed once the attempt has ended.
 template <class S>
 class Transaction : CanHoldTransactions<S> {
-    using Node = typename TransactionNodeOf<collections::NodeOf<S>>::type;
+    using Monitor = TransactionMonitor<collections::NodeOf<S>>;
+    using Node = TransactionNode<typename Monitor::Unmonitored>;
 
 public:
     // As the store has, so that a transaction can stand for it in a collection.
@@ -67,7 +67,8 @@ public:
     using EraseOptions = typename S::EraseOptions;
     using PutResult = Result<void>;
 
-    explicit Transaction(S& store) : kept_(detail::NodeAccess::node(store)) {}
+    explicit Transaction(S& store)
+        : monitor_(detail::NodeAccess::node(store)), kept_(detail::NodeAccess::node(store)) {}
     Transaction(const Transaction&) = delete;
     Transaction& operator=(const Transaction&) = delete;
 
@@ -149,7 +150,7 @@ public:
     // For transact(): whether everything was written. If not, another commit has changed what was read here.
     Result<bool> commit(const TransactionOptions& options) {
         if (error_) return std::unexpected(std::move(*error_));
-        return kept_.commit({.sync = options.sync});
+        return monitor_.reported(kept_.commit({.sync = options.sync}));
     }
 
 private:
@@ -160,6 +161,7 @@ private:
         if (!result && !error_) error_ = std::move(result).error();
     }
 
+    [[no_unique_address]] Monitor monitor_; // outlives kept_, so that hooks run after its locks are released
     Node kept_;
     detail::NodeOwner<Node> node_{kept_}; // where NodeAccess looks for it
     std::optional<Error> error_{};

@@ -19,8 +19,6 @@ namespace kvilt::collections {
 // Whether a node can commit several keys on a condition. Rings, Redis and a DualStore cannot.
 template <class Node>
 concept CommitsRows = requires(Node& node, std::span<const engine::ExpectedValue> keys, const Batch& batch) {
-    apply_if(node, keys, batch, WriteOptions());
-} || requires(Node& node, std::span<const engine::ExpectedValue> keys, const Batch& batch) {
     node.apply_if(keys, no_deadline, batch, WriteOptions());
 };
 
@@ -28,7 +26,7 @@ concept CommitsRows = requires(Node& node, std::span<const engine::ExpectedValue
 // it. In a store whose values expire, the row and its entries get the same deadline.
 template <class Node>
 class RowCommit {
-    static constexpr bool expires = requires { typename Node::TimeLeft; };
+    static constexpr bool expires = Node::expires;
 
 public:
     RowCommit(Node& node, Bytes key) : node_(node), key_(key) {}
@@ -53,7 +51,7 @@ public:
     Result<void> choose_deadline([[maybe_unused]] const Options& options, [[maybe_unused]] bool stays) {
         if constexpr (expires) {
             next_deadline_ = stays ? deadline_ : no_deadline;
-            if constexpr (requires { options.has_deadline(); })
+            if constexpr (engine::TtlOptions<Options>)
                 if (options.has_deadline()) {
                     KVILT_TRY_ASSIGN(chosen, node_.deadline_of(options));
                     next_deadline_ = chosen;
@@ -93,10 +91,7 @@ public:
     // Returns whether it wrote: not if the row has changed, or another expected value.
     Result<bool> commit(const WriteOptions& options) {
         expected_.insert(expected_.begin(), {key_, *present_ ? std::optional<Bytes>(stored_) : std::nullopt});
-        if constexpr (expires)
-            return node_.apply_if(expected_, deadline_, batch_, options);
-        else
-            return apply_if(node_, std::span<const engine::ExpectedValue>(expected_), batch_, options);
+        return node_.apply_if(expected_, deadline_, batch_, options);
     }
 
 private:

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/engine/checkpoint.hpp>
+#include <kvilt/engine/expected_values.hpp>
 #include <kvilt/engine/maintenance_scheduler.hpp>
 #include <kvilt/engine/opening.hpp>
 #include <kvilt/engine/reader.hpp>
@@ -11,7 +12,9 @@
 
 #include <algorithm>
 #include <concepts>
+#include <condition_variable> // has the durations, and takes less time to compile than <chrono>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -29,6 +32,17 @@ struct Always {
     Result<bool> operator()() const noexcept { return true; }
 };
 
+// The TTL part of an engine. It is empty unless records can expire; engine/expiry.hpp supplies it for that case, so
+// other stores do not compile it.
+template <class P>
+class Expiry {
+public:
+    static constexpr bool supplied = false;
+    using PutOptions = WriteOptions;
+
+    Expiry(State<P>&, Writer<P>&, MaintenanceScheduler<P>&) noexcept {}
+};
+
 // Thread-safe under threads::Many. Calls do not keep references to the bytes that they are given.
 template <class P>
 class Engine {
@@ -36,14 +50,17 @@ public:
     using Pin = typename Epochs<typename P::Threads>::Pin;
     using SnapshotMark = typename SnapshotsOf<P>::type::Mark;
     using ScanCursor = Scan<P>;
+    using PutOptions = typename Expiry<P>::PutOptions;
+    static constexpr bool expires = P::expires; // whether values can have a TTL
 
     // `Made` may be a class that is derived from this one.
     template <class Made = Engine>
     static Result<std::unique_ptr<Made>> open(EngineOptions<P> options)
         requires(!P::on_disk)
     {
+        if constexpr (expires) Expiry<P>::add_clock(options);
         KVILT_TRY_ASSIGN(state, open_in_memory<P>(std::move(options)));
-        return std::make_unique<Made>(std::move(state));
+        return start<Made>(std::move(state));
     }
 
     template <class Made = Engine>
@@ -51,13 +68,16 @@ public:
                                               const Environment& environment)
         requires P::on_disk
     {
+        if constexpr (expires) Expiry<P>::add_clock(options, environment);
         KVILT_TRY_ASSIGN(opening, Opening<P>::begin(std::move(options), directory, environment));
         KVILT_TRY_ASSIGN(state, opening.finish());
-        return std::make_unique<Made>(std::move(state));
+        return start<Made>(std::move(state));
     }
 
+    // For a shard, whose router calls expiry().start(). Others use open().
     explicit Engine(std::unique_ptr<State<P>> state)
-        : state_(std::move(state)), writer_(*state_), maintenance_(*state_, writer_), reader_(*state_) {
+        : state_(std::move(state)), writer_(*state_), maintenance_(*state_, writer_), reader_(*state_),
+          expiry_(*state_, writer_, maintenance_) {
         if (!state_->options.read_only) maintenance_.start();
     }
     Engine(const Engine&) = delete;
@@ -66,9 +86,16 @@ public:
     // ---- writing
 
     // Maps and tables pass a fence. Errc::conflict: it does not hold.
-    template <std::same_as<Fence>... Fences>
-    Result<void> put(Bytes key, Bytes value, const WriteOptions& options, const Fences&... fences) {
-        return write({.key = key, .cell = {.kind = Kind::put, .value = value}}, options, fences...);
+    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const Options& options, const Fences&... fences) {
+        if constexpr (TtlOptions<Options>) {
+            KVILT_TRY_ASSIGN(deadline, deadline_of(options));
+            const DeadlineStamp stamp(deadline);
+            return write({.key = key, .cell = {.stamp = stamp.bytes(), .value = value}}, {.sync = options.sync},
+                         fences...);
+        } else {
+            return write({.key = key, .cell = {.kind = Kind::put, .value = value}}, options, fences...);
+        }
     }
     Result<void> erase(Bytes key, const WriteOptions& options) {
         return write({.key = key, .cell = {.kind = Kind::tombstone}}, options);
@@ -123,20 +150,45 @@ public:
         return passed;
     }
 
-    // Writes `desired` if the present value is `expected`. An empty optional stands for an absent key, so this can also
-    // erase. Returns whether it wrote.
+    // Applies the batch if the keys have the expected values, and the first key the deadline `first`. Returns whether
+    // it did. So a caller can read a row and commit changes that depend on it, unless the row has changed meanwhile.
+    Result<bool> apply_if(std::span<const ExpectedValue> expected, Deadline first, const Batch& batch,
+                          const WriteOptions& options) {
+        return commit(batch, [&] { return all_present(*this, expected, first); }, options);
+    }
+
+    // Writes `desired` if the current value is `expected`. An empty optional stands for an absent key, so this can also
+    // erase. The value keeps its TTL unless `options` sets one. Returns whether it wrote.
+    template <class Options = PutOptions>
     Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const WriteOptions& options) {
+                                 const Options& options) {
+        std::optional<Deadline> deadline;
+        if constexpr (TtlOptions<Options>)
+            if (options.has_deadline()) {
+                KVILT_TRY_ASSIGN(chosen, deadline_of(options));
+                deadline = chosen;
+            }
         const Bytes value = desired.value_or(Bytes());
         KVILT_TRY(check_sizes(key.size(), value.size()));
-        const Record record{.key = key, .cell = {.kind = desired ? Kind::put : Kind::tombstone, .value = value}};
         bool equal = false;
+        Deadline current = no_deadline;
         const auto compare = [&]() -> Result<bool> {
-            KVILT_TRY_ASSIGN(same, current_value_is(key, expected));
-            return equal = same;
+            equal = !expected;
+            current = no_deadline;
+            KVILT_TRY(view_record(key, std::nullopt, [&](const Record& record) {
+                equal = expected && *expected == record.cell.value;
+                if constexpr (expires) current = DeadlineStamp::read(record.cell);
+            }));
+            return equal;
         };
-        const auto write = [&] { return append(record); };
-        KVILT_TRY(commit_frame(LogRecord::bytes_for(record), desired.has_value(), compare, write, options));
+        const auto write = [&] {
+            const DeadlineStamp stamp(expires && desired ? deadline.value_or(current) : no_deadline);
+            const Kind kind = desired ? Kind::put : Kind::tombstone;
+            return append({.key = key, .cell = {.kind = kind, .stamp = stamp.bytes(), .value = value}});
+        };
+        const std::size_t bytes =
+            LogRecord::bytes_for(expires ? DeadlineStamp::bytes_max : 0, key.size(), value.size());
+        KVILT_TRY(commit_frame(bytes, desired.has_value(), compare, write, {.sync = options.sync}));
         return equal;
     }
 
@@ -145,11 +197,30 @@ public:
     // Calls `use(Bytes value)` if the key is present. The bytes are valid until `use` returns, which may write.
     template <class Use>
     Result<bool> view(Bytes key, std::optional<SnapshotMark> at, Use&& use) const {
+        if constexpr (expires) {
+            return view_record(key, at, [&](const Record& record) { use(record.cell.value); });
+        } else { // spelled out, because one more closure adds up to 80 instructions to a get
+            const Pin pin(state_->epochs);
+            bool live = false;
+            const auto use_record = [&](const Record& record) {
+                live = record.cell.kind == Kind::put;
+                if (live) use(record.cell.value);
+            };
+            auto found = at ? reader_.find(pin, key, *at, use_record) : reader_.find_newest(pin, key, use_record);
+            maintenance_.after_read(pin);
+            if (!found) return found;
+            return live;
+        }
+    }
+
+    // Like view(), but calls `use(const Record&)`, for callers that need the stamp.
+    template <class Use>
+    Result<bool> view_record(Bytes key, const std::optional<SnapshotMark>& at, Use use) const {
         const Pin pin(state_->epochs);
         bool live = false;
         const auto use_record = [&](const Record& record) {
-            live = record.cell.kind == Kind::put;
-            if (live) use(record.cell.value);
+            live = state_->snapshots.shows(record.cell, at);
+            if (live) use(record);
         };
         auto found = at ? reader_.find(pin, key, *at, use_record) : reader_.find_newest(pin, key, use_record);
         maintenance_.after_read(pin);
@@ -164,16 +235,18 @@ public:
             const auto some = keys.subspan(done, std::min(interleaved_lookups_max, keys.size() - done));
             const Pin pin(state_->epochs);
             KVILT_TRY(reader_.find_newest_of(pin, some, [&](std::size_t n, const Record& record) {
-                if (record.cell.kind == Kind::put) use(done + n, record.cell.value);
+                if (state_->snapshots.shows(record.cell)) use(done + n, record.cell.value);
             }));
             maintenance_.after_read(pin);
         }
         return {};
     }
 
-    // The same with the whole record, for callers that need its stamp.
+    // For the nodes of a ring, which take no snapshots and check deadlines themselves: reads the newest record.
     template <class Use>
-    [[gnu::always_inline]] Result<bool> view_record(Bytes key, Use&& use) const {
+    [[gnu::always_inline]] Result<bool> view_record(Bytes key, Use&& use) const
+        requires(!expires)
+    {
         const Pin pin(state_->epochs);
         bool live = false;
         KVILT_TRY(reader_.find_newest(pin, key, [&](const Record& record) {
@@ -193,6 +266,49 @@ public:
     void release_snapshot(const SnapshotMark& at) const noexcept {
         state_->snapshots.release(at);
         state_->epochs.collect();
+    }
+
+    // ---- TTL
+
+    // The time against which deadlines are compared.
+    Deadline now() const
+        requires expires
+    {
+        return state_->snapshots.now();
+    }
+
+    // The deadline of a value that is written now. The first deadline changes the format of a store on disk.
+    Result<Deadline> deadline_of(const PutOptions& options)
+        requires expires
+    {
+        if (!options.has_deadline()) return no_deadline;
+        if (!expiry_.enabled()) [[unlikely]]
+            KVILT_TRY(expiry_.enable());
+        return options.deadline(now());
+    }
+
+    // Adds a put to a batch that this engine will apply. Its TTL counts from this call.
+    Result<void> add_to(Batch& batch, Bytes key, Bytes value, const PutOptions& options)
+        requires expires
+    {
+        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
+        batch.add_row({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, this);
+        return {};
+    }
+
+    // The remaining TTL of `key`, or an empty optional if the key is absent.
+    Result<std::optional<std::chrono::microseconds>> time_left(Bytes key) const
+        requires expires
+    {
+        std::optional<std::chrono::microseconds> left;
+        KVILT_TRY(view_record(key, std::nullopt,
+                              [&](const Record& record) { left = time_until(DeadlineStamp::read(record.cell)); }));
+        return left;
+    }
+    std::chrono::microseconds time_until(Deadline deadline) const
+        requires expires
+    {
+        return P::Conflict::time_left(deadline, now());
     }
 
     // ---- maintenance
@@ -219,33 +335,23 @@ public:
         return {};
     }
 
-    // Compacts all tables into one run. Without tables: cleans every segment.
+    // Compacts all tables into one run. Without tables: cleans every segment. Drops what has expired before the call.
     Result<void> compact() {
-        KVILT_TRY(state_->health.check_writable());
-        if constexpr (P::tables) {
-            {
-                const std::lock_guard lock(state_->maintainer);
-                KVILT_TRY(flush_under_lock());
-                KVILT_TRY(maintenance_.maintainer().compact_all());
-                maintenance_.maintainer().release_spare_segments();
-            }
-            maintenance_.wake(); // the worker checks the new tables
-            return {};
+        if constexpr (expires) {
+            const auto held = expiry_.hold_time();
+            return compact_all();
         } else {
-            const std::lock_guard lock(state_->maintainer);
-            return maintenance_.clean_all();
+            return compact_all();
         }
     }
 
     Result<void> checkpoint(const std::string& directory)
         requires P::on_disk
     {
-        if constexpr (P::tables) {
-            const std::lock_guard lock(state_->maintainer);
-            if (!state_->options.read_only) KVILT_TRY(flush_under_lock());
-            return checkpoint_tables(*state_, state_->disk.resolve_user_path(directory));
-        } else
-            return checkpoint_log(*state_, state_->disk.resolve_user_path(directory));
+        KVILT_TRY(checkpoint_data(directory));
+        if constexpr (expires)
+            if (!is_shard()) return expiry_.copy_clock(directory);
+        return {};
     }
 
     // Reads and checks every byte on disk. Returns their number.
@@ -294,12 +400,11 @@ public:
 
     // If it succeeds, everything acknowledged is durable. No member may be called afterwards.
     Result<void> close() {
-        maintenance_.stop();
-        if (state_->options.read_only) return {};
-        KVILT_TRY(state_->health.check_no_failure());
-        KVILT_TRY(seal_on_close());
-        KVILT_TRY(state_->health.check_no_damage());
-        return state_->check_present();
+        if constexpr (expires) expiry_.stop();
+        auto closed = close_files();
+        if constexpr (expires)
+            if (!is_shard()) expiry_.settle_clock();
+        return closed;
     }
 
     // ---- for cluster/, which locks several engines at once
@@ -307,6 +412,7 @@ public:
     State<P>& state() noexcept { return *state_; }
     Writer<P>& writer() noexcept { return writer_; }
     MaintenanceScheduler<P>& maintenance() noexcept { return maintenance_; }
+    Expiry<P>& expiry() noexcept { return expiry_; }
 
     Result<void> sync_to(LogPosition end)
         requires P::durable
@@ -366,12 +472,16 @@ public:
     }
 
     // Commits a frame whose size is known in advance: at most `body_bytes`. For `grows` see Writer::prepare(), and for
-    // check() and append() see commit_loop().
+    // check() and append() see commit_loop(). If the store is full, expired records make room.
     template <SyncBy sync_by = SyncBy::commit, class Check, class Append>
     Result<void> commit_frame(std::size_t body_bytes, bool grows, Check check, Append append,
                               const WriteOptions& options) {
         const auto prepare = [&]() __attribute__((always_inline)) { return writer_.prepare(body_bytes, grows); };
-        return commit_loop(body_bytes, prepare, check, append, options, sync_by);
+        if constexpr (expires)
+            return expiry_.write(body_bytes,
+                                 [&] { return commit_loop(body_bytes, prepare, check, append, options, sync_by); });
+        else
+            return commit_loop(body_bytes, prepare, check, append, options, sync_by);
     }
 
     // The commit protocol of one engine. Every write takes this path, except a batch that spans shards
@@ -414,16 +524,57 @@ public:
     }
 
 private:
+    template <class Made>
+    static std::unique_ptr<Made> start(std::unique_ptr<State<P>> state) {
+        auto engine = std::make_unique<Made>(std::move(state));
+        if constexpr (expires) engine->expiry().start();
+        return engine;
+    }
+
+    // Shards share one clock, which their router copies and settles.
+    bool is_shard() const noexcept { return state_->shard_group != nullptr; }
+
     Result<void> begin_range_tombstones_for([[maybe_unused]] const Batch& batch) {
         if constexpr (P::erases_ranges && P::on_disk)
             if (batch.erases_ranges()) return begin_range_tombstones(*state_);
         return {};
     }
 
-    Result<bool> current_value_is(Bytes key, std::optional<Bytes> expected) const {
-        bool same = false;
-        KVILT_TRY_ASSIGN(live, view(key, std::nullopt, [&](Bytes value) { same = expected && *expected == value; }));
-        return live ? same : !expected;
+    Result<void> compact_all() {
+        KVILT_TRY(state_->health.check_writable());
+        if constexpr (P::tables) {
+            {
+                const std::lock_guard lock(state_->maintainer);
+                KVILT_TRY(flush_under_lock());
+                KVILT_TRY(maintenance_.maintainer().compact_all());
+                maintenance_.maintainer().release_spare_segments();
+            }
+            maintenance_.wake(); // the worker checks the new tables
+            return {};
+        } else {
+            const std::lock_guard lock(state_->maintainer);
+            return maintenance_.clean_all();
+        }
+    }
+
+    Result<void> checkpoint_data(const std::string& directory)
+        requires P::on_disk
+    {
+        if constexpr (P::tables) {
+            const std::lock_guard lock(state_->maintainer);
+            if (!state_->options.read_only) KVILT_TRY(flush_under_lock());
+            return checkpoint_tables(*state_, state_->disk.resolve_user_path(directory));
+        } else
+            return checkpoint_log(*state_, state_->disk.resolve_user_path(directory));
+    }
+
+    Result<void> close_files() {
+        maintenance_.stop();
+        if (state_->options.read_only) return {};
+        KVILT_TRY(state_->health.check_no_failure());
+        KVILT_TRY(seal_on_close());
+        KVILT_TRY(state_->health.check_no_damage());
+        return state_->check_present();
     }
 
     Result<void> flush_under_lock()
@@ -474,6 +625,7 @@ private:
     Writer<P> writer_;
     MaintenanceScheduler<P> maintenance_;
     Reader<P> reader_;
+    [[no_unique_address]] Expiry<P> expiry_; // destroyed first: its timer uses the other members
 };
 
 } // namespace kvilt::engine

@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <concepts>
 #include <memory>
 #include <string>
 #include <utility>
@@ -102,5 +103,9 @@ EngineOptions<P> options_per_shard(EngineOptions<P> options, std::size_t shards)
 }
 
 using kvilt::WriteOptions;
+
+// The options of a write that can set a TTL. A store with TTLs also accepts plain WriteOptions.
+template <class Options>
+concept TtlOptions = !std::same_as<Options, WriteOptions>;
 
 } // namespace kvilt::engine

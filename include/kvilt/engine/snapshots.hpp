@@ -6,6 +6,7 @@
 #include <kvilt/core/threads.hpp>
 
 #include <algorithm>
+#include <optional>
 #include <vector>
 
 namespace kvilt::engine {
@@ -32,8 +33,12 @@ public:
 
     static Moment moment_of(Mark at) noexcept { return {at}; }
 
-    // Whether a reader at the mark finds a value in the newest cell of a key.
-    [[gnu::always_inline]] static bool shows(const Cell& cell, Mark) noexcept { return cell.kind == Kind::put; }
+    // Whether a reader finds a value in the newest cell of a key: now, or at a mark.
+    [[gnu::always_inline]] static bool shows(const Cell& cell) noexcept { return cell.kind == Kind::put; }
+    [[gnu::always_inline]] static bool shows(const Cell& cell, const std::optional<Mark>&) noexcept {
+        return shows(cell);
+    }
+    [[gnu::always_inline]] static bool shows(const Cell& cell, Mark) noexcept { return shows(cell); }
 
     // Whether the record hides older versions from all readers, and shows none a value.
     [[gnu::always_inline]] static bool hides(const LogRecord& record) noexcept {

@@ -20,12 +20,13 @@ struct ReplicationNeedsRingHeader {
 
 template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
 struct BackendOf : ReplicationNeedsRingHeader<Replication::kind> {
-    static_assert(!Conflict::provides.has(Capability::expires) || Replication::kind != ReplicationKind::none,
-                  "kvilt: a store with values that expire needs one more header: #include <kvilt/expiry.hpp>");
     using EnginePolicies = engine::EnginePolicies<MemTable, Log, Table, Conflict>;
+    static_assert(!EnginePolicies::expires || Replication::kind != ReplicationKind::none ||
+                      engine::Expiry<EnginePolicies>::supplied,
+                  "kvilt: a store with values that expire needs one more header: #include <kvilt/expiry.hpp>");
     using type = std::conditional_t<Partition::provides.has(Capability::sharded),
                                     cluster::Router<EnginePolicies, Partition>, engine::Engine<EnginePolicies>>;
-    using Options = engine::WriteOptions;
+    using Options = typename engine::Expiry<EnginePolicies>::PutOptions;
     using Put = Result<void>;
     using Scan = std::nullopt_t; // scans have no options
     static constexpr Scan newest = std::nullopt;

@@ -71,6 +71,7 @@ std::size_t pairs_in(S& store) {
 // An engine in which another thread acts before and after the first look at a key.
 struct InterruptedNode {
     using Node = collections::NodeOf<InMemory>;
+    static constexpr bool expires = Node::expires;
 
     template <class Use>
     Result<bool> view(Bytes wanted, std::nullopt_t, Use use) const {
@@ -81,15 +82,16 @@ struct InterruptedNode {
         return found;
     }
 
+    Result<bool> apply_if(std::span<const engine::ExpectedValue> expected, Deadline first, const Batch& batch,
+                          const WriteOptions& options) {
+        return node.apply_if(expected, first, batch, options);
+    }
+
     Node& node;
     std::string key;
     mutable std::function<void()> before;
     mutable std::function<void()> after;
 };
-Result<bool> apply_if(InterruptedNode& node, std::span<const engine::ExpectedValue> expected, const Batch& batch,
-                      const WriteOptions& options) {
-    return apply_if(node.node, expected, batch, options);
-}
 
 } // namespace
 

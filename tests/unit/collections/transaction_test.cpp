@@ -229,7 +229,7 @@ TEST_CASE("a batch is applied if all keys have the expected values") {
     batch.put("b", "2");
     batch.erase("a");
     const auto apply = [&](std::initializer_list<engine::ExpectedValue> expected) {
-        return apply_if(node, std::span(expected.begin(), expected.size()), batch, {}).value();
+        return node.apply_if(std::span(expected.begin(), expected.size()), no_deadline, batch, {}).value();
     };
     CHECK(!apply({{"a", "2"}}));
     CHECK(!apply({{"a", std::nullopt}}));

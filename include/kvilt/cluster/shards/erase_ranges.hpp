@@ -5,7 +5,6 @@
 #include <kvilt/cluster/shards/router.hpp>
 #include <kvilt/core/range_tombstones.hpp>
 #include <kvilt/engine/commits_since.hpp>
-#include <kvilt/engine/conditional_batch.hpp>
 
 #include <algorithm>
 #include <optional>
@@ -91,7 +90,7 @@ private:
         if constexpr (requires { node_.shards(); }) {
             std::vector<std::size_t> all;
             while (all.size() < shards_.size()) all.push_back(all.size());
-            return node_.commit_if(std::move(all), unchanged, keys_, options);
+            return node_.commit(keys_, unchanged, options, std::move(all));
         } else {
             return node_.commit(keys_, unchanged, options);
         }

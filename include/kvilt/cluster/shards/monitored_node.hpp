@@ -101,9 +101,7 @@ public:
     }
     // For collections, which write a row and its entries in the indexes.
     Result<bool> apply_if(std::span<const engine::ExpectedValue> expected, Deadline first, const Batch& batch,
-                          const WriteOptions& options)
-        requires P::expires
-    {
+                          const WriteOptions& options) {
         return timed(StoreCall::batch, [&] { return Base::apply_if(expected, first, batch, options); });
     }
 
@@ -228,12 +226,5 @@ private:
 
     Monitor* monitor_ = nullptr; // belongs to the engines
 };
-
-// For collections, as the one of the base.
-template <class Base, class P>
-Result<bool> apply_if(MonitoredNode<Base, P>& node, std::span<const engine::ExpectedValue> expected, const Batch& batch,
-                      const WriteOptions& options) {
-    return node.timed(StoreCall::batch, [&] { return apply_if(static_cast<Base&>(node), expected, batch, options); });
-}
 
 } // namespace kvilt::cluster

@@ -7,7 +7,6 @@
 #include <kvilt/cluster/shards/router.hpp>
 #include <kvilt/core/deadline.hpp>
 #include <kvilt/engine/commits_since.hpp>
-#include <kvilt/engine/conditional_batch.hpp>
 #include <kvilt/engine/read_set.hpp>
 #include <kvilt/engine/write_gate.hpp>
 #include <kvilt/env/fork_guard.hpp>
@@ -15,7 +14,6 @@
 #include <algorithm>
 #include <mutex>
 #include <optional>
-#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -60,12 +58,6 @@ void forget_snapshot(engine::Engine<P>& engine, const typename engine::Engine<P>
     engine.state().snapshots.release(at);
 }
 
-template <class P, class Condition>
-Result<bool> apply_if(engine::Engine<P>& engine, const std::vector<std::size_t>&, Condition&& unchanged,
-                      const Batch& batch, const WriteOptions& options) {
-    return engine.commit(batch, unchanged, options);
-}
-
 // ---- the same for the engines of all shards
 
 template <class P, class Partition>
@@ -90,24 +82,6 @@ std::vector<std::size_t> shards_of(const Router<P, Partition>& router, const eng
     for (std::size_t shard = 0; shard < read.size(); ++shard)
         if (read[shard]) shards.push_back(shard);
     return shards;
-}
-
-// Also locks the shards that were only read. Else two transactions could each change what the other one has read.
-template <class P, class Partition, class Condition>
-Result<bool> apply_if(Router<P, Partition>& router, const std::vector<std::size_t>& shards, Condition&& unchanged,
-                      const Batch& batch, const WriteOptions& options) {
-    return router.commit_if(shards, unchanged, batch, options);
-}
-
-// See the one for an engine.
-template <class P, class Partition>
-Result<bool> apply_if(Router<P, Partition>& router, std::span<const engine::ExpectedValue> expected, const Batch& batch,
-                      const WriteOptions& options) {
-    std::vector<std::size_t> shards;
-    for (const engine::ExpectedValue& one : expected) shards.push_back(router.shard_index(one.key));
-    std::sort(shards.begin(), shards.end());
-    shards.erase(std::unique(shards.begin(), shards.end()), shards.end());
-    return router.commit_if(shards, [&] { return engine::all_present(router, expected); }, batch, options);
 }
 
 template <class P>
@@ -195,7 +169,12 @@ public:
                 admit_writers(); // the writer locks protect the rest, and others need not wait for a sync
                 return true;
             };
-            KVILT_TRY(apply_if(node_, shards, unchanged, batch, options));
+            // Shards that were only read are locked too. Otherwise two transactions could each change what the other
+            // has read.
+            if constexpr (sharded<Node>)
+                KVILT_TRY(node_.commit(batch, unchanged, options, shards));
+            else
+                KVILT_TRY(node_.commit(batch, unchanged, options));
             if (changes == Changes::none) return true;
             if (changes == Changes::more) {
                 ++catch_ups;
@@ -235,7 +214,7 @@ private:
     // Whether the expiry of a value that was read is a conflict. It is not if all other writers have waited since the
     // snapshot: no write can depend on the expiry then, so the transaction takes effect at the time of its snapshot.
     bool conflicts_by_expiry([[maybe_unused]] Deadline read_until) const {
-        if constexpr (requires { node_.now(); }) {
+        if constexpr (Node::expires) {
             if (read_until > node_.now()) return false;
             for (std::size_t shard = 0; shard < turns_.size(); ++shard)
                 if (!engines_[shard]->state().gate.is_closed_for(turns_[shard])) return true;
@@ -302,7 +281,7 @@ private:
     // Returns a value with its deadline, which the transaction keeps if it only changes the value.
     Result<std::optional<std::pair<std::string, Deadline>>> stored_at(Bytes key, const SnapshotMark& at) const {
         std::optional<std::pair<std::string, Deadline>> stored;
-        if constexpr (requires { node_.now(); })
+        if constexpr (Node::expires)
             KVILT_TRY(node_.view_record(key, at, [&](const Record& record) {
                 stored.emplace(record.cell.value, DeadlineStamp::read(record.cell));
             }));

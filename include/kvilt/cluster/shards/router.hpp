@@ -11,6 +11,7 @@
 #include <kvilt/engine/engine.hpp>
 #include <kvilt/partition/concept.hpp>
 
+#include <algorithm>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -30,10 +31,12 @@ class Router : private engine::ShardGroup {
 public:
     using Engine = engine::Engine<P>;
     using WriteOptions = engine::WriteOptions;
-    using SnapshotMark = std::vector<Sequence>;
+    using SnapshotMark = std::vector<typename engine::SnapshotsOf<P>::type::Mark>; // one for each shard
     using Map = typename Partition::Map;
     using ScanCursor = std::conditional_t<scatters<Partition>, MergedScan<P>, ConcatenatedScan<P>>;
     using StoreDirectory = engine::StoreDirectoryOf<P>;
+    using PutOptions = typename engine::Expiry<P>::PutOptions;
+    static constexpr bool expires = P::expires; // whether values can have a TTL; all shards then share one clock
 
     // `Made` may be a class that is derived from this one.
     template <class Made = Router>
@@ -41,13 +44,14 @@ public:
                                               const typename Partition::Options& partition)
         requires(!P::on_disk)
     {
+        if constexpr (expires) engine::Expiry<P>::add_clock(options);
         Map map(partition);
         std::vector<std::unique_ptr<Engine>> shards;
         for (std::size_t shard = 0; shard < map.nodes().size(); ++shard) {
-            KVILT_TRY_ASSIGN(engine, Engine::open(engine::options_per_shard(options, map.nodes().size())));
-            shards.push_back(std::move(engine));
+            KVILT_TRY_ASSIGN(state, engine::open_in_memory<P>(engine::options_per_shard(options, map.nodes().size())));
+            shards.push_back(std::make_unique<Engine>(std::move(state)));
         }
-        return std::make_unique<Made>(std::move(map), std::move(shards), StoreDirectory{});
+        return start<Made>(std::move(map), std::move(shards), StoreDirectory{});
     }
 
     template <class Made = Router>
@@ -56,77 +60,81 @@ public:
                                               const std::string& directory, const Environment& environment)
         requires P::on_disk
     {
+        if constexpr (expires) engine::Expiry<P>::add_clock(options, environment);
         Map map(partition);
         ShardOpener<P> opening(std::move(options), directory, environment);
         KVILT_TRY_ASSIGN(shards, opening.open(map.nodes()));
-        return std::make_unique<Made>(std::move(map), std::move(shards), opening.take_disk());
+        return start<Made>(std::move(map), std::move(shards), opening.take_disk());
     }
 
     Router(Map map, std::vector<std::unique_ptr<Engine>> shards, StoreDirectory disk)
         : disk_(std::move(disk)), map_(std::move(map)), shards_(std::move(shards)) {
         for (auto& shard : shards_) shard->state().shard_group = this;
     }
+    // A shard's maintenance calls the other shards, so it stops in all of them before the first one is destroyed.
     virtual ~Router() {
-        for (auto& shard : shards_)
-            shard->maintenance()
-                .stop(); // a shard's maintenance calls the other shards, so stop all before one is destroyed
+        stop_expiry();
+        for (auto& shard : shards_) shard->maintenance().stop();
     }
 
-    // ---- writing
+    // ---- writing: see Engine
 
-    template <std::same_as<Fence>... Fences>
-    Result<void> put(Bytes key, Bytes value, const WriteOptions& options, const Fences&... fences) {
-        return synced(options,
-                      [&](const WriteOptions& rest) { return shard_of(key).put(key, value, rest, fences...); });
+    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const Options& options, const Fences&... fences) {
+        if constexpr (engine::TtlOptions<Options>) KVILT_TRY(enable_expiry_for(options));
+        return synced(options, [&](const Options& rest) { return shard_of(key).put(key, value, rest, fences...); });
     }
     Result<void> erase(Bytes key, const WriteOptions& options) {
         return synced(options, [&](const WriteOptions& rest) { return shard_of(key).erase(key, rest); });
     }
+    template <class Options = PutOptions>
     Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const WriteOptions& options) {
-        return synced(options, [&](const WriteOptions& rest) {
-            return shard_of(key).compare_and_set(key, expected, desired, rest);
-        });
+                                 const Options& options) {
+        if constexpr (engine::TtlOptions<Options>) KVILT_TRY(enable_expiry_for(options));
+        return synced(options,
+                      [&](const Options& rest) { return shard_of(key).compare_and_set(key, expected, desired, rest); });
     }
 
     Result<void> apply(const Batch& batch, const WriteOptions& options) {
         KVILT_TRY(batch.check());
-        KVILT_TRY(Engine::check_sync(options));
-        KVILT_TRY(begin_range_tombstones(batch));
-        std::vector<Part> parts = split(batch);
-        if (parts.empty()) return {};
-        if (parts.size() == 1)
-            return synced(options,
-                          [&](const WriteOptions& rest) { return shards_[parts[0].shard]->apply(batch, rest); });
-        return synced(options, [&](const WriteOptions& rest) -> Result<void> {
-            const auto fenced = [&]() -> Result<bool> {
-                KVILT_TRY(batch.check_fences());
-                return true;
-            };
-            KVILT_TRY(batches_.apply(parts, {}, fenced, rest));
-            return {};
-        });
+        if (batch.empty()) return Engine::check_sync(options);
+        KVILT_TRY(commit(batch, engine::Always(), options, {}));
+        return {};
     }
 
-    // Applies the batch if holds() is true, a Result<bool>. Returns whether it did. `read` are the shards on which
-    // holds() depends, sorted: their writers are locked with those that the batch changes, and a crash that loses what
-    // was read there also loses the batch.
-    template <class Condition>
-    Result<bool> commit_if(std::vector<std::size_t> read, Condition&& holds, const Batch& batch,
-                           const WriteOptions& options) {
+    // Applies the batch if check() returns true, as a Result<bool>. Returns whether it did. `read` are the shards on
+    // which check() depends, sorted: their writers are locked with those that the batch changes, and a crash that loses
+    // what was read there also loses the batch.
+    template <class Check>
+    Result<bool> commit(const Batch& batch, Check&& check, const WriteOptions& options, std::vector<std::size_t> read) {
         KVILT_TRY(batch.check());
         KVILT_TRY(Engine::check_sync(options));
         KVILT_TRY(begin_range_tombstones(batch));
         const std::vector<Part> parts = split(batch);
         for (const Part& part : parts) std::erase(read, part.shard);
         return synced(options, [&](const WriteOptions& rest) -> Result<bool> {
+            if (parts.size() == 1 && read.empty()) return shards_[parts[0].shard]->commit(batch, check, rest);
             const auto fenced = [&]() -> Result<bool> {
                 KVILT_TRY(batch.check_fences());
-                return holds();
+                return check();
             };
-            if (parts.size() != 1 || !read.empty()) return batches_.apply(parts, read, fenced, rest);
-            return shards_[parts[0].shard]->commit(batch, holds, rest);
+            auto committed = batches_.apply(parts, read, fenced, rest);
+            if constexpr (expires) { // as Expiry::write() does for one engine
+                if (!committed && committed.error() == Errc::full && drop_expired())
+                    committed = batches_.apply(parts, read, fenced, rest);
+                for (auto& shard : shards_) shard->expiry().after_write(batch.bytes().size() / shards_.size());
+            }
+            return committed;
         });
+    }
+
+    Result<bool> apply_if(std::span<const engine::ExpectedValue> expected, Deadline first, const Batch& batch,
+                          const WriteOptions& options) {
+        std::vector<std::size_t> read;
+        for (const engine::ExpectedValue& one : expected) read.push_back(shard_index(one.key));
+        std::sort(read.begin(), read.end());
+        read.erase(std::unique(read.begin(), read.end()), read.end());
+        return commit(batch, [&] { return engine::all_present(*this, expected, first); }, options, std::move(read));
     }
 
     // ---- reading
@@ -135,6 +143,12 @@ public:
     Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
         const std::size_t shard = shard_index(key);
         return shards_[shard]->view(key, at ? std::optional((*at)[shard]) : std::nullopt, std::forward<Use>(use));
+    }
+
+    template <class Use>
+    Result<bool> view_record(Bytes key, const std::optional<SnapshotMark>& at, Use use) const {
+        const std::size_t shard = shard_index(key);
+        return shards_[shard]->view_record(key, at ? std::optional((*at)[shard]) : std::nullopt, std::move(use));
     }
 
     // One shard after the other if their keys are in that order, else merged.
@@ -156,11 +170,14 @@ public:
         return shards_[shard]->scan(std::move(range), at ? std::optional((*at)[shard]) : std::nullopt);
     }
 
-    // One sequence for each shard, taken while no thread writes to any shard.
+    // One sequence for each shard, taken while no thread writes to any shard. All check TTLs against the same time.
     SnapshotMark take_snapshot() const {
         const auto locks = lock_all();
         SnapshotMark marks;
         for (const auto& shard : shards_) marks.push_back(shard->take_snapshot());
+        if constexpr (expires)
+            for (std::size_t shard = 0; shard < marks.size(); ++shard)
+                shards_[shard]->state().snapshots.move(marks[shard], marks.back().now); // the latest time
         return marks;
     }
     void release_snapshot(const SnapshotMark& marks) const noexcept {
@@ -169,6 +186,37 @@ public:
 
     std::span<const std::unique_ptr<Engine>> shards() const noexcept { return shards_; }
     const StoreDirectory& disk() const noexcept { return disk_; }
+
+    // ---- TTL: see Engine
+
+    Deadline now() const
+        requires expires
+    {
+        return shards_.front()->now();
+    }
+    Result<Deadline> deadline_of(const PutOptions& options)
+        requires expires
+    {
+        KVILT_TRY(enable_expiry_for(options));
+        return shards_.front()->deadline_of(options);
+    }
+    Result<void> add_to(Batch& batch, Bytes key, Bytes value, const PutOptions& options)
+        requires expires
+    {
+        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
+        batch.add_row({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, this);
+        return {};
+    }
+    Result<std::optional<std::chrono::microseconds>> time_left(Bytes key) const
+        requires expires
+    {
+        return shard_of(key).time_left(key);
+    }
+    std::chrono::microseconds time_until(Deadline deadline) const
+        requires expires
+    {
+        return shards_.front()->time_until(deadline);
+    }
 
     // ---- upkeep
 
@@ -193,8 +241,11 @@ public:
         return each([](Engine& shard) { return shard.resume(); });
     }
     Result<void> close() {
-        KVILT_TRY(each([](Engine& shard) { return shard.close(); }));
-        return check_present();
+        stop_expiry();
+        auto closed = each([](Engine& shard) { return shard.close(); });
+        if (closed) closed = check_present();
+        if constexpr (expires) shards_.front()->expiry().settle_clock();
+        return closed;
     }
 
     // Holds back batches that span several shards, so that the copies of all shards contain the same batches. Copies
@@ -212,6 +263,7 @@ public:
         }
         auto made = engine::Manifest::create(disk_.environment, target, disk_.manifest->state());
         if (!made) return std::unexpected(std::move(made).error());
+        if constexpr (expires) KVILT_TRY(shards_.front()->expiry().copy_clock(shard_directory(directory, 0)));
         return {};
     }
 
@@ -242,6 +294,39 @@ private:
 
     Engine& shard_of(Bytes key) const { return *shards_[shard_index(key)]; }
 
+    template <class Made>
+    static std::unique_ptr<Made> start(Map map, std::vector<std::unique_ptr<Engine>> shards, StoreDirectory disk) {
+        auto router = std::make_unique<Made>(std::move(map), std::move(shards), std::move(disk));
+        if constexpr (expires)
+            for (auto& shard : router->shards()) shard->expiry().start();
+        return router;
+    }
+    void stop_expiry() noexcept {
+        if constexpr (expires)
+            for (auto& shard : shards_) shard->expiry().stop();
+    }
+
+    // The first deadline changes the format of a store on disk, which the first shard records for all. No checkpoint
+    // may have a deadline in one shard and lack that format.
+    Result<void> enable_expiry_for(const PutOptions& options)
+        requires expires
+    {
+        auto& expiry = shards_.front()->expiry();
+        if (!options.has_deadline() || expiry.enabled()) [[likely]]
+            return {};
+        const auto held = hold_back_checkpoints();
+        return expiry.enable();
+    }
+
+    // Returns whether anything had expired.
+    bool drop_expired()
+        requires expires
+    {
+        bool dropped = false;
+        for (auto& shard : shards_) dropped |= shard->expiry().make_room();
+        return dropped;
+    }
+
     template <class Act>
     Result<void> each(Act act) {
         Result<void> first;
@@ -252,11 +337,13 @@ private:
 
     // A durable write syncs all shards. If it synced only its own, a power loss could keep it and lose an earlier
     // acknowledged write on another shard; or recovery could cut it off together with an incomplete batch before it.
-    template <class Write>
-    auto synced(const WriteOptions& options, Write write) -> decltype(write(options)) {
-        if (!shards_.front()->syncs(options)) return write(options);
-        KVILT_TRY(Engine::check_sync(options));
-        auto written = write(WriteOptions{});
+    template <class Options, class Write>
+    auto synced(const Options& options, Write write) -> decltype(write(options)) {
+        if (!shards_.front()->syncs({.sync = options.sync})) return write(options);
+        KVILT_TRY(Engine::check_sync({.sync = options.sync}));
+        Options unsynced = options;
+        unsynced.sync = false;
+        auto written = write(unsynced);
         if (!written) return written;
         KVILT_TRY(make_durable());
         return written;

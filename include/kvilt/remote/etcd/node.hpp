@@ -24,6 +24,7 @@ public:
     using TimeLeft = std::chrono::microseconds;
     using SnapshotMark = etcd::SnapshotMark;
     using ScanCursor = Scan;
+    static constexpr bool expires = true;
 
     static Result<std::unique_ptr<Node>> open(const Options& options) {
         KVILT_TRY(check_prefix(options.prefix));

@@ -4,19 +4,7 @@
 
 #include <kvilt/remote/etcd/node.hpp>
 
-namespace kvilt {
-
-template <class Node>
-struct TransactionNodeOf;
-template <class Node>
-class ExpiringTransactionNode;
-
-template <>
-struct TransactionNodeOf<remote::etcd::Node> {
-    using type = ExpiringTransactionNode<remote::etcd::Node>;
-};
-
-namespace cluster {
+namespace kvilt::cluster {
 
 template <class Node>
 class OptimisticCommit;
@@ -79,6 +67,4 @@ private:
     remote::etcd::TransactionReads found_{};
 };
 
-} // namespace cluster
-
-} // namespace kvilt
+} // namespace kvilt::cluster
