@@ -12,5 +12,8 @@ class StandInConan(ConanFile):
         info.includedirs = []
         if self.name == "boost":
             info.set_property("cmake_target_name", "Boost::headers")
+        elif self.name == "grpc":
+            # kvilt calls only the C core, which grpc++ brings along. Debian has that in libgrpc-dev.
+            info.system_libs = ["grpc", "gpr"]
         elif self.name not in ("xxhash", "protozero"):
             info.system_libs = [component.removesuffix("lib") if component else self.name]
