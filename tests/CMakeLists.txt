@@ -307,8 +307,7 @@ endif()
 
 if(Python3_Interpreter_FOUND AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^12[.]")
     add_test(NAME compile_cost COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/compare.py
-        ${CMAKE_CXX_COMPILER} ${CMAKE_SOURCE_DIR}/include ${CMAKE_SOURCE_DIR}/bench/compiled
-        ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/expected.txt)
+        ${CMAKE_CXX_COMPILER} ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/expected.txt)
     set_tests_properties(compile_cost PROPERTIES LABELS house TIMEOUT 600 COST 100) # the longest begins first
 endif()
 

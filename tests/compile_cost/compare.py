@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """Measures what programs with a store cost to compile, and compares it with the expected figures.
 
-    compare.py COMPILER INCLUDE_DIR PROGRAMS EXPECTED            exits with 1 if a figure differs by over 4 %
-    compare.py COMPILER INCLUDE_DIR PROGRAMS EXPECTED --update   replaces the expected figures
+    compare.py COMPILER PROJECT_DIR EXPECTED            exits with 1 if a figure differs by over 4 %
+    compare.py COMPILER PROJECT_DIR EXPECTED --update   replaces the expected figures
 
-PROGRAMS is the folder with the programs. A figure is the memory that g++ takes for a program if it never frees any, in
-percent of what it takes for standard headers. Unlike seconds it is the same in each run; the time rises and falls with
-it. For seconds run bench/compile_time.
+Compiles the programs in bench/compiled/ and the README's first program. A figure is the peak memory of g++ with garbage
+collection disabled, as a percentage of the same figure for a file of standard headers. It tracks compile time and,
+unlike time, is the same in every run. To measure seconds, run bench/compile_time.
 """
 import os
 import pathlib
@@ -30,9 +30,10 @@ def memory_kib(compiler, include, source):
 
 
 def main():
-    compiler, include, programs, expected = sys.argv[1:5]
-    used = {source.stem: memory_kib(compiler, include, source)
-            for source in sorted(pathlib.Path(programs).glob("*.cpp"))}
+    compiler, project, expected = sys.argv[1], pathlib.Path(sys.argv[2]), sys.argv[3]
+    programs = {source.stem: source for source in sorted(project.glob("bench/compiled/*.cpp"))}
+    programs["readme_program"] = project / "examples/first_program.cpp"
+    used = {name: memory_kib(compiler, project / "include", source) for name, source in programs.items()}
     return compare({name: 100 * kib / used[UNIT] for name, kib in used.items()}, expected,
                    "% of the standard headers", TOLERANCE)
 
