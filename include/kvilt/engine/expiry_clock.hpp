@@ -41,7 +41,10 @@ public:
             exact_ = stored_.time = stored.time;
             boot_id_ = clock_->boot_id();
             if (stored.boot_id != 0 && stored.boot_id == boot_id_) go_on(stored);
-            if (!read_only) file_ = std::move(*file);
+            if (!read_only && (*file)->has_other_links())
+                KVILT_TRY(create_file(files, directory)); // a hard-linked copy of the store keeps its own time
+            else if (!read_only)
+                file_ = std::move(*file);
         } else if (!read_only) {
             KVILT_TRY(create_file(files, directory)); // somebody has removed it
         }

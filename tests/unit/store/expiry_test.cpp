@@ -9,7 +9,9 @@
 
 #include <doctest/doctest.h>
 
+#include "../env/temporary_directory.hpp"
 #include <chrono>
+#include <filesystem>
 #include <limits>
 #include <thread>
 
@@ -453,4 +455,23 @@ TEST_CASE("a TTL or an expiry time of any unit saturates instead of overflowing"
     CHECK(Commit(batch).begin()->expires_at == system_clock::time_point::max());
     transact(store, [](auto& t) { t.put("long", "v", {.expires_in = seconds::max()}); }).value();
     CHECK(store.time_left("long").value() == forever);
+}
+
+TEST_CASE("a copy that was made with hard links keeps its own clock") {
+    namespace fs = std::filesystem;
+    const TemporaryDirectory root;
+    const auto has_key_at = [&](const char* name, std::uint64_t wall_us) {
+        ManualClock clock(wall_us);
+        Environment environment = Environment::system();
+        environment.clock = &clock;
+        Log store = Log::open(root / name, {}, environment).value();
+        const bool present = store.get("key").value().has_value();
+        store.close().value();
+        return present;
+    };
+    Log::open(root / "original").value().put("key", "value", {.expires_in = 720h}).value();
+    fs::copy(root / "original", root / "copy", fs::copy_options::recursive | fs::copy_options::create_hard_links);
+    const std::uint64_t now_us = Environment::system().clock->wall_us();
+    CHECK_FALSE(has_key_at("original", now_us + std::uint64_t{365} * 86'400'000'000));
+    CHECK(has_key_at("copy", now_us));
 }
