@@ -173,6 +173,17 @@ TEST_CASE("the space of expired values returns to shards that nobody calls") {
     CHECK(after.memtable_keys < 12'000);
 }
 
+TEST_CASE("without a maintenance thread, batches for one shard also sweep the others") {
+    ManualClock clock;
+    InMemory store({.partition = {.shards = 4}, .conflict = {.clock = &clock}});
+    for (int n = 0; n < 1'000; ++n) store.put(std::to_string(n), std::string(4_KiB, 'v'), {.expires_in = 1h}).value();
+    clock.advance_us(2 * hour_us);
+    Batch batch;
+    batch.put("one key", std::string(4_KiB, 'v'));
+    for (int n = 0; n < 500; ++n) store.apply(batch).value();
+    CHECK(store.stats().memtable_keys < 500); // one shard has a quarter; active segments are not swept
+}
+
 TEST_CASE("expired values make room for batches in full shards") {
     ManualClock clock;
     assemble<memtable::Hash<>, partition::HashMod, conflict::Expiring> store(

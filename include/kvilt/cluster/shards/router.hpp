@@ -113,15 +113,17 @@ public:
         const std::vector<Part> parts = split(batch);
         for (const Part& part : parts) std::erase(read, part.shard);
         return synced(options, [&](const WriteOptions& rest) -> Result<bool> {
-            if (parts.size() == 1 && read.empty()) return shards_[parts[0].shard]->commit(batch, check, rest);
             const auto fenced = [&]() -> Result<bool> {
                 KVILT_TRY(batch.check_fences());
                 return check();
             };
-            auto committed = batches_.apply(parts, read, fenced, rest);
-            if constexpr (expires) { // as Expiry::write() does for one engine
-                if (!committed && committed.error() == Errc::full && drop_expired())
-                    committed = batches_.apply(parts, read, fenced, rest);
+            const auto attempt = [&]() -> Result<bool> {
+                if (parts.size() == 1 && read.empty()) return shards_[parts[0].shard]->commit(batch, check, rest);
+                return batches_.apply(parts, read, fenced, rest);
+            };
+            auto committed = attempt();
+            if constexpr (expires) { // like Expiry::write(), but for all shards, so that idle ones are swept too
+                if (!committed && committed.error() == Errc::full && drop_expired()) committed = attempt();
                 for (auto& shard : shards_) shard->expiry().after_write(batch.bytes().size() / shards_.size());
             }
             return committed;
