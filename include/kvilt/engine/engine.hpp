@@ -441,11 +441,8 @@ public:
             return options.sync;
     }
 
-    static Result<void> check_sync(const WriteOptions& options) {
-        if (!P::durable && options.sync)
-            return failure(Errc::invalid_option, "write",
-                           "{.sync = true} needs a log that can sync; choose log::Mapped instead of " +
-                               std::string(P::LogKind::name));
+    [[gnu::always_inline]] static Result<void> check_sync(const WriteOptions& options) {
+        if (!P::durable && options.sync) return cannot_sync();
         return {};
     }
 
@@ -524,6 +521,12 @@ public:
     }
 
 private:
+    [[gnu::cold, gnu::noinline]] static std::unexpected<Error> cannot_sync() {
+        return failure(Errc::invalid_option, "write",
+                       "{.sync = true} needs a log that can sync; choose log::Mapped instead of " +
+                           std::string(P::LogKind::name));
+    }
+
     template <class Made>
     static std::unique_ptr<Made> start(std::unique_ptr<State<P>> state) {
         auto engine = std::make_unique<Made>(std::move(state));
