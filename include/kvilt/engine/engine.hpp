@@ -23,7 +23,7 @@
 
 namespace kvilt::engine {
 
-// Who syncs the log after a commit, if the log's options or those of the write ask for it. A caller that commits many
+// Selects whether a commit performs a requested WAL sync itself or leaves it to the caller. A caller that commits many
 // frames, or that holds a lock, syncs once afterwards.
 enum class SyncBy : std::uint8_t { commit, caller };
 
