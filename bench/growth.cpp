@@ -1,7 +1,7 @@
 // Growth curves: the cost of one operation after 1, 2, 4, 8 and 16 times as many operations. It should not grow.
 // docs/growth.md
-#include <kvilt/env/memory.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include "measuring.hpp"
 #include <array>

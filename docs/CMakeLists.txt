@@ -6,24 +6,24 @@ if(NOT Doxygen_FOUND OR NOT Python3_Interpreter_FOUND)
 endif()
 
 set(sources
-    any_store.hpp autoscaler.hpp backup.hpp bulk_load.hpp changes.hpp copy.hpp crdt.hpp dual_store.hpp etcd.hpp
-    kvilt.hpp map.hpp monitoring.hpp presets.hpp redis.hpp ring.hpp ring_presets.hpp session.hpp store.hpp table.hpp
+    any_store.hpp ring/autoscaler.hpp backup.hpp bulk_load.hpp changes.hpp copy.hpp ring/crdt.hpp dual_store.hpp etcd.hpp
+    kvilt.hpp map.hpp monitoring.hpp presets.hpp redis.hpp ring.hpp ring/presets.hpp store.hpp table.hpp
     expiry.hpp salvage.hpp salvage/report.hpp transaction.hpp
-    cluster/quorum/write_operation.hpp cluster/ring/rebuild.hpp cluster/ring/request_options.hpp
-    cluster/ring/ring_handle.hpp
-    collections/copy_options.hpp collections/map.hpp collections/primary_key.hpp collections/query.hpp
+    detail/ring/quorum/write_operation.hpp detail/ring/maintenance/rebuild.hpp ring/request_options.hpp
+    ring/admin.hpp
+    transfer/copy_options.hpp collections/map.hpp collections/primary_key.hpp collections/query.hpp
     collections/conversion.hpp collections/row_range.hpp
     collections/secondary_index.hpp collections/table.hpp
     compose/composition.hpp
     conflict/concept.hpp conflict/crdt.hpp conflict/last_write_wins.hpp conflict/overwrite.hpp conflict/vector_clock.hpp
     conflict/version.hpp
     core/batch.hpp core/bytes.hpp core/codec.hpp core/commit.hpp core/error.hpp core/histogram.hpp
-    core/hybrid_clock.hpp core/level.hpp core/node.hpp core/policy.hpp core/range.hpp core/result.hpp core/threads.hpp
+    core/hybrid_clock.hpp core/consistency_level.hpp core/node_id.hpp core/policy.hpp core/range.hpp core/result.hpp core/threads.hpp
     core/write_options.hpp
-    engine/event.hpp engine/metrics.hpp engine/stats.hpp
-    env/clock.hpp env/crash_choice.hpp env/environment.hpp env/executor.hpp env/fault.hpp env/file_system.hpp
-    env/manual_clock.hpp env/manual_executor.hpp env/memory.hpp env/random.hpp
-    front/counters.hpp front/ring_client.hpp front/scan_range.hpp front/session.hpp front/sets.hpp front/snapshot.hpp
+    monitoring/event.hpp monitoring/metrics.hpp detail/engine/stats.hpp
+    env/clock.hpp testing/memory_world/crash_choice.hpp env/environment.hpp env/executor.hpp testing/memory_world/fault.hpp env/file_system.hpp
+    env/manual_clock.hpp env/manual_executor.hpp testing/memory_world.hpp env/random.hpp
+    ring/counters.hpp ring/client.hpp front/scan_range.hpp ring/session.hpp ring/sets.hpp front/snapshot.hpp
     log/buffered.hpp log/concept.hpp log/mapped.hpp log/none.hpp log/options.hpp log/written.hpp
     memtable/art.hpp memtable/cache.hpp memtable/concept.hpp memtable/hash.hpp memtable/options.hpp
     memtable/reference.hpp memtable/skip_list.hpp

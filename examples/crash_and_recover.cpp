@@ -1,8 +1,8 @@
 // Simulates killed processes, power loss and damaged files in memory. The store is the same type that you ship.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include "expect.hpp"
 

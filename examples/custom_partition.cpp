@@ -1,10 +1,10 @@
 // A partition policy of your own. It keeps all keys of a tenant, "tenant/...", in one shard. The library's laws check
 // it, and a store uses it.
-#include <kvilt/laws/partition.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
+#include <kvilt/testing/laws/partition.hpp>
 
 #include "expect.hpp"
 

@@ -1,8 +1,8 @@
 // A shop with ten times more visitors in the evening than at night. Nodes join its ring when they are needed, and leave
 // it again.
-#include <kvilt/autoscaler.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/ring/autoscaler.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include "expect.hpp"
 #include <cmath>

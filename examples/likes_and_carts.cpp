@@ -1,7 +1,7 @@
 // Likes and shopping carts on a ring whose nodes accept writes while they are cut off from each other. No like is lost
 // or counted twice, and no item that was removed comes back.
-#include <kvilt/crdt.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/ring/crdt.hpp>
 
 #include "expect.hpp"
 

@@ -2,7 +2,7 @@
 // is down.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
-#include <kvilt/session.hpp>
+#include <kvilt/ring/session.hpp>
 
 #include "expect.hpp"
 #include <filesystem>

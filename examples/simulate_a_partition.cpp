@@ -2,8 +2,8 @@
 // were answered, and checks whether the answers are linearizable.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
-#include <kvilt/sim/ring_of.hpp>
-#include <kvilt/sim/ring_verdict.hpp>
+#include <kvilt/testing/sim/ring/ring_of.hpp>
+#include <kvilt/testing/sim/ring/ring_verdict.hpp>
 
 #include "expect.hpp"
 

@@ -1,6 +1,6 @@
 // A shop at two sites. Each of them goes on selling while the line between them is down.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/multi_leader.hpp>
+#include <kvilt/ring/multi_leader.hpp>
 
 #include "expect.hpp"
 

@@ -5,7 +5,7 @@
 set(common algorithm string vector)
 set(more ${common} expected functional memory)
 set(tables ${more} kvilt/table/concept.hpp)
-set(engine ${tables} kvilt/engine/engine.hpp)
+set(engine ${tables} kvilt/detail/engine/engine.hpp)
 
 # kvilt_headers_ahead(<header> <variable>): what the header kvilt/... includes of `engine`, also through others.
 function(kvilt_headers_ahead header variable)

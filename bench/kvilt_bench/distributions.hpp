@@ -1,7 +1,7 @@
 // Orders in which the workloads use keys: permutations, and the distributions of YCSB.
 #pragma once
 
-#include <kvilt/core/checksum.hpp>
+#include <kvilt/detail/core/checksum.hpp>
 
 #include <bit>
 #include <cmath>

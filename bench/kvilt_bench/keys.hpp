@@ -1,8 +1,8 @@
 // Keys and values of the workloads. They are computed from numbers, so that every value that is read can be checked.
 #pragma once
 
-#include <kvilt/core/checksum.hpp>
-#include <kvilt/core/coding.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/core/coding.hpp>
 
 #include "engine.hpp"
 #include <array>

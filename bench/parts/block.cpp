@@ -1,12 +1,12 @@
 // Benchmarks of blocks, table files and the merge of several tables, which together serve reads of flushed data.
-#include <kvilt/core/merge.hpp>
+#include <kvilt/detail/core/merge.hpp>
+#include <kvilt/detail/table/block_builder.hpp>
+#include <kvilt/detail/table/builder.hpp>
+#include <kvilt/detail/table/reader_cursor.hpp>
 #include <kvilt/env/posix.hpp>
-#include <kvilt/table/block_builder.hpp>
-#include <kvilt/table/builder.hpp>
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/filter_locator.hpp>
 #include <kvilt/table/filter_none.hpp>
-#include <kvilt/table/reader_cursor.hpp>
 
 #include "../measuring.hpp"
 #include "fixture.hpp"

@@ -1,9 +1,9 @@
 // Benchmarks of everything that encodes bytes: compression, checksums, numbers in files, typed keys and values.
-#include <kvilt/core/checksum.hpp>
-#include <kvilt/core/coding.hpp>
-#include <kvilt/table/block_builder.hpp>
-#include <kvilt/typed/key_codec.hpp>
-#include <kvilt/typed/value_codec.hpp>
+#include <kvilt/codec/key_codec.hpp>
+#include <kvilt/codec/value_codec.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/table/block_builder.hpp>
 
 #ifdef KVILT_BENCH_LZ4
 #include <kvilt/table/compression_lz4.hpp>

@@ -2,8 +2,8 @@
 // other features.
 #pragma once
 
-#include <kvilt/core/checksum.hpp>
-#include <kvilt/core/coding.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/core/coding.hpp>
 
 #include <cstddef>
 #include <cstdint>

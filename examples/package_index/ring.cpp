@@ -1,7 +1,7 @@
 // Step 5: a ring with three replicas of each package gets more nodes, and loses one, while a thread writes to it. Then
 // it shares the requests for a hot prefix among its nodes.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/rebalancer.hpp>
+#include <kvilt/ring/rebalancer.hpp>
 
 #include "../expect.hpp"
 #include "package.hpp"

@@ -1,5 +1,5 @@
 // Many files use one store, and only one of them compiles it: this one takes as long as with a few standard headers.
-#include <kvilt/typed/value_codec.hpp>
+#include <kvilt/codec/value_codec.hpp>
 
 #include "../expect.hpp"
 #include "ledger.hpp"

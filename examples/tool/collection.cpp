@@ -1,6 +1,6 @@
 #include "collection.hpp"
 
-#include <kvilt/collections/schema_history.hpp>
+#include <kvilt/detail/collections/schema/schema_history.hpp>
 
 #include "from_json.hpp"
 #include "to_json.hpp"

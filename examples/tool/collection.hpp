@@ -2,7 +2,7 @@
 // docs/formats/maps.md
 #pragma once
 
-#include <kvilt/typed/shape_tree.hpp>
+#include <kvilt/detail/codec/shape_tree.hpp>
 
 #include "store.hpp"
 

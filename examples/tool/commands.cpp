@@ -1,6 +1,6 @@
 #include "commands.hpp"
 
-#include <kvilt/core/row_key.hpp>
+#include <kvilt/detail/core/row_key.hpp>
 
 #include "collection.hpp"
 #include "json.hpp"

@@ -2,9 +2,9 @@
 // docs/formats/typed.md
 #pragma once
 
-#include <kvilt/core/coding.hpp>
 #include <kvilt/core/result.hpp>
-#include <kvilt/typed/shape_names.hpp>
+#include <kvilt/detail/codec/shape_names.hpp>
+#include <kvilt/detail/core/coding.hpp>
 
 #include "json.hpp"
 #include <algorithm>

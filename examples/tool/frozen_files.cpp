@@ -1,9 +1,9 @@
 #include "frozen_files.hpp"
 
-#include <kvilt/engine/manifest.hpp>
+#include <kvilt/detail/engine/manifest.hpp>
+#include <kvilt/detail/log/recovery_analysis.hpp>
+#include <kvilt/detail/table/format.hpp>
 #include <kvilt/env/posix.hpp>
-#include <kvilt/log/recovery_analysis.hpp>
-#include <kvilt/table/format.hpp>
 
 #include <algorithm>
 #include <cstdlib>

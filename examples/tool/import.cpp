@@ -1,5 +1,5 @@
 // Writes rows that are given as JSON, with their entries in the indexes of their table.
-#include <kvilt/core/row_key.hpp>
+#include <kvilt/detail/core/row_key.hpp>
 
 #include "collection.hpp"
 #include "commands.hpp"

@@ -1,7 +1,7 @@
 // Finds out of which parts a store is made.
-#include <kvilt/engine/manifest.hpp>
+#include <kvilt/detail/engine/manifest.hpp>
+#include <kvilt/detail/table/format.hpp>
 #include <kvilt/env/posix.hpp>
-#include <kvilt/table/format.hpp>
 
 #include "frozen_files.hpp"
 #include "store.hpp"

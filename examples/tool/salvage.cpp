@@ -1,8 +1,8 @@
 // Salvages a damaged store.
 #include <kvilt/conflict/overwrite.hpp>
+#include <kvilt/detail/salvage/salvager.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/partition/single.hpp>
-#include <kvilt/salvage/salvager.hpp>
 #include <kvilt/table/lsm.hpp>
 #include <kvilt/table/none.hpp>
 

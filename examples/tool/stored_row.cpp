@@ -1,6 +1,6 @@
 // The bytes of a row that is given as JSON, and of its entries in the indexes of its table.
 // docs/formats/maps.md
-#include <kvilt/core/row_key.hpp>
+#include <kvilt/detail/core/row_key.hpp>
 
 #include "collection.hpp"
 #include "from_json.hpp"

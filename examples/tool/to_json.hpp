@@ -2,8 +2,8 @@
 // docs/formats/typed.md
 #pragma once
 
-#include <kvilt/core/coding.hpp>
-#include <kvilt/typed/shape_tree.hpp>
+#include <kvilt/detail/codec/shape_tree.hpp>
+#include <kvilt/detail/core/coding.hpp>
 
 #include "json.hpp"
 #include <bit>

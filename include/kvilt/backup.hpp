@@ -2,13 +2,13 @@
 // docs/recipes.md, docs/formats/backup.md
 #pragma once
 
-#include <kvilt/cluster/ring/backup_nodes.hpp>
-#include <kvilt/collections/node_access.hpp>
-#include <kvilt/core/running_transaction.hpp>
-#include <kvilt/engine/engine.hpp>
-#include <kvilt/engine/image.hpp>
+#include <kvilt/detail/backup/backup_nodes.hpp>
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/engine/image.hpp>
+#include <kvilt/detail/table/verify_checksums.hpp>
 #include <kvilt/env/posix.hpp>
-#include <kvilt/table/verify_checksums.hpp>
 
 #include <algorithm>
 #include <charconv>

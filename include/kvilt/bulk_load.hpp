@@ -2,13 +2,13 @@
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
-#include <kvilt/collections/node_access.hpp>
 #include <kvilt/core/batch.hpp>
-#include <kvilt/engine/install_run.hpp>
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/engine/compaction/install_run.hpp>
+#include <kvilt/detail/env/lifetime.hpp>
+#include <kvilt/detail/table/bulk_run.hpp>
+#include <kvilt/detail/table/sort_records.hpp>
 #include <kvilt/env/executor.hpp>
-#include <kvilt/env/lifetime.hpp>
-#include <kvilt/table/bulk_run.hpp>
-#include <kvilt/table/sort_records.hpp>
 
 #include <algorithm>
 #include <memory>

@@ -12,12 +12,12 @@
 // docs/changes.md
 #pragma once
 
-#include <kvilt/cluster/shards/change_feed.hpp>
-#include <kvilt/collections/catalogue_entry.hpp>
-#include <kvilt/collections/collections_in_use.hpp>
-#include <kvilt/collections/node_access.hpp>
-#include <kvilt/core/running_transaction.hpp>
-#include <kvilt/front/erase_range.hpp>
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/feed/change_feed.hpp>
+#include <kvilt/detail/front/erase_range.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/log/with_history.hpp>
 

@@ -12,7 +12,7 @@
 #pragma once
 
 #include <kvilt/changes.hpp>
-#include <kvilt/collections/copy_rows.hpp>
+#include <kvilt/detail/transfer/copy_rows.hpp>
 
 #include <optional>
 #include <string>

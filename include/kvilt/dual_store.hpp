@@ -10,8 +10,8 @@
 // docs/moving.md
 #pragma once
 
-#include <kvilt/collections/dual_node.hpp>
-#include <kvilt/front/single_key_calls.hpp>
+#include <kvilt/detail/front/single_key_calls.hpp>
+#include <kvilt/detail/transfer/dual_backend.hpp>
 
 #include <memory>
 #include <utility>

@@ -7,9 +7,9 @@
 // docs/beyond_one_machine.md
 #pragma once
 
-#include <kvilt/core/running_transaction.hpp>
-#include <kvilt/remote/etcd/change_feed.hpp>
-#include <kvilt/remote/etcd/transaction.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/remote/etcd/change_feed.hpp>
+#include <kvilt/detail/remote/etcd/transaction.hpp>
 #include <kvilt/remote/store.hpp>
 
 #include <string_view>

@@ -6,9 +6,9 @@
 
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/expiring_last_write_wins.hpp>
-#include <kvilt/engine/expiry.hpp>
+#include <kvilt/detail/expiry/expiry.hpp>
+#include <kvilt/detail/table/expiring_retention.hpp>
 #include <kvilt/store.hpp>
-#include <kvilt/table/expiring_retention.hpp>
 
 #include <chrono>
 

@@ -3,6 +3,8 @@
 // <kvilt/table/compression_lz4.hpp> and compression_zstd.hpp.
 #pragma once
 
+#include <kvilt/codec/key_codec.hpp>
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
@@ -29,6 +31,4 @@
 #include <kvilt/table/filter_none.hpp>
 #include <kvilt/table/lsm.hpp>
 #include <kvilt/table/reads_cached.hpp>
-#include <kvilt/typed/key_codec.hpp>
-#include <kvilt/typed/value_codec.hpp>
 #include <kvilt/version.hpp>

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/collections/map.hpp>
-#include <kvilt/collections/rename_and_drop.hpp>
+#include <kvilt/detail/collections/schema/rename_and_drop.hpp>
 
 #include <string>
 #include <string_view>

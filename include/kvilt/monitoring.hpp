@@ -4,9 +4,9 @@
 // docs/operating.md
 #pragma once
 
-#include <kvilt/cluster/shards/monitored_node.hpp>
-#include <kvilt/front/node_access.hpp>
-#include <kvilt/front/transaction_node.hpp>
+#include <kvilt/detail/front/backend_access.hpp>
+#include <kvilt/detail/monitoring/monitored_backend.hpp>
+#include <kvilt/detail/txn/transaction_backend.hpp>
 #include <kvilt/store.hpp>
 
 namespace kvilt {

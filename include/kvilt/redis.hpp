@@ -3,7 +3,7 @@
 // docs/beyond_one_machine.md
 #pragma once
 
-#include <kvilt/remote/redis/node.hpp>
+#include <kvilt/detail/remote/redis/backend.hpp>
 #include <kvilt/remote/store.hpp>
 
 namespace kvilt::remote {

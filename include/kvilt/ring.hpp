@@ -2,15 +2,15 @@
 // docs/policies/replication.md
 #pragma once
 
-#include <kvilt/cluster/leader/leader_order.hpp>
-#include <kvilt/cluster/ring/cluster.hpp>
-#include <kvilt/cluster/ring/ring_handle.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
-#include <kvilt/front/ring_client.hpp>
+#include <kvilt/detail/ring/cluster.hpp>
+#include <kvilt/detail/ring/leader/leader_order.hpp>
 #include <kvilt/replication/leader_follower.hpp>
 #include <kvilt/replication/quorum.hpp>
+#include <kvilt/ring/admin.hpp>
+#include <kvilt/ring/client.hpp>
 #include <kvilt/store.hpp>
 
 namespace kvilt::detail {

@@ -6,8 +6,8 @@
 // docs/damage.md
 #pragma once
 
-#include <kvilt/collections/node_access.hpp>
-#include <kvilt/salvage/salvager.hpp>
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/salvage/salvager.hpp>
 #include <kvilt/store.hpp>
 
 #include <string>

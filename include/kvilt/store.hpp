@@ -1,21 +1,21 @@
 // The public interface: Store, a key-value store that is made of six policies. Read this first.
 #pragma once
 
-#include <kvilt/cluster/ring/request_options.hpp>
 #include <kvilt/compose/assemble.hpp>
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/compose/describe.hpp>
-#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/overwrite.hpp>
-#include <kvilt/engine/engine.hpp>
-#include <kvilt/env/lifetime.hpp>
-#include <kvilt/front/backend.hpp>
-#include <kvilt/front/erase_range.hpp>
+#include <kvilt/detail/compose/rules.hpp>
+#include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/env/lifetime.hpp>
+#include <kvilt/detail/front/composed_backend.hpp>
+#include <kvilt/detail/front/erase_range.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/log/none.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/single.hpp>
 #include <kvilt/replication/none.hpp>
+#include <kvilt/ring/request_options.hpp>
 #include <kvilt/table/none.hpp>
 
 #include <initializer_list>

@@ -3,13 +3,13 @@
 // docs/decisions/0029-the-log-tells-of-conflicts.md
 #pragma once
 
-#include <kvilt/collections/node_access.hpp>
 #include <kvilt/core/codec.hpp>
-#include <kvilt/core/running_transaction.hpp>
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/txn/transaction_backend.hpp>
+#include <kvilt/detail/txn/transaction_outcome.hpp>
 #include <kvilt/front/scan_range.hpp>
 #include <kvilt/front/snapshot.hpp>
-#include <kvilt/front/transaction_node.hpp>
-#include <kvilt/front/transaction_outcome.hpp>
 
 #include <algorithm>
 #include <bit>

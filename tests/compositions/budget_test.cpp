@@ -1,8 +1,8 @@
 // The memory budget of a store. A store with tables always stays within it; a store without tables refuses writes that
 // do not fit, until keys are erased.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

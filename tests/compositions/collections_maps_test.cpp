@@ -1,7 +1,7 @@
 // Random changes of two maps and of the keys of the store itself, beside std::maps that must always be equal to them.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // Random changes of a table, beside a std::map that must always be equal to it, with queries of all kinds.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

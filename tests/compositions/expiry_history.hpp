@@ -2,9 +2,9 @@
 // and the store is closed, killed or loses power.
 #pragma once
 
-#include <kvilt/env/memory.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include "history_generator.hpp"

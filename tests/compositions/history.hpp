@@ -3,9 +3,9 @@
 // here.
 #pragma once
 
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/posix.hpp>
 #include <kvilt/env/thread_executor.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

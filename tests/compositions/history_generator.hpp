@@ -1,8 +1,8 @@
 // Generates a random history from a seed: random numbers, keys, values and ranges.
 #pragma once
 
-#include <kvilt/core/checksum.hpp>
 #include <kvilt/core/range.hpp>
+#include <kvilt/detail/core/checksum.hpp>
 
 #include <string>
 #include <vector>

@@ -1,8 +1,8 @@
 // The limits of sizes: a value of 1 GiB, keys of 64 KiB, a batch of ten thousand records.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // The store that a well-known course builds in three phases, here as one alias. Contains the four tests of the course,
 // and tests that three common bugs of such stores are absent.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/presets.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

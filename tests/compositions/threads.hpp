@@ -2,7 +2,7 @@
 // state.
 #pragma once
 
-#include <kvilt/core/checksum.hpp>
+#include <kvilt/detail/core/checksum.hpp>
 #include <kvilt/env/posix.hpp>
 #include <kvilt/store.hpp>
 

@@ -1,7 +1,7 @@
 // Threads use a ring with leaders while its nodes crash and restart.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // Group commit: writers that wait for the device at the same time share its syncs.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

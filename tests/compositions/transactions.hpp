@@ -1,10 +1,10 @@
 // Random transactions on a few keys, whose reads and writes are recorded for sim::check_serializability().
 #pragma once
 
-#include <kvilt/env/memory.hpp>
 #include <kvilt/kvilt.hpp>
-#include <kvilt/sim/random.hpp>
-#include <kvilt/sim/serializability.hpp>
+#include <kvilt/testing/checkers/serializability.hpp>
+#include <kvilt/testing/memory_world.hpp>
+#include <kvilt/testing/sim/random.hpp>
 #include <kvilt/transaction.hpp>
 
 #include "../from_environment.hpp"

@@ -1,9 +1,9 @@
 // Feeds arbitrary bytes to every decoder of the etcd client, as if a server had sent them.
-#include <kvilt/remote/etcd/change_feed.hpp>
-#include <kvilt/remote/etcd/deadline.hpp>
-#include <kvilt/remote/etcd/errors.hpp>
-#include <kvilt/remote/etcd/members.hpp>
-#include <kvilt/remote/etcd/messages.hpp>
+#include <kvilt/detail/remote/etcd/change_feed.hpp>
+#include <kvilt/detail/remote/etcd/deadline.hpp>
+#include <kvilt/detail/remote/etcd/errors.hpp>
+#include <kvilt/detail/remote/etcd/members.hpp>
+#include <kvilt/detail/remote/etcd/messages.hpp>
 
 #include <cstddef>
 #include <cstdint>

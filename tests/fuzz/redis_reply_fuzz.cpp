@@ -1,6 +1,6 @@
 // Feeds arbitrary bytes to the Redis client's parsers, as if a server had sent them.
-#include <kvilt/remote/redis/reply_type.hpp>
-#include <kvilt/remote/redis/server_error.hpp>
+#include <kvilt/detail/remote/redis/reply_type.hpp>
+#include <kvilt/detail/remote/redis/server_error.hpp>
 
 #include <cstddef>
 #include <cstdint>

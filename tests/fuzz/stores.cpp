@@ -2,10 +2,10 @@
 
 #include <kvilt/backup.hpp>
 #include <kvilt/changes.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/salvage.hpp>
+#include <kvilt/testing/memory_world.hpp>
 #if __has_include(<lz4.h>)
 #include <kvilt/table/compression_lz4.hpp>
 #endif

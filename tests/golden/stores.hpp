@@ -1,7 +1,8 @@
 // The golden stores: what is written to make each of them, and what it must hold.
 #pragma once
 
-#include <kvilt/env/memory.hpp>
+#include <kvilt/codec/key_codec.hpp>
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/map.hpp>
@@ -11,8 +12,7 @@
 #include <kvilt/table.hpp>
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/lsm.hpp>
-#include <kvilt/typed/key_codec.hpp>
-#include <kvilt/typed/value_codec.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <boost/hana/define_struct.hpp>
 

@@ -2,8 +2,8 @@
 // composition compiles quickly; tests/compositions has the thorough version.
 #pragma once
 
-#include <kvilt/env/memory.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
 // Every replicated preset, replication policy and conflict policy for rings, and a short ring simulation.
-#include <kvilt/crdt.hpp>
 #include <kvilt/expiry.hpp>
-#include <kvilt/multi_leader.hpp>
-#include <kvilt/ring_presets.hpp>
+#include <kvilt/ring/crdt.hpp>
+#include <kvilt/ring/multi_leader.hpp>
+#include <kvilt/ring/presets.hpp>
 
 #include "../simulation/ring_campaign.hpp"
 #include "model.hpp"

@@ -1,7 +1,7 @@
 // expect: kvilt: a store with replicas has no bulk load
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/ring.hpp>
-#include <kvilt/ring_presets.hpp>
+#include <kvilt/ring/presets.hpp>
 
 using namespace kvilt;
 

@@ -1,7 +1,7 @@
 // expect: kvilt: a store with replicas has no change feed
 #include <kvilt/changes.hpp>
 #include <kvilt/ring.hpp>
-#include <kvilt/ring_presets.hpp>
+#include <kvilt/ring/presets.hpp>
 
 using namespace kvilt;
 

@@ -1,5 +1,5 @@
 // expect: kvilt: the elements of a container must take at least a byte each.
-#include <kvilt/typed/value_codec.hpp>
+#include <kvilt/codec/value_codec.hpp>
 
 #include <vector>
 

@@ -1,6 +1,6 @@
 // expect: kvilt: this type cannot be a value
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/core/batch.hpp>
-#include <kvilt/typed/value_codec.hpp>
 
 #include <vector>
 

@@ -1,6 +1,6 @@
 // expect: kvilt: this store has no counters and sets. Choose conflict::Crdt and replication::Quorum
-#include <kvilt/crdt.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/ring/crdt.hpp>
 
 using Likes = kvilt::assemble<kvilt::partition::Ring<>, kvilt::replication::Quorum<>, kvilt::conflict::LastWriteWins<>>;
 

@@ -1,6 +1,6 @@
 // expect: kvilt: on a ring only values that are put with conflict::ExpiringLastWriteWins can expire
 #include <kvilt/ring.hpp>
-#include <kvilt/ring_presets.hpp>
+#include <kvilt/ring/presets.hpp>
 
 #include <chrono>
 

@@ -1,6 +1,6 @@
 // expect: kvilt: nodes can join and leave only a ring with partition::Slots
 #include <kvilt/kvilt.hpp>
-#include <kvilt/multi_leader.hpp>
+#include <kvilt/ring/multi_leader.hpp>
 
 using namespace kvilt;
 

@@ -1,5 +1,5 @@
 // expect: kvilt: this struct has several members and also converts to std::string_view, so it is unclear
-#include <kvilt/typed/key_codec.hpp>
+#include <kvilt/codec/key_codec.hpp>
 
 using namespace kvilt;
 

@@ -1,6 +1,6 @@
 // expect: this type cannot be a key
+#include <kvilt/codec/key_codec.hpp>
 #include <kvilt/core/batch.hpp>
-#include <kvilt/typed/key_codec.hpp>
 
 class Account {
 public:

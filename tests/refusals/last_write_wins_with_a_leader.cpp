@@ -1,7 +1,7 @@
 // expect: kvilt: a leader puts the writes of a key in one order
 #include <kvilt/compose/composition.hpp>
-#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
+#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/single.hpp>

@@ -1,7 +1,7 @@
 // expect: kvilt: a replica that loses acknowledged writes in a crash
 #include <kvilt/compose/composition.hpp>
-#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
+#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/ring.hpp>

@@ -1,7 +1,7 @@
 // expect: kvilt: linearizable reads and writes must share a replica
 #include <kvilt/compose/composition.hpp>
-#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
+#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/ring.hpp>

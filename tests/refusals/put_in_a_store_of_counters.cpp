@@ -1,6 +1,6 @@
 // expect: kvilt: a store with conflict::Crdt has counters and sets, and a plain put would replace what others have
-#include <kvilt/crdt.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/ring/crdt.hpp>
 
 using Likes = kvilt::assemble<kvilt::partition::Ring<>, kvilt::replication::Quorum<>, kvilt::conflict::Crdt>;
 

@@ -1,6 +1,6 @@
 // expect: kvilt: a Rebalancer moves shards between nodes, so these must be able to join and leave
 #include <kvilt/kvilt.hpp>
-#include <kvilt/rebalancer.hpp>
+#include <kvilt/ring/rebalancer.hpp>
 
 using namespace kvilt;
 

@@ -1,7 +1,7 @@
 // expect: kvilt: replicas are compared and repaired in the order of their keys
 #include <kvilt/compose/composition.hpp>
-#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
+#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/partition/ring.hpp>

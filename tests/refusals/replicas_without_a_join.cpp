@@ -1,7 +1,7 @@
 // expect: kvilt: replicas that accept writes on their own diverge
 #include <kvilt/compose/composition.hpp>
-#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/overwrite.hpp>
+#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/none.hpp>
 #include <kvilt/memtable/reference.hpp>
 #include <kvilt/partition/single.hpp>

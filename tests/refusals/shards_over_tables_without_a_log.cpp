@@ -1,7 +1,7 @@
 // expect: kvilt: without a log each shard flushes at its own time
 #include <kvilt/compose/composition.hpp>
-#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/overwrite.hpp>
+#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/none.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/hash_mod.hpp>

@@ -1,6 +1,6 @@
 // expect: {"device"}, Device>
+#include <kvilt/codec/key_codec.hpp>
 #include <kvilt/core/range.hpp>
-#include <kvilt/typed/key_codec.hpp>
 
 struct Device {
     const void* address = nullptr;

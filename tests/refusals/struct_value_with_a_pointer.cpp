@@ -1,6 +1,6 @@
 // expect: this member of the struct has a type that cannot be stored
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/core/batch.hpp>
-#include <kvilt/typed/value_codec.hpp>
 
 struct Session {
     std::string user;

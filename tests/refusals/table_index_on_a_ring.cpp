@@ -1,6 +1,6 @@
 // expect: kvilt: the tables of a ring have no indexes, because a ring has no commit over several keys
 #include <kvilt/ring.hpp>
-#include <kvilt/ring_presets.hpp>
+#include <kvilt/ring/presets.hpp>
 #include <kvilt/table.hpp>
 
 struct Order {

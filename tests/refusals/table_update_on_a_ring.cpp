@@ -1,6 +1,6 @@
 // expect: kvilt: the tables of a ring have put, erase, get, contains, query and scan
 #include <kvilt/ring.hpp>
-#include <kvilt/ring_presets.hpp>
+#include <kvilt/ring/presets.hpp>
 #include <kvilt/table.hpp>
 
 struct Order {

@@ -1,6 +1,6 @@
 // expect: kvilt: tables do not show concurrent values, so a store with replicas needs a conflict policy that keeps one
 #include <kvilt/ring.hpp>
-#include <kvilt/ring_presets.hpp>
+#include <kvilt/ring/presets.hpp>
 #include <kvilt/table.hpp>
 
 struct Order {

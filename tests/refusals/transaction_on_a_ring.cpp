@@ -1,6 +1,6 @@
 // expect: kvilt: a store with replicas has no transactions
 #include <kvilt/ring.hpp>
-#include <kvilt/ring_presets.hpp>
+#include <kvilt/ring/presets.hpp>
 #include <kvilt/transaction.hpp>
 
 using namespace kvilt;

@@ -1,7 +1,7 @@
 // expect: this type cannot be a value
+#include <kvilt/codec/key_codec.hpp>
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/core/batch.hpp>
-#include <kvilt/typed/key_codec.hpp>
-#include <kvilt/typed/value_codec.hpp>
 
 class Account {
 public:

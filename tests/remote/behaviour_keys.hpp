@@ -1,8 +1,8 @@
 // How every store treats single keys, whatever their types.
 #pragma once
 
-#include <kvilt/typed/key_codec.hpp>
-#include <kvilt/typed/value_codec.hpp>
+#include <kvilt/codec/key_codec.hpp>
+#include <kvilt/codec/value_codec.hpp>
 
 #include "behaviour.hpp"
 #include <array>

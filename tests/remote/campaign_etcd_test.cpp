@@ -1,10 +1,10 @@
 // The promise of remote::Etcd, whatever fails. KVILT_CAMPAIGN sets the number of runs, KVILT_SEED the first of them.
+#include <kvilt/codec/key_codec.hpp>
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/etcd.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/sim/linearizability.hpp>
+#include <kvilt/testing/checkers/linearizability.hpp>
 #include <kvilt/transaction.hpp>
-#include <kvilt/typed/key_codec.hpp>
-#include <kvilt/typed/value_codec.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,5 +1,5 @@
 // The tests of faults find what they look for, also without servers: in a store that simulates what they do.
-#include <kvilt/sim/linearizability.hpp>
+#include <kvilt/testing/checkers/linearizability.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,5 +1,5 @@
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/etcd.hpp>
-#include <kvilt/typed/value_codec.hpp>
 
 #include <doctest/doctest.h>
 

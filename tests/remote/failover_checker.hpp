@@ -1,8 +1,8 @@
 // Judges the history of one key on servers whose replicas lag behind, as those of Redis Cluster do.
 #pragma once
 
-#include <kvilt/sim/linearizability.hpp>
-#include <kvilt/sim/write_history.hpp>
+#include <kvilt/testing/checkers/linearizability.hpp>
+#include <kvilt/testing/checkers/write_history.hpp>
 
 #include <algorithm>
 #include <cstdint>

@@ -2,8 +2,8 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/sim/operations.hpp>
-#include <kvilt/sim/random.hpp>
+#include <kvilt/testing/checkers/operations.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include <atomic>
 #include <chrono>

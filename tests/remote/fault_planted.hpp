@@ -1,7 +1,7 @@
 // Clients with a bug that the checkers must find.
 #pragma once
 
-#include <kvilt/core/level.hpp>
+#include <kvilt/core/consistency_level.hpp>
 #include <kvilt/core/result.hpp>
 
 #include <optional>

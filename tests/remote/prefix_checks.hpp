@@ -1,7 +1,7 @@
 // Checks that stores whose prefixes start alike are isolated, on every engine.
 #pragma once
 
-#include <kvilt/collections/copy_rows.hpp>
+#include <kvilt/detail/transfer/copy_rows.hpp>
 #include <kvilt/remote/store.hpp>
 
 #include <doctest/doctest.h>

@@ -1,6 +1,6 @@
+#include <kvilt/codec/key_codec.hpp>
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/redis.hpp>
-#include <kvilt/typed/key_codec.hpp>
-#include <kvilt/typed/value_codec.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 // What a client of Redis does without a server.
+#include <kvilt/detail/remote/endpoint.hpp>
 #include <kvilt/redis.hpp>
-#include <kvilt/remote/endpoint.hpp>
 
 #include <doctest/doctest.h>
 

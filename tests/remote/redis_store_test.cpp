@@ -1,7 +1,7 @@
+#include <kvilt/codec/key_codec.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/redis.hpp>
 #include <kvilt/table.hpp>
-#include <kvilt/typed/key_codec.hpp>
 
 #include <doctest/doctest.h>
 

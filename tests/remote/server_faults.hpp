@@ -1,7 +1,7 @@
 // Kills, pauses and cuts off servers of a cluster, one after the other.
 #pragma once
 
-#include <kvilt/sim/random.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include "private_network.hpp"
 #include <chrono>

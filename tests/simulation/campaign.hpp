@@ -3,9 +3,9 @@
 // many crash points or failing calls.
 #pragma once
 
-#include <kvilt/sim/nemesis.hpp> // not used: checks that both headers with a Fault compile together
-#include <kvilt/sim/store_crash_campaign.hpp>
-#include <kvilt/sim/store_fault_campaign.hpp>
+#include <kvilt/testing/sim/nemesis.hpp> // not used: checks that both headers with a Fault compile together
+#include <kvilt/testing/sim/store_crash_campaign.hpp>
+#include <kvilt/testing/sim/store_fault_campaign.hpp>
 
 #include <doctest/doctest.h>
 

@@ -2,7 +2,7 @@
 // there as a whole or not at all, and so is every other one whose result it has read.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/sim/random.hpp>
+#include <kvilt/testing/sim/random.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>

@@ -1,6 +1,6 @@
 // Upgrade stories in a local store with one or three shards, with power losses and killed processes.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // Lets a store crash at each point of its work, and checks what is left.
 #pragma once
 
-#include <kvilt/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/crash_campaign.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // Simulates the membership protocol of whole rings under faults, and plants bugs in it. KVILT_SEED replays one seed,
 // KVILT_CAMPAIGN sets their number.
-#include <kvilt/sim/nemesis.hpp>
-#include <kvilt/sim/swim_nodes.hpp>
+#include <kvilt/testing/sim/nemesis.hpp>
+#include <kvilt/testing/sim/swim_nodes.hpp>
 
 #include <doctest/doctest.h>
 

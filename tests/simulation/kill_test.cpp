@@ -1,6 +1,6 @@
 // Real processes: a child writes and reports each acknowledgement through a pipe until it is killed.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/sim/workload.hpp>
+#include <kvilt/testing/sim/workload.hpp>
 
 #include "campaign.hpp"
 #include <csignal>

@@ -8,8 +8,8 @@
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/replication/quorum.hpp>
-#include <kvilt/sim/ring_campaign.hpp>
 #include <kvilt/table/none.hpp>
+#include <kvilt/testing/sim/ring/ring_campaign.hpp>
 
 #include <doctest/doctest.h>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/partition/slots.hpp>
-#include <kvilt/sim/churn.hpp>
+#include <kvilt/testing/sim/ring/churn.hpp>
 
 #include "ring_campaign.hpp"
 

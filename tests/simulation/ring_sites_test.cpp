@@ -1,6 +1,6 @@
 // Rings with two sites that are cut off from each other for long, or of which one is lost with all its disks.
 #include <kvilt/conflict/last_write_wins.hpp>
-#include <kvilt/multi_leader.hpp>
+#include <kvilt/ring/multi_leader.hpp>
 
 #include "ring_campaign.hpp"
 

@@ -107,31 +107,31 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(including("log/mapped.hpp", "log/concept.hpp") == 0);
         CHECK(including("log/mapped.hpp", "env/clock.hpp") == 0);
         CHECK(including("log/mapped.hpp", "table/concept.hpp") == 1);
-        CHECK(including("log/mapped.hpp", "engine/engine.hpp") == 1);
-        CHECK(including("compose/rules.hpp", "table/concept.hpp") == 0);
-        CHECK(including("compose/rules.hpp", "table/lsm.hpp") == 1);
-        CHECK(including("engine/engine.hpp", "memtable/concept.hpp") == 0);
-        CHECK(including("engine/engine.hpp", "memtable/art.hpp") == 1);
-        CHECK(including("engine/engine.hpp", "cluster/ring/cluster.hpp") == 1);
-        CHECK(including("cluster/ring/cluster.hpp", "engine/engine.hpp") == 0);
-        CHECK(including("cluster/ring/cluster.hpp", "partition/ring.hpp") == 1);
-        CHECK(including("cluster/ring/cluster.hpp", "cluster/gossip/swim.hpp") == 1);
-        CHECK(including("cluster/gossip/swim.hpp", "cluster/failure_detector.hpp") == 0);
-        CHECK(including("front/ring_client.hpp", "cluster/ring/cluster.hpp") == 0);
-        CHECK(including("front/ring_client.hpp", "engine/engine.hpp") == 1);
+        CHECK(including("log/mapped.hpp", "detail/engine/engine.hpp") == 1);
+        CHECK(including("detail/compose/rules.hpp", "table/concept.hpp") == 0);
+        CHECK(including("detail/compose/rules.hpp", "table/lsm.hpp") == 1);
+        CHECK(including("detail/engine/engine.hpp", "memtable/concept.hpp") == 0);
+        CHECK(including("detail/engine/engine.hpp", "memtable/art.hpp") == 1);
+        CHECK(including("detail/engine/engine.hpp", "detail/ring/cluster.hpp") == 1);
+        CHECK(including("detail/ring/cluster.hpp", "detail/engine/engine.hpp") == 0);
+        CHECK(including("detail/ring/cluster.hpp", "partition/ring.hpp") == 1);
+        CHECK(including("detail/ring/cluster.hpp", "detail/ring/gossip/swim.hpp") == 1);
+        CHECK(including("detail/ring/gossip/swim.hpp", "detail/ring/protocol/failure_detector.hpp") == 0);
+        CHECK(including("ring/client.hpp", "detail/ring/cluster.hpp") == 0);
+        CHECK(including("ring/client.hpp", "detail/engine/engine.hpp") == 1);
         CHECK(including("collections/map.hpp", "front/snapshot.hpp") == 0);
-        CHECK(including("collections/map.hpp", "typed/key_codec.hpp") == 0);
-        CHECK(including("collections/map.hpp", "cluster/shards/router.hpp") == 1);
+        CHECK(including("collections/map.hpp", "codec/key_codec.hpp") == 0);
+        CHECK(including("collections/map.hpp", "detail/shards/router.hpp") == 1);
         CHECK(including("front/snapshot.hpp", "collections/map.hpp") == 1);
         CHECK(including("typed/codec.hpp", "core/codec.hpp") == 0);
         CHECK(including("typed/codec.hpp", "env/clock.hpp") == 1);
         CHECK(including("remote/store.hpp", "front/snapshot.hpp") == 0);
-        CHECK(including("remote/store.hpp", "engine/engine.hpp") == 1);
+        CHECK(including("remote/store.hpp", "detail/engine/engine.hpp") == 1);
         CHECK(including("front/snapshot.hpp", "remote/store.hpp") == 1);
-        CHECK(including("store.hpp", "cluster/ring/cluster.hpp") == 0);
+        CHECK(including("store.hpp", "detail/ring/cluster.hpp") == 0);
         CHECK(including("sim/world.hpp", "store.hpp") == 0);
-        CHECK(including("engine/engine.hpp", "store.hpp") == 1);
-        CHECK(including("engine/engine.hpp", "sim/world.hpp") == 1);
+        CHECK(including("detail/engine/engine.hpp", "store.hpp") == 1);
+        CHECK(including("detail/engine/engine.hpp", "sim/world.hpp") == 1);
     }
 
     TEST_CASE("a slow, quoted or misplaced foreign include is found") {
@@ -382,7 +382,7 @@ TEST_SUITE("the repository follows the rules") {
         for (const File& file : files())
             if (file.path.starts_with("tests/quick/")) quick += file.text;
         std::vector<std::string> names = tidy::policies_listed(read_file(root / "README.md"));
-        for (const char* const header : {"include/kvilt/presets.hpp", "include/kvilt/ring_presets.hpp"}) {
+        for (const char* const header : {"include/kvilt/presets.hpp", "include/kvilt/ring/presets.hpp"}) {
             const std::string text = read_file(root / header);
             quick += text; // a policy also counts if a preset uses it
             for (const tidy::Text line : tidy::lines_of(text))

@@ -2,7 +2,7 @@
 // docs/migrations.md
 #pragma once
 
-#include <kvilt/collections/rewrite_rows.hpp>
+#include <kvilt/detail/collections/schema/rewrite_rows.hpp>
 
 #include <algorithm>
 #include <array>

@@ -2,14 +2,14 @@
 // docs/formats/maps.md
 #pragma once
 
-#include <kvilt/collections/change_value.hpp>
 #include <kvilt/collections/conversion.hpp>
-#include <kvilt/collections/node_access.hpp>
-#include <kvilt/collections/present_cursor.hpp>
-#include <kvilt/collections/row_changes.hpp>
-#include <kvilt/collections/row_cursor.hpp>
-#include <kvilt/typed/key_argument.hpp>
-#include <kvilt/typed/shapes.hpp>
+#include <kvilt/detail/codec/key_argument.hpp>
+#include <kvilt/detail/codec/shapes.hpp>
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/collections/change_value.hpp>
+#include <kvilt/detail/collections/present_cursor.hpp>
+#include <kvilt/detail/collections/row_changes.hpp>
+#include <kvilt/detail/collections/row_cursor.hpp>
 
 #include <array>
 #include <optional>

@@ -2,9 +2,9 @@
 // docs/formats/maps.md
 #pragma once
 
-#include <kvilt/core/row_key.hpp>
-#include <kvilt/typed/key_argument.hpp>
-#include <kvilt/typed/shapes.hpp>
+#include <kvilt/detail/codec/key_argument.hpp>
+#include <kvilt/detail/codec/shapes.hpp>
+#include <kvilt/detail/core/row_key.hpp>
 
 #include <array>
 #include <memory>

@@ -1,10 +1,10 @@
 // A query: a range of the rows of a table that have the same partition key.
 #pragma once
 
-#include <kvilt/collections/node_access.hpp>
-#include <kvilt/collections/page_token.hpp>
 #include <kvilt/collections/primary_key.hpp>
 #include <kvilt/collections/row_range.hpp>
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/collections/page_token.hpp>
 
 #include <algorithm>
 #include <memory>

@@ -2,8 +2,8 @@
 // docs/formats/maps.md
 #pragma once
 
-#include <kvilt/collections/index_entry.hpp>
 #include <kvilt/collections/primary_key.hpp>
+#include <kvilt/detail/collections/index_entry.hpp>
 
 #include <algorithm>
 #include <array>

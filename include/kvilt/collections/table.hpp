@@ -3,12 +3,12 @@
 #pragma once
 
 #include <kvilt/collections/conversion.hpp>
-#include <kvilt/collections/erase_query.hpp>
-#include <kvilt/collections/index_set.hpp>
-#include <kvilt/collections/present_cursor.hpp>
 #include <kvilt/collections/query.hpp>
-#include <kvilt/collections/rename_and_drop.hpp>
-#include <kvilt/collections/row_changes.hpp>
+#include <kvilt/detail/collections/erase_query.hpp>
+#include <kvilt/detail/collections/index_set.hpp>
+#include <kvilt/detail/collections/present_cursor.hpp>
+#include <kvilt/detail/collections/row_changes.hpp>
+#include <kvilt/detail/collections/schema/rename_and_drop.hpp>
 
 #include <concepts>
 #include <initializer_list>

@@ -2,9 +2,9 @@
 // docs/compose.md
 #pragma once
 
-#include <kvilt/compose/facts.hpp>
 #include <kvilt/conflict/concept.hpp>
-#include <kvilt/core/event_hook.hpp>
+#include <kvilt/detail/compose/facts.hpp>
+#include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/log/concept.hpp>
 #include <kvilt/memtable/concept.hpp>
 #include <kvilt/partition/concept.hpp>

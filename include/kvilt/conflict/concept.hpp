@@ -2,10 +2,10 @@
 // A conflict policy only computes; it does no I/O. docs/policies/conflict.md
 #pragma once
 
-#include <kvilt/core/deadline.hpp>
-#include <kvilt/core/node.hpp>
+#include <kvilt/core/node_id.hpp>
 #include <kvilt/core/policy.hpp>
-#include <kvilt/core/record.hpp>
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/core/record.hpp>
 
 #include <string>
 
@@ -57,14 +57,15 @@ struct WriteStamp {
 // A policy that provides the capability `expires` has in addition:
 //   PutOptions           options of a write: `sync`, has_deadline(), and deadline(Deadline now)
 //   time_left(Deadline, Deadline now)    the same for a reader
-// If stamp_bytes == 0, the stamp is the deadline (core/deadline.hpp), and the policy also has:
+// If stamp_bytes == 0, the stamp is the deadline (detail/core/deadline.hpp), and the policy also has:
 //   Options::clock, system_clock()       the time of a store in memory
 // Otherwise replicas store deadlines in their cells, and a write gets its deadline (u64) as its context:
 //   Deadline deadline(const Cell&)       no_deadline if the cell has none
 //   Cell expired(const Cell&, std::string& scratch)   a tombstone that covers the cell and nothing later, and that has
 //                                        the same bytes wherever it is made
 //
-// Laws: laws/conflict.hpp. Models: Overwrite, Expiring, LastWriteWins, ExpiringLastWriteWins, Version, VectorClock.
+// Laws: testing/laws/conflict.hpp. Models: Overwrite, Expiring, LastWriteWins, ExpiringLastWriteWins, Version,
+// VectorClock.
 template <class C>
 concept ConflictPolicy = Policy<C> && C::slot == Slot::conflict && requires {
     { C::total_order } -> std::convertible_to<bool>;

@@ -1,11 +1,11 @@
 // Counters and sets that several nodes may change at the same time: no change is lost, and none counts twice. Use them
-// through <kvilt/crdt.hpp>.
+// through <kvilt/ring/crdt.hpp>.
 // docs/policies/conflict.md, docs/formats/stamps.md
 #pragma once
 
-#include <kvilt/conflict/crdt_parts.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
-#include <kvilt/core/level.hpp>
+#include <kvilt/core/consistency_level.hpp>
+#include <kvilt/detail/conflict/crdt_parts.hpp>
 
 #include <algorithm>
 #include <optional>
@@ -34,7 +34,7 @@ struct Crdt : VectorClock<> {
             static_assert(
                 !std::is_void_v<None>,
                 "kvilt: a store with conflict::Crdt has counters and sets, and a plain put would replace what "
-                "others have added. Include <kvilt/crdt.hpp> and use kvilt::Counters or kvilt::Sets.");
+                "others have added. Include <kvilt/ring/crdt.hpp> and use kvilt::Counters or kvilt::Sets.");
         }
         std::string context{};
         Level level = Level::standard;

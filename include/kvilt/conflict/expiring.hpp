@@ -3,9 +3,9 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
-#include <kvilt/core/deadline.hpp>
-#include <kvilt/core/duration.hpp>
-#include <kvilt/env/posix_clock.hpp>
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/detail/env/posix_clock.hpp>
 
 #include <algorithm>
 #include <condition_variable> // has the clocks, and takes less time to compile than <chrono>

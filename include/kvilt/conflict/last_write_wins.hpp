@@ -2,8 +2,8 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
-#include <kvilt/core/coding.hpp>
 #include <kvilt/core/hybrid_clock.hpp>
+#include <kvilt/detail/core/coding.hpp>
 
 #include <compare>
 

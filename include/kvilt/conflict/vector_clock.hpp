@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
-#include <kvilt/conflict/vector_clock_join.hpp>
+#include <kvilt/detail/conflict/vector_clock_join.hpp>
 
 #include <span>
 #include <type_traits>
@@ -11,7 +11,8 @@
 
 namespace kvilt::conflict {
 
-// Merges several concurrent values into one. Must be commutative, associative and idempotent; laws/merge.hpp tests it.
+// Merges several concurrent values into one. Must be commutative, associative and idempotent; testing/laws/merge.hpp
+// tests it.
 template <class M>
 concept MergeFunction = requires(std::span<const Bytes> siblings) {
     { M::merge(siblings) } -> std::same_as<std::string>;

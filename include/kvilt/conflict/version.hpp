@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
-#include <kvilt/core/coding.hpp>
+#include <kvilt/detail/core/coding.hpp>
 
 #include <compare>
 

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <kvilt/core/codec.hpp>
-#include <kvilt/core/fence.hpp>
 #include <kvilt/core/range.hpp>
-#include <kvilt/core/record.hpp>
-#include <kvilt/core/row_key.hpp>
-#include <kvilt/core/running_transaction.hpp>
+#include <kvilt/detail/core/fence.hpp>
+#include <kvilt/detail/core/record.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
 
 #include <algorithm>
 #include <memory>

@@ -1,7 +1,7 @@
 // The byte strings that keys and values consist of, their limits, and units for sizes.
 #pragma once
 
-#include <kvilt/core/platform.hpp>
+#include <kvilt/detail/core/platform.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -3,8 +3,8 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
-#include <kvilt/core/coding.hpp>
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/coding.hpp>
 
 #include <concepts>
 #include <string>
@@ -63,7 +63,7 @@ template <class T>
 struct NeedsKeyCodec {
     static_assert(
         CodableKey<T>,
-        "kvilt: this type cannot be a key. Include <kvilt/typed/key_codec.hpp> for strings, integers, floats, "
+        "kvilt: this type cannot be a key. Include <kvilt/codec/key_codec.hpp> for strings, integers, floats, "
         "enums, times, and optional, vector, array, pair, tuple and plain structs of them. A struct that is not plain "
         "needs BOOST_HANA_DEFINE_STRUCT, any other type a kvilt::KeyCodec.");
 };
@@ -75,7 +75,7 @@ template <class T>
 struct NeedsValueCodec {
     static_assert(
         CodableValue<T>,
-        "kvilt: this type cannot be a value. Include <kvilt/typed/value_codec.hpp> for strings, numbers, enums, "
+        "kvilt: this type cannot be a value. Include <kvilt/codec/value_codec.hpp> for strings, numbers, enums, "
         "times, and containers, optional, variant, pair, tuple and plain structs of them. A struct that is not plain "
         "needs BOOST_HANA_DEFINE_STRUCT, any other type a kvilt::ValueCodec.");
 };

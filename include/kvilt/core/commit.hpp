@@ -3,8 +3,8 @@
 #pragma once
 
 #include <kvilt/core/batch.hpp>
-#include <kvilt/core/deadline.hpp>
-#include <kvilt/core/row_key.hpp>
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/core/row_key.hpp>
 
 #include <condition_variable> // has the clocks, and takes less time to compile than <chrono>
 #include <optional>

@@ -3,9 +3,9 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
-#include <kvilt/core/checksum.hpp>
-#include <kvilt/core/exceptions.hpp>
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
 
 #include <cerrno>
 #include <memory>

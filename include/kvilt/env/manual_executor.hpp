@@ -1,7 +1,7 @@
 // An executor for tests: background tasks run only when the test says so.
 #pragma once
 
-#include <kvilt/core/exceptions.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/env/clock.hpp>
 #include <kvilt/env/executor.hpp>
 

@@ -2,7 +2,7 @@
 // duplicates or loses it.
 #pragma once
 
-#include <kvilt/core/message.hpp>
+#include <kvilt/detail/core/message.hpp>
 
 namespace kvilt {
 

@@ -1,10 +1,10 @@
 // The environment of the operating system: the default for every store.
 #pragma once
 
+#include <kvilt/detail/env/posix_clock.hpp>
+#include <kvilt/detail/env/posix_file_system.hpp>
+#include <kvilt/detail/env/posix_random.hpp>
 #include <kvilt/env/environment.hpp>
-#include <kvilt/env/posix_clock.hpp>
-#include <kvilt/env/posix_file_system.hpp>
-#include <kvilt/env/posix_random.hpp>
 #include <kvilt/env/thread_executor.hpp>
 
 namespace kvilt {

@@ -2,7 +2,7 @@
 // include <sstream>, which makes every file of a user slower to compile.
 #pragma once
 
-#include <kvilt/core/exceptions.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/env/executor.hpp>
 
 #include <algorithm>

@@ -3,7 +3,7 @@
 
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
-#include <kvilt/env/lifetime.hpp>
+#include <kvilt/detail/env/lifetime.hpp>
 
 #include <cstddef>
 #include <iterator>

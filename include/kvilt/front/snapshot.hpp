@@ -1,9 +1,9 @@
 // A snapshot: the store as it was at one moment.
 #pragma once
 
-#include <kvilt/core/row_key.hpp>
-#include <kvilt/env/fork_guard.hpp>
-#include <kvilt/env/lifetime.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/env/fork_guard.hpp>
+#include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/front/scan_range.hpp>
 
 #include <concepts>

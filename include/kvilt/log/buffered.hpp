@@ -2,8 +2,8 @@
 // docs/policies/log.md
 #pragma once
 
-#include <kvilt/log/anonymous_memory.hpp>
-#include <kvilt/log/segment_log.hpp>
+#include <kvilt/detail/log/anonymous_memory.hpp>
+#include <kvilt/detail/log/segment_log.hpp>
 
 #include <mutex>
 

@@ -3,10 +3,10 @@
 // docs/policies/log.md
 #pragma once
 
-#include <kvilt/core/frame.hpp>
 #include <kvilt/core/policy.hpp>
-#include <kvilt/core/search.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/frame.hpp>
+#include <kvilt/detail/core/search.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <memory>
@@ -174,7 +174,7 @@ struct LogCursor {
 //     Verifies the frame that contains the address and returns its records; they are empty if no segment contains it.
 //
 // A policy has a constant `survives_process`: whether a commit survives if the process is killed. It provides
-// `durable` if it has files. Laws: laws/log.hpp. Models: None, Mapped, Written, Buffered.
+// `durable` if it has files. Laws: testing/laws/log.hpp. Models: None, Mapped, Written, Buffered.
 template <class L>
 concept LogPolicy = Policy<L> && L::slot == Slot::log &&
                     requires(typename L::template Log<threads::One>& log, const LogContext& context,

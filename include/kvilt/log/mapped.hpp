@@ -2,7 +2,7 @@
 // docs/policies/log.md
 #pragma once
 
-#include <kvilt/log/segment_log.hpp>
+#include <kvilt/detail/log/segment_log.hpp>
 
 namespace kvilt::log {
 

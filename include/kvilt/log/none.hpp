@@ -2,9 +2,9 @@
 // docs/policies/log.md
 #pragma once
 
-#include <kvilt/core/exceptions.hpp>
-#include <kvilt/core/pages.hpp>
-#include <kvilt/log/segment_table.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/pages.hpp>
+#include <kvilt/detail/log/segment_table.hpp>
 
 #include <cassert>
 #include <mutex>

@@ -2,8 +2,8 @@
 // docs/policies/log.md
 #pragma once
 
-#include <kvilt/log/history_files.hpp>
-#include <kvilt/log/segment_log.hpp>
+#include <kvilt/detail/log/history_files.hpp>
+#include <kvilt/detail/log/segment_log.hpp>
 
 #include <algorithm>
 #include <memory>

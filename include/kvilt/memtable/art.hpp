@@ -1,7 +1,7 @@
 // An adaptive radix tree of record pointers: the ordered memtable. docs/policies/memtable.md
 #pragma once
 
-#include <kvilt/memtable/art_index.hpp>
+#include <kvilt/detail/memtable/art_index.hpp>
 #include <kvilt/memtable/options.hpp>
 
 namespace kvilt::memtable {

@@ -1,7 +1,7 @@
 // The memtable of caches: a hash table that marks the records that are read. docs/policies/memtable.md
 #pragma once
 
-#include <kvilt/memtable/hash_index.hpp>
+#include <kvilt/detail/memtable/hash_index.hpp>
 #include <kvilt/memtable/options.hpp>
 
 namespace kvilt::memtable {

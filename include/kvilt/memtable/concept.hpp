@@ -2,9 +2,9 @@
 // docs/policies/memtable.md
 #pragma once
 
-#include <kvilt/core/epoch.hpp>
 #include <kvilt/core/policy.hpp>
-#include <kvilt/core/record.hpp>
+#include <kvilt/detail/core/epoch.hpp>
+#include <kvilt/detail/core/record.hpp>
 
 namespace kvilt {
 
@@ -14,7 +14,7 @@ namespace kvilt {
 //
 // One thread at a time writes (put, replace, erase). Under threads::Many any number of threads read meanwhile, without
 // locks, each with an epoch pin. The index never frees at once what it replaces, but retires it through `epochs` (born
-// 0). Readers and writer access its root pointer with memory_order_seq_cst (see core/epoch.hpp). If put() throws
+// 0). Readers and writer access its root pointer with memory_order_seq_cst (see detail/core/epoch.hpp). If put() throws
 // std::bad_alloc the index is unchanged.
 //
 //   Index(const Options&, Epochs<Threads>&)
@@ -36,14 +36,15 @@ namespace kvilt {
 // An index whose find() has cache misses may have an Index::SteppedLookup: the same look-up in steps, constructed from
 // (const Index&, Bytes key). Each step() reads what the step before has prefetched and prefetches what the next one
 // reads; it returns false when nothing is left to prefetch. Then record() returns what find(key) would. The key must
-// outlive it, and it lives within one epoch pin. A default constructed one has no steps. See core/interleave.hpp.
+// outlive it, and it lives within one epoch pin. A default constructed one has no steps. See
+// detail/core/interleave.hpp.
 //
 // Evicting policies (Capability::evicting) have bool second_chance(LogRecord* head): before the cleaner reclaims the
 // segment of `head` it asks whether to keep the record; false evicts it. find() marks a record as used; peek(key) finds
 // it without marking.
 //
-// Laws (laws/memtable.hpp): after any sequence of put, replace and erase, find and the cursor agree with std::map.
-// Models: Art, Hash, SkipList, Cache, Reference.
+// Laws (testing/laws/memtable.hpp): after any sequence of put, replace and erase, find and the cursor agree with
+// std::map. Models: Art, Hash, SkipList, Cache, Reference.
 template <class M>
 concept MemTablePolicy =
     Policy<M> && M::slot == Slot::memtable && ThreadsTag<typename M::Threads> &&

@@ -1,7 +1,7 @@
 // A hash table of record pointers: the fastest put and get, without order. docs/policies/memtable.md
 #pragma once
 
-#include <kvilt/memtable/hash_index.hpp>
+#include <kvilt/detail/memtable/hash_index.hpp>
 #include <kvilt/memtable/options.hpp>
 
 namespace kvilt::memtable {

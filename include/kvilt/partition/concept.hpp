@@ -4,7 +4,7 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
-#include <kvilt/core/node.hpp>
+#include <kvilt/core/node_id.hpp>
 #include <kvilt/core/policy.hpp>
 
 #include <string>
@@ -32,8 +32,8 @@ namespace kvilt {
 // `Single` is the null object: it has one shard, and no router is compiled. A policy whose map keeps no order may
 // declare `static constexpr bool scattered = true` and provide ordered_placement: then a scan merges the scans of all
 // nodes.
-// Laws (laws/partition.hpp): every key has one shard, which never changes; `preference_list` is a permutation that
-// begins with the owner and spreads the replicas; `ordered` must be correct. Models: Single, HashMod, Range, Ring,
+// Laws (testing/laws/partition.hpp): every key has one shard, which never changes; `preference_list` is a permutation
+// that begins with the owner and spreads the replicas; `ordered` must be correct. Models: Single, HashMod, Range, Ring,
 // Slots, Rendezvous, Jump, RedisSlots, ScatterGather.
 template <class P>
 concept PartitionPolicy =

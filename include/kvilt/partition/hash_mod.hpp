@@ -2,10 +2,10 @@
 // docs/policies/partition.md
 #pragma once
 
-#include <kvilt/core/checksum.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/partition/node_list.hpp>
+#include <kvilt/detail/partition/slot_assignment.hpp>
 #include <kvilt/partition/concept.hpp>
-#include <kvilt/partition/node_list.hpp>
-#include <kvilt/partition/slot_assignment.hpp>
 #include <kvilt/partition/topology.hpp>
 
 namespace kvilt::partition {

@@ -2,10 +2,10 @@
 // docs/policies/partition.md
 #pragma once
 
+#include <kvilt/detail/partition/node_list.hpp>
+#include <kvilt/detail/partition/slot_assignment.hpp>
+#include <kvilt/detail/partition/split_index.hpp>
 #include <kvilt/partition/concept.hpp>
-#include <kvilt/partition/node_list.hpp>
-#include <kvilt/partition/slot_assignment.hpp>
-#include <kvilt/partition/split_index.hpp>
 #include <kvilt/partition/topology.hpp>
 
 #include <algorithm>
@@ -68,10 +68,10 @@ struct Range {
             return text;
         }
 
-        // For a ring in use, see cluster/shard_placement.hpp. Divides the shard that has `key`, which must not be its
-        // first key. The keys from `key` on belong to a new shard, with the next number and the same owner. So the
-        // shard that begins with a certain key keeps its number for ever, but the numbers are no longer in the order of
-        // the keys.
+        // For a ring in use, see detail/ring/placement/shard_placement.hpp. Divides the shard that has `key`, which
+        // must not be its first key. The keys from `key` on belong to a new shard, with the next number and the same
+        // owner. So the shard that begins with a certain key keeps its number for ever, but the numbers are no longer
+        // in the order of the keys.
         void split(std::string key) {
             const std::size_t place = place_of(key);
             owners_.push_back(owners_[in_order_[place]]);

@@ -2,9 +2,9 @@
 // docs/policies/partition.md
 #pragma once
 
+#include <kvilt/detail/partition/fixed_slots.hpp>
+#include <kvilt/detail/partition/slot_assignment.hpp>
 #include <kvilt/partition/concept.hpp>
-#include <kvilt/partition/fixed_slots.hpp>
-#include <kvilt/partition/slot_assignment.hpp>
 
 #include <array>
 #include <cstdint>

@@ -2,7 +2,7 @@
 // docs/policies/partition.md
 #pragma once
 
-#include <kvilt/partition/fixed_slots.hpp>
+#include <kvilt/detail/partition/fixed_slots.hpp>
 
 #include <bit>
 #include <utility>

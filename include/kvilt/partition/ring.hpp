@@ -2,9 +2,9 @@
 // docs/policies/partition.md
 #pragma once
 
-#include <kvilt/core/checksum.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/partition/node_list.hpp>
 #include <kvilt/partition/concept.hpp>
-#include <kvilt/partition/node_list.hpp>
 #include <kvilt/partition/topology.hpp>
 
 #include <bit>

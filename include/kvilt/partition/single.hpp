@@ -2,8 +2,8 @@
 // docs/policies/partition.md
 #pragma once
 
+#include <kvilt/detail/partition/node_list.hpp>
 #include <kvilt/partition/concept.hpp>
-#include <kvilt/partition/node_list.hpp>
 #include <kvilt/partition/topology.hpp>
 
 namespace kvilt::partition {

@@ -2,9 +2,9 @@
 // docs/policies/partition.md
 #pragma once
 
-#include <kvilt/partition/fixed_slots.hpp>
-#include <kvilt/partition/read_node_list.hpp>
-#include <kvilt/partition/slot_table.hpp>
+#include <kvilt/detail/partition/fixed_slots.hpp>
+#include <kvilt/detail/partition/read_node_list.hpp>
+#include <kvilt/detail/partition/slot_table.hpp>
 
 namespace kvilt::partition {
 

@@ -2,7 +2,7 @@
 // docs/policies/partition.md
 #pragma once
 
-#include <kvilt/core/node.hpp>
+#include <kvilt/core/node_id.hpp>
 
 #include <algorithm>
 #include <array>

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
-#include <kvilt/core/level.hpp>
+#include <kvilt/core/consistency_level.hpp>
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/write_options.hpp>

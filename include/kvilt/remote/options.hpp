@@ -2,7 +2,7 @@
 // docs/beyond_one_machine.md
 #pragma once
 
-#include <kvilt/core/level.hpp>
+#include <kvilt/core/consistency_level.hpp>
 
 #include <cstdint>
 #include <string>

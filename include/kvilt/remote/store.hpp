@@ -4,17 +4,17 @@
 
 #include <kvilt/compose/assemble.hpp>
 #include <kvilt/core/batch.hpp>
-#include <kvilt/core/range_batch.hpp>
-#include <kvilt/core/row_key.hpp>
-#include <kvilt/core/running_transaction.hpp>
-#include <kvilt/env/fork_counter.hpp>
-#include <kvilt/env/lifetime.hpp>
-#include <kvilt/front/node_access.hpp>
+#include <kvilt/detail/core/range_batch.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/env/fork_counter.hpp>
+#include <kvilt/detail/env/lifetime.hpp>
+#include <kvilt/detail/front/backend_access.hpp>
+#include <kvilt/detail/front/single_key_calls.hpp>
+#include <kvilt/detail/remote/forked.hpp>
 #include <kvilt/front/scan_range.hpp>
-#include <kvilt/front/single_key_calls.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/remote/concept.hpp>
-#include <kvilt/remote/forked.hpp>
 #include <kvilt/remote/options.hpp>
 
 #include <initializer_list>

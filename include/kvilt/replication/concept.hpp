@@ -2,7 +2,7 @@
 // A decider: no I/O. docs/policies/replication.md
 #pragma once
 
-#include <kvilt/core/level.hpp>
+#include <kvilt/core/consistency_level.hpp>
 #include <kvilt/core/policy.hpp>
 
 namespace kvilt {

@@ -2,7 +2,7 @@
 // docs/policies/replication.md
 #pragma once
 
-#include <kvilt/core/node.hpp>
+#include <kvilt/core/node_id.hpp>
 #include <kvilt/replication/quorum.hpp>
 
 #include <algorithm>

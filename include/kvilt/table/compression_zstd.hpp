@@ -1,8 +1,8 @@
 // Zstandard compression: smaller blocks than with LZ4, and several times slower to unpack. Needs libzstd.
 #pragma once
 
-#include <kvilt/core/exceptions.hpp>
-#include <kvilt/core/per_thread.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/per_thread.hpp>
 #include <kvilt/table/compression.hpp>
 
 #include <new>

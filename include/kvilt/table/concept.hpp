@@ -2,10 +2,10 @@
 // docs/policies/table.md
 #pragma once
 
-#include <kvilt/core/deadline.hpp>
-#include <kvilt/core/epoch.hpp>
 #include <kvilt/core/policy.hpp>
-#include <kvilt/core/record.hpp>
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/core/epoch.hpp>
+#include <kvilt/detail/core/record.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <algorithm>
@@ -151,7 +151,7 @@ struct TableStats {
 //   TableStats stats(const Version&) const
 //
 // A job drops a tombstone only if its inputs include every older run that may contain the key.
-// Laws: laws/table.hpp. Models: None, Lsm.
+// Laws: testing/laws/table.hpp. Models: None, Lsm.
 template <class T>
 concept TablePolicy = Policy<T> && T::slot == Slot::table && requires {
     { T::present } -> std::convertible_to<bool>;

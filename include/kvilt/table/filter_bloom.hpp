@@ -1,8 +1,8 @@
 // A blocked Bloom filter: each look-up reads one cache line. About 1 % false positives with 10 bits a key.
 #pragma once
 
-#include <kvilt/core/coding.hpp>
-#include <kvilt/core/prefetch.hpp>
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/table/filter.hpp>
 
 #include <algorithm>

@@ -1,8 +1,8 @@
 // A filter that also locates the entry: a hash table from the fingerprint of a key to the address of its entry.
 #pragma once
 
-#include <kvilt/core/coding.hpp>
-#include <kvilt/core/prefetch.hpp>
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/table/filter.hpp>
 
 #include <bit>

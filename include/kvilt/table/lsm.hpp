@@ -2,9 +2,9 @@
 // docs/policies/table.md
 #pragma once
 
+#include <kvilt/detail/table/tables.hpp>
 #include <kvilt/env/posix.hpp> // where a store opens by default
 #include <kvilt/table/filter_locator.hpp>
-#include <kvilt/table/tables.hpp>
 
 #include <cstddef>
 #include <type_traits>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
-#include <kvilt/table/block_cache.hpp>
+#include <kvilt/detail/table/block_cache.hpp>
 #include <kvilt/table/reads_cached.hpp>
 #include <kvilt/table/reads_mapped.hpp>
 

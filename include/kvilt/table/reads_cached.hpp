@@ -1,8 +1,8 @@
 // Reads the blocks of a table file with system calls, through a cache.
 #pragma once
 
-#include <kvilt/table/block_cache.hpp>
-#include <kvilt/table/file_parts.hpp>
+#include <kvilt/detail/table/block_cache.hpp>
+#include <kvilt/detail/table/file_parts.hpp>
 
 #include <memory>
 

@@ -1,8 +1,8 @@
 // Reads the blocks of a table file in place, from a mapping.
 #pragma once
 
-#include <kvilt/core/prefetch.hpp>
-#include <kvilt/table/file_parts.hpp>
+#include <kvilt/detail/core/prefetch.hpp>
+#include <kvilt/detail/table/file_parts.hpp>
 
 #include <atomic>
 #include <memory>

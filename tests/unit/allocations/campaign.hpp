@@ -4,8 +4,8 @@
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>
-#include <kvilt/sim/store_harness.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/sim/store_harness.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
 // An exception during a flush or compaction must cost neither data nor the store.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

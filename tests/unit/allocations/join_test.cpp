@@ -1,6 +1,6 @@
 // Joins of cells must not allocate if their buffer is large enough.
 #include <kvilt/conflict/vector_clock.hpp>
-#include <kvilt/laws/conflict.hpp>
+#include <kvilt/testing/laws/conflict.hpp>
 
 #include <doctest/doctest.h>
 

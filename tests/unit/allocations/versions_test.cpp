@@ -1,7 +1,7 @@
 // A snapshot must stay valid when there is no memory to keep an old value for it.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // The number of nodes follows the traffic.
-#include <kvilt/autoscaler.hpp>
-#include <kvilt/rebalancer.hpp>
-#include <kvilt/sim/random.hpp>
+#include <kvilt/ring/autoscaler.hpp>
+#include <kvilt/ring/rebalancer.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include "ring.hpp"
 #include <algorithm>

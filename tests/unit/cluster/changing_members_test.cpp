@@ -1,15 +1,15 @@
 // A ring whose members change while its network delays, repeats and loses messages and its nodes lose power. Each node
 // has a placement of its own, as if it ran on another machine.
-#include <kvilt/cluster/ring/member.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
-#include <kvilt/env/memory.hpp>
+#include <kvilt/detail/ring/member.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/slots.hpp>
 #include <kvilt/replication/quorum.hpp>
-#include <kvilt/sim/owned_message.hpp>
-#include <kvilt/sim/random.hpp>
 #include <kvilt/table/none.hpp>
+#include <kvilt/testing/memory_world.hpp>
+#include <kvilt/testing/sim/owned_message.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // A ring gets another number of replicas when a program opens it that wants another one.
 #include <kvilt/partition/slots.hpp>
-#include <kvilt/sim/crash_campaign.hpp>
-#include <kvilt/sim/random.hpp>
+#include <kvilt/testing/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include "../../from_environment.hpp"
 #include "../seed.hpp"

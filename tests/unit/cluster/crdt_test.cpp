@@ -1,6 +1,6 @@
 // Counters and sets on a ring whose nodes crash, restart and are cut off from each other.
-#include <kvilt/crdt.hpp>
-#include <kvilt/laws/test_data.hpp>
+#include <kvilt/ring/crdt.hpp>
+#include <kvilt/testing/laws/test_data.hpp>
 
 #include "../seed.hpp"
 #include "ring.hpp"

@@ -1,5 +1,5 @@
 // Packets of the membership protocol: what is not a packet of this ring for this node does no harm.
-#include <kvilt/cluster/gossip/swim_protocol.hpp>
+#include <kvilt/detail/ring/gossip/swim_protocol.hpp>
 
 #include <doctest/doctest.h>
 

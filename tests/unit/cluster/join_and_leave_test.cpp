@@ -1,7 +1,7 @@
 // Nodes join and leave a ring that is in use.
 #include <kvilt/backup.hpp>
 #include <kvilt/partition/slots.hpp>
-#include <kvilt/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/crash_campaign.hpp>
 
 #include "../../from_environment.hpp"
 #include "model.hpp"

@@ -1,6 +1,6 @@
 // Joining the answers of the replicas of a key.
-#include <kvilt/cluster/cell_buffer.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
+#include <kvilt/detail/ring/protocol/cell_buffer.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 // Random tests of a ring with leaders in one process, while an operator and the network cause faults between requests.
-#include <kvilt/sim/linearizability.hpp>
-#include <kvilt/sim/random.hpp>
+#include <kvilt/testing/checkers/linearizability.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include "../../from_environment.hpp"
 #include "ring.hpp"

@@ -1,10 +1,10 @@
 // The state of one node in a replication group, without a network: votes, gaps, catch-up, and recovery after crashes.
-#include <kvilt/cluster/leader/group_participant.hpp>
 #include <kvilt/conflict/overwrite.hpp>
-#include <kvilt/env/memory.hpp>
+#include <kvilt/detail/ring/leader/group_participant.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/table/none.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,16 +1,16 @@
 // Nodes of a ring whose messages wait until the test delivers them, in any order.
 #pragma once
 
-#include <kvilt/cluster/repair/fence_operation.hpp>
-#include <kvilt/cluster/ring/member.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
-#include <kvilt/env/memory.hpp>
+#include <kvilt/detail/ring/member.hpp>
+#include <kvilt/detail/ring/repair/fence_operation.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/replication/quorum.hpp>
-#include <kvilt/sim/owned_message.hpp>
 #include <kvilt/table/none.hpp>
+#include <kvilt/testing/memory_world.hpp>
+#include <kvilt/testing/sim/owned_message.hpp>
 
 #include <deque>
 #include <memory>

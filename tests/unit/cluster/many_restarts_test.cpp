@@ -1,5 +1,5 @@
 // Vector clocks over many restarts without close(). A key that is always written with its context must stay writable.
-#include <kvilt/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/crash_campaign.hpp>
 
 #include "../../from_environment.hpp"
 #include "ring.hpp"

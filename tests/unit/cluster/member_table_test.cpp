@@ -1,5 +1,5 @@
 // The table of a ring's members: its text, and which shards move when a node joins, leaves or dies.
-#include <kvilt/cluster/load_plan.hpp>
+#include <kvilt/detail/ring/placement/load_plan.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 // Concurrent values stay when their shards move, also to a node that had them before.
 #include <kvilt/partition/slots.hpp>
-#include <kvilt/sim/random.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include "../seed.hpp"
 #include "ring.hpp"

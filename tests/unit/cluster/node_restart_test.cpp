@@ -1,13 +1,13 @@
 // How a node stops, and what it trusts after a restart.
-#include <kvilt/cluster/ring/member.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
-#include <kvilt/env/in_process_network.hpp>
-#include <kvilt/env/memory.hpp>
+#include <kvilt/detail/env/in_process_network.hpp>
+#include <kvilt/detail/ring/member.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/replication/quorum.hpp>
 #include <kvilt/table/none.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
 // The failure detector, which uses only the times of heartbeats.
-#include <kvilt/cluster/phi_accrual.hpp>
-#include <kvilt/sim/event_queue.hpp>
-#include <kvilt/sim/node_clock.hpp>
-#include <kvilt/sim/random.hpp>
+#include <kvilt/detail/ring/protocol/phi_accrual.hpp>
+#include <kvilt/testing/sim/event_queue.hpp>
+#include <kvilt/testing/sim/node_clock.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 // Anti-entropy must send data in proportion to the differences, not to the size of the store.
-#include <kvilt/sim/ring_of.hpp>
-#include <kvilt/sim/ring_simulation.hpp>
+#include <kvilt/testing/sim/ring/ring_of.hpp>
+#include <kvilt/testing/sim/ring/ring_simulation.hpp>
 
 #include "ring.hpp"
 #include <algorithm>

@@ -1,9 +1,9 @@
 // Small rings with storage in memory, for the tests in this folder.
 #pragma once
 
-#include <kvilt/env/memory.hpp>
 #include <kvilt/kvilt.hpp>
-#include <kvilt/ring_presets.hpp>
+#include <kvilt/ring/presets.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // Sessions at low levels, on rings whose nodes stop and are cut off from each other.
-#include <kvilt/laws/test_data.hpp>
-#include <kvilt/session.hpp>
-#include <kvilt/sim/sessions.hpp>
+#include <kvilt/ring/session.hpp>
+#include <kvilt/testing/checkers/sessions.hpp>
+#include <kvilt/testing/laws/test_data.hpp>
 
 #include "../seed.hpp"
 #include "ring.hpp"

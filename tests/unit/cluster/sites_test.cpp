@@ -1,5 +1,5 @@
 // Rings whose sites accept writes on their own, also while they are cut off from each other or lost.
-#include <kvilt/multi_leader.hpp>
+#include <kvilt/ring/multi_leader.hpp>
 
 #include "ring.hpp"
 #include <algorithm>

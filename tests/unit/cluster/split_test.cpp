@@ -1,8 +1,8 @@
 // Shards are split while the ring is in use, and its nodes change.
-#include <kvilt/rebalancer.hpp>
-#include <kvilt/sim/crash_campaign.hpp>
-#include <kvilt/sim/random.hpp>
+#include <kvilt/ring/rebalancer.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include "../../from_environment.hpp"
 #include "../seed.hpp"

@@ -1,5 +1,5 @@
 // The rules of the membership protocol, one node at a time.
-#include <kvilt/cluster/gossip/swim.hpp>
+#include <kvilt/detail/ring/gossip/swim.hpp>
 
 #include <doctest/doctest.h>
 

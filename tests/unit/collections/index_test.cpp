@@ -1,6 +1,5 @@
 // Secondary indexes of tables: what they find, when they are built and dropped, and what verify() sees.
 #include <kvilt/env/manual_clock.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/log/mapped.hpp>
@@ -9,6 +8,7 @@
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>

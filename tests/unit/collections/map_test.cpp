@@ -1,5 +1,4 @@
 // Maps: their names and types, keys of other types, ranges, threads, and what a process may do with them.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
@@ -7,6 +6,7 @@
 #include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,11 +1,11 @@
 // An entry that exceeds the size limits fails its whole commit, whichever way it takes into the store.
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>

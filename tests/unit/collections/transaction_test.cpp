@@ -1,6 +1,5 @@
 // Transactions: what they read, what they write, and when they run again.
 #include <kvilt/env/manual_clock.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/log/mapped.hpp>
@@ -8,10 +7,11 @@
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/partition/scatter_gather.hpp>
-#include <kvilt/sim/random.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
+#include <kvilt/testing/sim/random.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>

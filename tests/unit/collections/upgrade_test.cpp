@@ -2,11 +2,11 @@
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
 #include <kvilt/dual_store.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>

@@ -1,11 +1,11 @@
 // Combines every policy with every other, and counts the valid combinations twice: by the library's rules, and by a
 // function that was written by hand.
-#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/expiring_last_write_wins.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
+#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/none.hpp>

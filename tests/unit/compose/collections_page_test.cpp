@@ -1,11 +1,11 @@
 // The table in docs/collections.md of what works in which store, made from the capabilities. That a call works is
 // tested in tests/compositions/ and tests/unit/collections/; that the compiler refuses the others, in tests/refusals/.
-#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/expiring_last_write_wins.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
+#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/none.hpp>
 #include <kvilt/memtable/art.hpp>

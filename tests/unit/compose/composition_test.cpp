@@ -1,7 +1,7 @@
 #include <kvilt/compose/assemble.hpp>
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/compose/describe.hpp>
-#include <kvilt/compose/rules.hpp>
+#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/replication/quorum.hpp>
 
 #include <doctest/doctest.h>

@@ -1,6 +1,6 @@
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/conflict/crdt.hpp>
-#include <kvilt/laws/conflict.hpp>
-#include <kvilt/typed/value_codec.hpp>
+#include <kvilt/testing/laws/conflict.hpp>
 
 #include <doctest/doctest.h>
 

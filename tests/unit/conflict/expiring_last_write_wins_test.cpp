@@ -1,5 +1,5 @@
 #include <kvilt/conflict/expiring_last_write_wins.hpp>
-#include <kvilt/laws/conflict.hpp>
+#include <kvilt/testing/laws/conflict.hpp>
 
 #include <doctest/doctest.h>
 

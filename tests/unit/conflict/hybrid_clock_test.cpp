@@ -1,5 +1,5 @@
 #include <kvilt/core/hybrid_clock.hpp>
-#include <kvilt/laws/test_data.hpp>
+#include <kvilt/testing/laws/test_data.hpp>
 
 #include <doctest/doctest.h>
 

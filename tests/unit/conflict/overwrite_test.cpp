@@ -1,5 +1,5 @@
 #include <kvilt/conflict/overwrite.hpp>
-#include <kvilt/laws/conflict.hpp>
+#include <kvilt/testing/laws/conflict.hpp>
 
 #include <doctest/doctest.h>
 

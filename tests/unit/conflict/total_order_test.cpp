@@ -1,7 +1,7 @@
 // LastWriteWins and Version: the two policies under which one of two cells always wins.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/version.hpp>
-#include <kvilt/laws/conflict.hpp>
+#include <kvilt/testing/laws/conflict.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // The encoded cells of VectorClock: compared with the documentation, with a model made of sets, and with malformed
 // input.
 #include <kvilt/conflict/vector_clock.hpp>
-#include <kvilt/laws/conflict.hpp>
+#include <kvilt/testing/laws/conflict.hpp>
 
 #include <doctest/doctest.h>
 

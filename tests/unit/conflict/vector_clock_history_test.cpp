@@ -3,7 +3,7 @@
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
-#include <kvilt/laws/conflict.hpp>
+#include <kvilt/testing/laws/conflict.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 #include <kvilt/conflict/vector_clock.hpp>
-#include <kvilt/laws/conflict.hpp>
-#include <kvilt/laws/merge.hpp>
+#include <kvilt/testing/laws/conflict.hpp>
+#include <kvilt/testing/laws/merge.hpp>
 
 #include <doctest/doctest.h>
 

@@ -2,7 +2,7 @@
 // them, and the tests compare the real implementation with it.
 #pragma once
 
-#include <kvilt/laws/conflict_harness.hpp>
+#include <kvilt/testing/laws/conflict_harness.hpp>
 
 #include <map>
 #include <string>

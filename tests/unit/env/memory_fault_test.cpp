@@ -1,4 +1,4 @@
-#include <kvilt/env/memory.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

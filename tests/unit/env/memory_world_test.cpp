@@ -1,5 +1,5 @@
-#include <kvilt/env/memory.hpp>
-#include <kvilt/laws/file_system.hpp>
+#include <kvilt/testing/laws/file_system.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,5 +1,5 @@
 #include <kvilt/env/posix.hpp>
-#include <kvilt/laws/file_system.hpp>
+#include <kvilt/testing/laws/file_system.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <kvilt/env/posix_file_system.hpp>
+#include <kvilt/detail/env/posix_file_system.hpp>
 
 #include "../../from_environment.hpp"
 #include <cstdlib>

@@ -1,6 +1,6 @@
 // Tests log::Buffered before it has written anything.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/buffered.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
 // Power loss and death of the process in every call to the environment.
-#include <kvilt/laws/log_crash.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>
+#include <kvilt/testing/laws/log_crash.hpp>
 
 #include <doctest/doctest.h>
 

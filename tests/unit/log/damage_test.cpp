@@ -1,9 +1,9 @@
 // Recovery from damaged, torn, missing and foreign files.
-#include <kvilt/env/memory.hpp>
-#include <kvilt/laws/log.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>
+#include <kvilt/testing/laws/log.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,10 +1,10 @@
 // Checks all log policies with the laws of the slot.
 #include <kvilt/env/posix.hpp>
-#include <kvilt/laws/log.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/none.hpp>
 #include <kvilt/log/written.hpp>
+#include <kvilt/testing/laws/log.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,10 +1,10 @@
 // Tests the preparation of the next segment, before the writer needs it.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/posix.hpp>
-#include <kvilt/laws/log.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>
+#include <kvilt/testing/laws/log.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,10 +1,10 @@
 // One thread writes while another syncs and others read.
-#include <kvilt/env/memory.hpp>
-#include <kvilt/laws/log.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/none.hpp>
 #include <kvilt/log/written.hpp>
+#include <kvilt/testing/laws/log.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,5 +1,5 @@
-#include <kvilt/laws/memtable_threads.hpp>
 #include <kvilt/memtable/art.hpp>
+#include <kvilt/testing/laws/memtable_threads.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,3 @@
-#include <kvilt/laws/partition.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/partition/jump.hpp>
 #include <kvilt/partition/range.hpp>
@@ -8,6 +7,7 @@
 #include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/partition/single.hpp>
 #include <kvilt/partition/slots.hpp>
+#include <kvilt/testing/laws/partition.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,5 +1,4 @@
 // Compares stores whose shards share nodes with a std::map: reads, merged scans, directories.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/partition/range.hpp>
@@ -10,6 +9,7 @@
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
 #include <kvilt/table/reads_cached.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
-#include <kvilt/sim/event_hash.hpp>
-#include <kvilt/sim/event_queue.hpp>
-#include <kvilt/sim/node_clock.hpp>
-#include <kvilt/sim/random.hpp>
+#include <kvilt/testing/sim/event_hash.hpp>
+#include <kvilt/testing/sim/event_queue.hpp>
+#include <kvilt/testing/sim/node_clock.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
-#include <kvilt/sim/expiry.hpp>
-#include <kvilt/sim/linearizability.hpp>
-#include <kvilt/sim/regular_register.hpp>
-#include <kvilt/sim/resurrection.hpp>
+#include <kvilt/testing/checkers/expiry.hpp>
+#include <kvilt/testing/checkers/linearizability.hpp>
+#include <kvilt/testing/checkers/regular_register.hpp>
+#include <kvilt/testing/checkers/resurrection.hpp>
 
 #include <doctest/doctest.h>
 

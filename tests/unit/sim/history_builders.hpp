@@ -1,7 +1,7 @@
 // Short functions to write histories by hand. The arguments are client, value, start and end.
 #pragma once
 
-#include <kvilt/sim/sibling_operations.hpp>
+#include <kvilt/testing/checkers/sibling_operations.hpp>
 
 #include <initializer_list>
 

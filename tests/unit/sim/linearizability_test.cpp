@@ -1,4 +1,4 @@
-#include <kvilt/sim/linearizability.hpp>
+#include <kvilt/testing/checkers/linearizability.hpp>
 
 #include <doctest/doctest.h>
 

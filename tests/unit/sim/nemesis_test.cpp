@@ -1,7 +1,7 @@
-#include <kvilt/sim/churn.hpp>
-#include <kvilt/sim/event_hash.hpp>
-#include <kvilt/sim/nemesis.hpp>
-#include <kvilt/sim/shrink.hpp>
+#include <kvilt/testing/sim/event_hash.hpp>
+#include <kvilt/testing/sim/nemesis.hpp>
+#include <kvilt/testing/sim/ring/churn.hpp>
+#include <kvilt/testing/sim/shrink.hpp>
 
 #include <doctest/doctest.h>
 

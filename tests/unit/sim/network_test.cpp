@@ -1,5 +1,5 @@
-#include <kvilt/sim/event_hash.hpp>
-#include <kvilt/sim/network.hpp>
+#include <kvilt/testing/sim/event_hash.hpp>
+#include <kvilt/testing/sim/network.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
 // A register that is replicated with quorums on the simulated network. It is a small example of what the checkers test.
 #pragma once
 
-#include <kvilt/sim/nemesis.hpp>
-#include <kvilt/sim/operations.hpp>
+#include <kvilt/testing/checkers/operations.hpp>
+#include <kvilt/testing/sim/nemesis.hpp>
 
 #include <memory>
 

@@ -1,6 +1,6 @@
-#include <kvilt/sim/linearizability.hpp>
-#include <kvilt/sim/regular_register.hpp>
-#include <kvilt/sim/shrink.hpp>
+#include <kvilt/testing/checkers/linearizability.hpp>
+#include <kvilt/testing/checkers/regular_register.hpp>
+#include <kvilt/testing/sim/shrink.hpp>
 
 #include <doctest/doctest.h>
 

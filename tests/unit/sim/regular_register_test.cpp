@@ -1,5 +1,5 @@
-#include <kvilt/sim/regular_register.hpp>
-#include <kvilt/sim/sessions.hpp>
+#include <kvilt/testing/checkers/regular_register.hpp>
+#include <kvilt/testing/checkers/sessions.hpp>
 
 #include <doctest/doctest.h>
 

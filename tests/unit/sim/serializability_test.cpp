@@ -1,5 +1,5 @@
 // Histories of transactions with each anomaly that serializability excludes.
-#include <kvilt/sim/serializability.hpp>
+#include <kvilt/testing/checkers/serializability.hpp>
 
 #include <doctest/doctest.h>
 

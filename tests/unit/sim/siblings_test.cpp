@@ -1,6 +1,6 @@
-#include <kvilt/sim/lost_updates.hpp>
-#include <kvilt/sim/random.hpp>
-#include <kvilt/sim/resurrection.hpp>
+#include <kvilt/testing/checkers/lost_updates.hpp>
+#include <kvilt/testing/checkers/resurrection.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 #include <doctest/doctest.h>
 

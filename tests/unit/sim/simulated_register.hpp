@@ -1,9 +1,9 @@
 // A register in virtual time, correct or with a rare bug, and the history of its clients.
 #pragma once
 
-#include <kvilt/sim/event_queue.hpp>
-#include <kvilt/sim/operations.hpp>
-#include <kvilt/sim/random.hpp>
+#include <kvilt/testing/checkers/operations.hpp>
+#include <kvilt/testing/sim/event_queue.hpp>
+#include <kvilt/testing/sim/random.hpp>
 
 enum class Bug { none, stale_read, lost_write, dirty_read };
 

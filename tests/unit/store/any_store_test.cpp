@@ -1,8 +1,8 @@
 // A store behind a type that does not name its policies.
 #include <kvilt/any_store.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,11 +1,11 @@
 // Every kind of bad input gets its own error, which says what is wrong and how to correct it, and changes nothing.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,16 +1,16 @@
 // A bulk load: all of its pairs appear at one moment or none does, whatever happens meanwhile.
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/partition/scatter_gather.hpp>
-#include <kvilt/sim/crash_campaign.hpp>
-#include <kvilt/sim/random.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
+#include <kvilt/testing/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/random.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>

@@ -1,11 +1,11 @@
 // Following the changes of a store. See also tests/simulation/kill_changes_test.cpp.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>

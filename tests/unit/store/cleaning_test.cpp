@@ -1,12 +1,12 @@
 // The log cleaner of stores without tables: what it may remove, and what it must copy.
-#include <kvilt/engine/engine.hpp>
-#include <kvilt/env/memory.hpp>
+#include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,5 @@
 // A process dies, and then one bit in its files flips. The store must open with all synced data, or name the damaged
 // file.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
@@ -8,6 +7,7 @@
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -6,7 +6,7 @@
 #include <kvilt/map.hpp>
 #include <kvilt/remote/store.hpp>
 #include <kvilt/ring.hpp>
-#include <kvilt/session.hpp>
+#include <kvilt/ring/session.hpp>
 #include <kvilt/table.hpp>
 
 #include <doctest/doctest.h>

@@ -1,7 +1,6 @@
 // Scans remember ranges of erased keys, and later scans skip them. This changes only the cost of scans, not their
 // result.
-#include <kvilt/engine/empty_ranges.hpp>
-#include <kvilt/env/memory.hpp>
+#include <kvilt/detail/engine/read/empty_ranges.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
@@ -9,6 +8,7 @@
 #include <kvilt/memtable/skip_list.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,11 +1,11 @@
 // Erasing a range of keys: what readers see, in every state of the tombstone.
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>

@@ -1,5 +1,4 @@
 // On a full device, keys can be erased, and that makes room for others.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>
@@ -7,6 +6,7 @@
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/partition/range.hpp>
 #include <kvilt/store.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

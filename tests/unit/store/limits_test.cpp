@@ -1,12 +1,12 @@
 // Files and structures that must stay small, however long a store is used.
-#include <kvilt/engine/engine.hpp>
-#include <kvilt/engine/manifest.hpp>
-#include <kvilt/env/memory.hpp>
+#include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/partition/range.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,12 +1,12 @@
 // open() can wait until another process or object has closed the store.
 #include <kvilt/conflict/last_write_wins.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/replication/quorum.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/store.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

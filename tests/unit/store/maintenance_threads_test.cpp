@@ -1,10 +1,10 @@
 // Background maintenance concurrent with writers: a writer must never wait longer than necessary.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,5 @@
 // What a store with a monitor measures and reports: see <kvilt/monitoring.hpp>.
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/map.hpp>
@@ -8,6 +7,7 @@
 #include <kvilt/monitoring.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>

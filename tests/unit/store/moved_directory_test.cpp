@@ -1,11 +1,11 @@
 // A store stays in the directory in which it was opened, even if the directory is renamed.
+#include <kvilt/codec/key_codec.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
-#include <kvilt/typed/key_codec.hpp>
 
 #include <doctest/doctest.h>
 

@@ -2,7 +2,6 @@
 // salvage() recovers everything else.
 #include <kvilt/backup.hpp>
 #include <kvilt/copy.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
@@ -12,6 +11,7 @@
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
 // Syncs of sharded stores, when one shard fails.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/partition/range.hpp>
 #include <kvilt/store.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
 // Stores of short-lived processes, which open, write a little, and close or die.
 #include <kvilt/changes.hpp>
-#include <kvilt/env/memory.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,8 +1,8 @@
 // verify() concurrent with writers: files that it still has to read must not change.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

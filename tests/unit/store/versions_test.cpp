@@ -1,7 +1,7 @@
 // Old versions exist only as long as a snapshot or scan sees them.
-#include <kvilt/engine/engine.hpp>
-#include <kvilt/env/memory.hpp>
+#include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/kvilt.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

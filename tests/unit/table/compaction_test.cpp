@@ -1,6 +1,6 @@
 // Decisions of compactions on plain values, without files: which runs to merge, and which versions to keep.
+#include <kvilt/detail/table/retention.hpp>
 #include <kvilt/table/compaction.hpp>
-#include <kvilt/table/retention.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,9 +1,9 @@
 // table::Lsm as a whole: the laws, the shape of its levels, and its files on disk.
-#include <kvilt/env/memory.hpp>
-#include <kvilt/laws/table.hpp>
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/filter_none.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/laws/table.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,5 +1,5 @@
 // Compares merges of sorted sources with a sorted vector.
-#include <kvilt/core/merge.hpp>
+#include <kvilt/detail/core/merge.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,11 +1,11 @@
 // Records with difficult keys, table files made of them, and a model to compare with.
 #pragma once
 
-#include <kvilt/table/builder.hpp>
+#include <kvilt/detail/table/builder.hpp>
+#include <kvilt/detail/table/reader_cursor.hpp>
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/filter_locator.hpp>
 #include <kvilt/table/filter_none.hpp>
-#include <kvilt/table/reader_cursor.hpp>
 
 #if __has_include(<lz4.h>)
 #include <kvilt/table/compression_lz4.hpp>

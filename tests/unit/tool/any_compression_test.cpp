@@ -1,7 +1,7 @@
 // kvilt the tool reads tables without knowing how they were compressed.
-#include <kvilt/env/memory.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 

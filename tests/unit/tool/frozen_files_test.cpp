@@ -1,8 +1,8 @@
 // What kvilt the tool reads while a program writes: each commit completely, and none without those before it.
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
-#include <kvilt/typed/value_codec.hpp>
 
 #include <doctest/doctest.h>
 

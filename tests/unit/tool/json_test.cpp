@@ -1,7 +1,7 @@
 // What kvilt the tool shows of keys and values: what a program wrote is what the JSON says, and it reads back.
-#include <kvilt/typed/key_codec.hpp>
-#include <kvilt/typed/shapes.hpp>
-#include <kvilt/typed/value_codec.hpp>
+#include <kvilt/codec/key_codec.hpp>
+#include <kvilt/codec/value_codec.hpp>
+#include <kvilt/detail/codec/shapes.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // A stored alternative of a variant is read as the same alternative, or not at all.
+#include <kvilt/detail/codec/alternatives.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/typed/alternatives.hpp>
 
 #include <doctest/doctest.h>
 

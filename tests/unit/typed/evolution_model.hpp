@@ -2,7 +2,7 @@
 // docs/formats/typed.md, applied to values in memory instead of bytes.
 #pragma once
 
-#include <kvilt/typed/alternatives.hpp>
+#include <kvilt/detail/codec/alternatives.hpp>
 
 #include "samples.hpp"
 #include <algorithm>

@@ -1,7 +1,7 @@
 // Schema evolution: values of older types are read with newer ones. Random types and values are compared with a model
 // of the rules. KVILT_EVOLUTIONS says how many values; a million takes some minutes.
-#include <kvilt/typed/shape_resolution.hpp>
-#include <kvilt/typed/value_type.hpp>
+#include <kvilt/detail/codec/shape_resolution.hpp>
+#include <kvilt/detail/codec/value_type.hpp>
 
 #include <doctest/doctest.h>
 

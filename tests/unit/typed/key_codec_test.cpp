@@ -1,6 +1,6 @@
+#include <kvilt/codec/key_codec.hpp>
 #include <kvilt/core/range.hpp>
-#include <kvilt/laws/codec.hpp>
-#include <kvilt/typed/key_codec.hpp>
+#include <kvilt/testing/laws/codec.hpp>
 
 #include <boost/hana/adapt_struct.hpp>
 #include <doctest/doctest.h>

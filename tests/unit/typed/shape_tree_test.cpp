@@ -1,6 +1,6 @@
 // The texts of shapes, which come from a disk.
-#include <kvilt/typed/shape_resolution.hpp>
-#include <kvilt/typed/value_type.hpp>
+#include <kvilt/detail/codec/shape_resolution.hpp>
+#include <kvilt/detail/codec/value_type.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
+#include <kvilt/codec/value_codec.hpp>
 #include <kvilt/core/batch.hpp>
-#include <kvilt/laws/codec.hpp>
-#include <kvilt/typed/value_codec.hpp>
+#include <kvilt/testing/laws/codec.hpp>
 
 #include <boost/hana/adapt_struct.hpp>
 #include <boost/hana/define_struct.hpp>

@@ -2,8 +2,8 @@
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>
-#include <kvilt/core/duration.hpp>
-#include <kvilt/remote/endpoint.hpp>
+#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/detail/remote/endpoint.hpp>
 #include <kvilt/remote/options.hpp>
 
 #include <cstdint>

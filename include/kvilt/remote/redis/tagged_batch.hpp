@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/codec.hpp>
-#include <kvilt/remote/redis/expiry.hpp>
+#include <kvilt/detail/remote/redis/expiry.hpp>
 
 #include <string>
 #include <utility>

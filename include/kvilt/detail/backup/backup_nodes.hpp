@@ -1,0 +1,115 @@
+// What a backup needs to know of a ring: its running nodes, and which files of the backup are of which node.
+#pragma once
+
+#include <kvilt/core/bytes.hpp>
+#include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/backup/backup_files.hpp>
+#include <kvilt/detail/ring/open/members_file.hpp>
+
+#include <charconv>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Where a backup puts the nodes.
+struct BackupPlaces {
+    std::vector<std::string> directories{}; // each with a slash
+    // The file that names the members, if they have changed. It says that they are all below the store's directory.
+    std::string members_name{};
+    std::string members{};
+
+    template <class BackupWriter>
+    Result<void> write_members(BackupWriter& to) const {
+        if (members.empty()) return {};
+        return to.add(members_name, members.size(), [this](auto use) { return use(Bytes(members)); });
+    }
+
+    // Of a shard, if the store has no nodes.
+    std::string place_of(std::size_t at) const {
+        return directories.empty() ? "shard-" + std::to_string(at) + "/" : directories[at];
+    }
+};
+
+// Keeps the running nodes of a ring open. Whoever stops one of them meanwhile waits until this object is destroyed,
+// which its own thread must do. No node may join or leave until the images of the nodes are taken.
+template <class Cluster>
+class OpenNodes {
+public:
+    using State = std::remove_reference_t<decltype(std::declval<typename Cluster::Engine&>().state())>;
+
+    explicit OpenNodes(Cluster& cluster) {
+        for (std::uint32_t number = 0; number < cluster.placement().nodes(); ++number) {
+            if (!cluster.known(NodeId{number})) continue;
+            auto& node_slot = cluster.node_slot(NodeId{number});
+            auto guard = std::make_unique<Guard>(node_slot.in_flight());
+            if (!*guard) {
+                down_.push_back(NodeId{number});
+                continue;
+            }
+            guards_.push_back(std::move(guard));
+            states_.push_back(&node_slot.member()->engine().state());
+            places_.directories.push_back("node-" + std::to_string(number) + "/");
+        }
+        MemberTable table = cluster.placement().members();
+        if (table.version == 0) return;
+        for (MemberTable::Member& member : table.members) member.spec.directory.clear();
+        places_.members_name = MembersFile::name_of(table);
+        places_.members = MembersFile::text_of(table);
+    }
+
+    const std::vector<State*>& states() const noexcept { return states_; }
+    const BackupPlaces& places() const noexcept { return places_; }
+    const std::vector<NodeId>& down() const noexcept { return down_; }
+
+private:
+    using Guard = typename std::remove_reference_t<decltype(std::declval<Cluster&>().node_slot({}))>::CallGuard;
+
+    std::vector<std::unique_ptr<Guard>> guards_{};
+    std::vector<State*> states_{};
+    BackupPlaces places_{};
+    std::vector<NodeId> down_{};
+};
+
+// The node to which a file of a backup belongs; no_node if it is not the backup of a ring.
+inline NodeId node_of(Bytes path) {
+    constexpr Bytes prefix = "node-";
+    NodeId node = no_node;
+    if (path.starts_with(prefix)) std::from_chars(path.data() + prefix.size(), path.data() + path.size(), node.number);
+    return node;
+}
+
+// For each backup of one store, the numbers of the members that it lacks. All are empty unless the store is a ring.
+// A backup without a member table is of a ring that has never changed, so its members are the nodes that occur in any
+// such backup.
+inline Result<std::vector<std::set<std::uint32_t>>>
+missing_nodes(FileSystem& files, const std::vector<const engine::BackupWriter::Place*>& backups) {
+    std::vector<std::optional<MemberTable>> tables;
+    std::set<std::uint32_t> first_members;
+    for (const auto* const backup : backups) {
+        std::optional<MemberTable>& table = tables.emplace_back();
+        for (const engine::BackupFile& file : backup->list.files) {
+            if (!MembersFile::is_its_name(file.path)) continue;
+            KVILT_TRY_ASSIGN(found, MembersFile(files, backup->directory).read());
+            table = std::move(found);
+        }
+        for (const engine::BackupFile& file : backup->list.files)
+            if (const NodeId node = node_of(file.path); !table && node != no_node) first_members.insert(node.number);
+    }
+    std::vector<std::set<std::uint32_t>> missing(backups.size());
+    for (std::size_t n = 0; n < backups.size(); ++n) {
+        if (!tables[n]) missing[n] = first_members;
+        for (std::uint32_t number = 0; tables[n] && number < tables[n]->members.size(); ++number)
+            if (tables[n]->is_member(NodeId{number})) missing[n].insert(number);
+        for (const engine::BackupFile& file : backups[n]->list.files) missing[n].erase(node_of(file.path).number);
+    }
+    return missing;
+}
+
+} // namespace kvilt::cluster

@@ -1,0 +1,173 @@
+// Encodes an argument as a key of a given type: 7 finds the key std::uint64_t{7}, and "ann" the key std::string("ann").
+// A codec alone cannot do that, because it takes the type of the key from the argument.
+#pragma once
+
+#include <kvilt/codec/key_codec.hpp>
+
+#include <cstdint>
+#include <optional>
+#include <ratio>
+#include <string>
+#include <tuple>
+#include <utility>
+
+namespace kvilt::typed {
+
+// The types of the members of a composite key, as a std::tuple.
+template <class T>
+struct MembersOf;
+template <class... Ts>
+struct MembersOf<std::tuple<Ts...>> {
+    using type = std::tuple<Ts...>;
+};
+template <class A, class B>
+struct MembersOf<std::pair<A, B>> {
+    using type = std::tuple<A, B>;
+};
+template <StructOfKeyParts T>
+struct MembersOf<T> {
+    using type = decltype(with_members<T>([]<class... M>(M...) { return std::tuple<typename M::type...>(); }));
+};
+
+template <class T>
+concept CompositeKey = !UserKey<T> && requires { typename MembersOf<T>::type; };
+
+template <class T>
+inline constexpr bool is_tuple = false;
+template <class... Ts>
+inline constexpr bool is_tuple<std::tuple<Ts...>> = true;
+template <class A, class B>
+inline constexpr bool is_tuple<std::pair<A, B>> = true;
+
+template <class T>
+inline constexpr bool is_optional = false;
+template <class T>
+inline constexpr bool is_optional<std::optional<T>> = true;
+
+// How an argument relates to the values of a key's type. If it is out of their range, the functions below have appended
+// only the members in front of it.
+enum class Fit : std::uint8_t { exact, below_all, above_all };
+
+template <class T, class Argument>
+Fit fit_part(std::string& to, const Argument& argument);
+
+// Appends the first members of a T.
+template <CompositeKey T, class... Arguments>
+Fit fit_first_members(std::string& to, const Arguments&... arguments) {
+    using Members = typename MembersOf<T>::type;
+    static_assert(sizeof...(Arguments) <= std::tuple_size_v<Members>, "kvilt: the key has fewer members than these.");
+    Fit fit = Fit::exact;
+    [&]<std::size_t... n>(std::index_sequence<n...>) {
+        static_cast<void>((((fit = fit_part<std::tuple_element_t<n, Members>>(to, arguments)) == Fit::exact) && ...));
+    }(std::index_sequence_for<Arguments...>());
+    return fit;
+}
+
+// Converts to a T, or returns an empty optional if no T has the value of `argument`. Only integers and times can fail.
+template <class T, class Argument>
+std::optional<T> convert_key(const Argument& argument) {
+    if constexpr (std::integral<T> && std::integral<Argument>) {
+        const T converted = static_cast<T>(argument);
+        if (static_cast<Argument>(converted) != argument || (converted < T{}) != (argument < Argument{}))
+            return std::nullopt;
+        return converted;
+    } else if constexpr (Float<T> && std::is_arithmetic_v<Argument>) {
+        return static_cast<T>(argument);
+    } else {
+        static_assert(
+            std::convertible_to<const Argument&, T> && requires { T{argument}; }, // the second refuses 1.5
+            "kvilt: this argument cannot be converted to the type of the key.");
+        if constexpr (Time<T> && Time<Argument>) {
+            if constexpr (std::integral<CountOf<T>>) { // then one tick of the argument is a whole number of ticks
+                constexpr auto ticks = std::ratio_divide<typename Argument::period, typename T::period>::num;
+                CountOf<T> count{};
+                if (__builtin_mul_overflow(count_of(argument), ticks, &count)) return std::nullopt;
+            }
+        }
+        return T{argument};
+    }
+}
+
+// For an argument that convert_key() has refused.
+template <class Argument>
+Fit side_of(const Argument& argument) {
+    if constexpr (std::integral<Argument> || Time<Argument>)
+        if (argument < Argument{}) return Fit::below_all;
+    return Fit::above_all;
+}
+
+// Appends `argument` as a part of type T. Pairs, tuples and optionals are converted member by member, because their own
+// conversions would wrap an integer around.
+template <class T, class Argument>
+Fit fit_part(std::string& to, const Argument& argument) {
+    if constexpr (std::same_as<T, Argument>) {
+        append_key_part(to, argument);
+    } else if constexpr (std::same_as<T, std::string> && BytesLike<Argument>) {
+        append_escaped(to, Bytes(argument));
+    } else if constexpr (CompositeKey<T> && is_tuple<Argument>) {
+        static_assert(std::tuple_size_v<Argument> == std::tuple_size_v<typename MembersOf<T>::type>,
+                      "kvilt: the key has another number of members than this tuple.");
+        return std::apply([&](const auto&... members) { return fit_first_members<T>(to, members...); }, argument);
+    } else if constexpr (CompositeKey<T> && is_tuple<T> && std::is_arithmetic_v<Argument>) {
+        return fit_part<T>(to, std::tuple(argument));
+    } else if constexpr (is_optional<T> && !UserKey<T> && is_optional<Argument>) {
+        return argument ? fit_part<T>(to, *argument) : fit_part<T>(to, T());
+    } else if constexpr (is_optional<T> && !UserKey<T> &&
+                         (std::is_arithmetic_v<Argument> || Time<Argument> || is_tuple<Argument>)) {
+        to.push_back('\1'); // see KeyPart<std::optional<T>>
+        return fit_part<typename T::value_type>(to, argument);
+    } else {
+        const std::optional<T> converted = convert_key<T>(argument);
+        if (!converted) return side_of(argument);
+        append_key_part(to, *converted);
+    }
+    return Fit::exact;
+}
+
+// Appends `argument` as a whole key of type T.
+template <class T, class Argument>
+Fit fit_key(std::string& to, const Argument& argument) {
+    if constexpr (std::same_as<T, std::string> && BytesLike<Argument>) {
+        to.append(Bytes(argument));
+    } else if constexpr (std::same_as<T, std::string> || UserKey<T>) {
+        const std::optional<T> converted = convert_key<T>(argument);
+        if (!converted) return side_of(argument);
+        KeyCodec<T>::append(to, *converted);
+    } else {
+        return fit_part<T>(to, argument);
+    }
+    return Fit::exact;
+}
+
+// These three return false if the type of the key does not have the value of an argument.
+template <CompositeKey T, class... Arguments>
+bool append_first_members_as(std::string& to, const Arguments&... arguments) {
+    return fit_first_members<T>(to, arguments...) == Fit::exact;
+}
+template <class T, class Argument>
+bool append_part_as(std::string& to, const Argument& argument) {
+    return fit_part<T>(to, argument) == Fit::exact;
+}
+template <class T, class Argument>
+bool append_key_as(std::string& to, const Argument& argument) {
+    return fit_key<T>(to, argument) == Fit::exact;
+}
+
+// Appends the beginning of all keys whose first members are these; the last of them, a string, may go on.
+template <class T, class... Arguments>
+bool append_beginning_as(std::string& to, const Arguments&... arguments) {
+    if constexpr (std::same_as<T, std::string>) {
+        static_assert(sizeof...(Arguments) == 1, "kvilt: a string has one beginning.");
+        return append_key_as<T>(to, arguments...);
+    } else {
+        using Members = typename MembersOf<T>::type;
+        static_assert(std::same_as<std::tuple_element_t<sizeof...(Arguments) - 1, Members>, std::string>,
+                      "kvilt: only a string has a beginning: the last of these members must be one.");
+        constexpr std::size_t end_bytes = 2; // what append_escaped() adds to show where the string ends
+        if (!append_first_members_as<T>(to, arguments...)) return false;
+        to.resize(to.size() - end_bytes);
+        return true;
+    }
+}
+
+} // namespace kvilt::typed

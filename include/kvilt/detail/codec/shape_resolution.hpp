@@ -1,0 +1,322 @@
+// Decides how values of an older type become values of a newer one: the rules of schema evolution.
+// docs/formats/typed.md
+#pragma once
+
+#include <kvilt/detail/codec/alternatives.hpp>
+#include <kvilt/detail/codec/shape_names.hpp>
+#include <kvilt/detail/codec/shape_tree.hpp>
+#include <kvilt/detail/codec/translation.hpp>
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+namespace kvilt::typed {
+
+// Each rule keeps all values apart, and gives each the value in the new type that a C++ programmer would expect. What
+// the rules do not cover is refused, and the error names the member.
+class ShapeResolver {
+    using Kind = ShapeNode::Kind;
+    using Step = TranslationStep;
+    using Position = Result<std::uint32_t>; // of a step
+
+public:
+    // `newer` has the defaults of its members.
+    Result<Translation> resolve(const ShapeTree& older, const ShapeTree& newer) {
+        KVILT_TRY_ASSIGN(first, part(older.root(), newer.root()));
+        return Translation(std::move(steps_), first);
+    }
+
+    // Whether the newer type lacks members of the older one.
+    bool drops_members() const noexcept { return drops_members_; }
+
+private:
+    // A recursion through two types returns to a pair of structs that it has met, unless the texts are hostile.
+    static constexpr std::size_t levels_max = 1'000;
+
+    Position part(const ShapePart& from, const ShapePart& to) {
+        if (levels_ == levels_max) return refuse("has too many levels");
+        ++levels_;
+        auto step = from.bytes_min() == 0 && from.text == to.text ? Position(add({})) : type(from, to);
+        --levels_;
+        return step;
+    }
+
+    Position type(const ShapePart& from, const ShapePart& to) {
+        const ShapeNode& old = *from.type;
+        const ShapeNode& now = *to.type;
+        if (now.kind == Kind::optional && old.kind != Kind::optional) return behind("\1", from, now.parts[0]);
+        if (now.kind == Kind::variant && old.kind != Kind::variant) return into_variant(from, to);
+        if (is_bytes(old) && is_bytes(now)) return add({.kind = Step::Kind::blob});
+        if (is_number(old) && is_number(now)) return number(from, to);
+        if (old.kind == Kind::array && now.kind == Kind::sequence) return array_to_sequence(from, to);
+        if (old.kind != now.kind && !(old.kind == Kind::set && now.kind == Kind::sequence)) return mismatch(from, to);
+        switch (old.kind) {
+        case Kind::boolean:
+        case Kind::character:
+            return add({.kind = Step::Kind::copy, .count = 1});
+        case Kind::duration:
+        case Kind::time:
+            if (old.parts[0].name != now.parts[0].name) return mismatch(from, to, " with another unit");
+            return part(old.parts[0], now.parts[0]);
+        case Kind::user:
+            return from.text == to.text ? Position(add({.kind = Step::Kind::blob})) : mismatch(from, to);
+        case Kind::optional:
+            return parts({.kind = Step::Kind::optional}, old, now);
+        case Kind::sequence:
+            return parts({.kind = Step::Kind::repeat, .count = old.parts[0].bytes_min()}, old, now);
+        case Kind::set:
+        case Kind::map:
+            return with_keys(old, now);
+        case Kind::variant:
+            return variant(from, to);
+        case Kind::array:
+            return old.count == now.count ? array(old, now) : mismatch(from, to);
+        case Kind::tuple:
+            return old.parts.size() == now.parts.size() ? parts({}, old, now) : mismatch(from, to);
+        case Kind::structure:
+            return structure(from, to);
+        default:
+            return mismatch(from, to);
+        }
+    }
+
+    // ---- numbers and containers
+
+    static bool is_number(const ShapeNode& type) { return type.kind == Kind::integer || type.kind == Kind::real; }
+
+    // A string, or a sequence of bytes, which is stored like one.
+    static bool is_bytes(const ShapeNode& type) {
+        if (type.kind == Kind::string) return true;
+        if (type.kind != Kind::sequence) return false;
+        const ShapeNode& element = *type.parts[0].type;
+        return element.kind == Kind::character ||
+               (element.kind == Kind::integer && element.bytes_min == 1 && !element.is_signed);
+    }
+
+    static NumberFormat format_of(const ShapeNode& type) {
+        return {static_cast<std::uint8_t>(type.bytes_min), type.is_signed, type.kind == Kind::real};
+    }
+
+    // Whether each number of the old type is one of the new type.
+    static bool widens(NumberFormat old, NumberFormat now) {
+        if (old.is_real) return now.is_real && now.bytes >= old.bytes;
+        if (now.is_real) return old.bytes < now.bytes; // f32 has all integers of 16 bits, f64 those of 32
+        return old.is_signed == now.is_signed ? now.bytes >= old.bytes : now.is_signed && now.bytes > old.bytes;
+    }
+
+    Position number(const ShapePart& from, const ShapePart& to) {
+        const NumberFormat old = format_of(*from.type);
+        const NumberFormat now = format_of(*to.type);
+        if (!widens(old, now)) return mismatch(from, to, ", which does not have all of its values");
+        if (old == now) return add({.kind = Step::Kind::copy, .count = old.bytes});
+        return add({.kind = Step::Kind::number, .from = old, .to = now});
+    }
+
+    // Fills a step with the parts of two types, which have the same number of them.
+    Position parts(Step step, const ShapeNode& old, const ShapeNode& now) {
+        for (std::size_t n = 0; n < old.parts.size(); ++n) {
+            KVILT_TRY_ASSIGN(next, part(old.parts[n], now.parts[n]));
+            if (step.kind == Step::Kind::all)
+                add_part(step, next);
+            else
+                step.parts.push_back(next);
+        }
+        return add(std::move(step));
+    }
+
+    // Keys that were different stay so: a key may gain members, but lose none.
+    Position with_keys(const ShapeNode& old, const ShapeNode& now) {
+        Step step{.kind = Step::Kind::repeat};
+        for (std::size_t n = 0; n < old.parts.size(); ++n) {
+            const bool key = n == 0 && now.kind != Kind::sequence;
+            const bool outside = std::exchange(in_key_, in_key_ || key);
+            KVILT_TRY_ASSIGN(next, part(old.parts[n], now.parts[n]));
+            in_key_ = outside;
+            step.parts.push_back(next);
+            step.count = sum_of_bytes(step.count, old.parts[n].bytes_min());
+        }
+        return add(std::move(step));
+    }
+
+    Position array(const ShapeNode& old, const ShapeNode& now) {
+        KVILT_TRY_ASSIGN(element, part(old.parts[0], now.parts[0]));
+        if (steps_[element].kind == Step::Kind::copy)
+            return add({.kind = Step::Kind::copy, .count = product_of_bytes(steps_[element].count, old.count)});
+        return add({.kind = Step::Kind::times, .count = old.count, .parts = {element}});
+    }
+
+    Position array_to_sequence(const ShapePart& from, const ShapePart& to) {
+        if (from.type->parts[0].bytes_min() == 0) return mismatch(from, to);
+        KVILT_TRY_ASSIGN(elements, array(*from.type, *to.type));
+        Step step;
+        std::string count;
+        coding::append_varint(count, from.type->count);
+        add_part(step, add({.kind = Step::Kind::text, .text = count}));
+        add_part(step, elements);
+        return add(std::move(step));
+    }
+
+    // ---- choices
+
+    Position behind(std::string text, const ShapePart& from, const ShapePart& to) {
+        Step step;
+        add_part(step, add({.kind = Step::Kind::text, .text = std::move(text)}));
+        KVILT_TRY_ASSIGN(value, part(from, to));
+        add_part(step, value);
+        return add(std::move(step));
+    }
+
+    static std::vector<Alternative> alternatives_of(const ShapePart& variant) {
+        std::vector<Alternative> alternatives;
+        for (const ShapePart& one : variant.type->parts) alternatives.push_back({one.name, one.text});
+        return alternatives;
+    }
+
+    Position into_variant(const ShapePart& from, const ShapePart& to) {
+        const std::size_t place = AlternativeMatcher::find({{}, from.text}, alternatives_of(to));
+        if (place == AlternativeMatcher::lost) return mismatch(from, to, " without this alternative");
+        if (place == AlternativeMatcher::ambiguous) return mismatch(from, to, " with several alternatives like it");
+        std::string index;
+        coding::append_varint(index, place);
+        return behind(std::move(index), from, to.type->parts[place]);
+    }
+
+    Position variant(const ShapePart& from, const ShapePart& to) {
+        const std::vector<ShapePart>& old = from.type->parts;
+        const std::vector<std::size_t> places = AlternativeMatcher::match(alternatives_of(from), alternatives_of(to));
+        Step step{.kind = Step::Kind::choose};
+        for (std::size_t n = 0; n < old.size(); ++n) {
+            const std::string name = old[n].name.empty() ? type_name(old[n]) : "`" + std::string(old[n].name) + "`";
+            if (places[n] == AlternativeMatcher::lost) return refuse("has lost an alternative of its variant, " + name);
+            if (places[n] == AlternativeMatcher::ambiguous)
+                return refuse("is a variant in which several alternatives could be the old one at index " +
+                              std::to_string(n) + ", " + name);
+            KVILT_TRY_ASSIGN(next, part(old[n], to.type->parts[places[n]]));
+            step.parts.push_back(next);
+            step.order.push_back(static_cast<std::uint32_t>(places[n]));
+        }
+        return add(std::move(step));
+    }
+
+    // ---- structs
+
+    // A type that contains itself returns here with the same structs: then their step is already there.
+    Position structure(const ShapePart& from, const ShapePart& to) {
+        const auto [known, is_new] =
+            structs_.try_emplace({from.type, to.type, in_key_}, static_cast<std::uint32_t>(steps_.size()));
+        const std::uint32_t place = known->second;
+        if (!is_new) return place;
+        add({});
+        KVILT_TRY_ASSIGN(step, members(from, to));
+        steps_[place] = std::move(step);
+        return place;
+    }
+
+    Result<Step> members(const ShapePart& from, const ShapePart& to) {
+        const std::vector<ShapePart>& old = from.type->parts;
+        const std::vector<ShapePart>& now = to.type->parts;
+        const std::vector<std::size_t> places = places_of(old, now);
+        const auto kept = [&](std::size_t place) { return place < now.size(); };
+        if (!old.empty() && std::none_of(places.begin(), places.end(), kept))
+            return refuse("was a struct of which no member is left: it seems to be another type");
+
+        std::vector<std::size_t> kept_places;
+        std::copy_if(places.begin(), places.end(), std::back_inserter(kept_places), kept);
+        const bool in_order = std::is_sorted(kept_places.begin(), kept_places.end());
+        Step step{.kind = in_order ? Step::Kind::all : Step::Kind::reorder};
+        step.order.assign(now.size(), none);
+        std::size_t next = 0; // the new members before it have their step
+        for (std::size_t n = 0; n < old.size(); ++n) {
+            const std::size_t place = places[n];
+            if (!kept(place)) {
+                KVILT_TRY(drop(step, old[n]));
+                continue;
+            }
+            if (in_order) add_defaults(step, *to.type, next, place);
+            next = place + 1;
+            path_.push_back(old[n].name);
+            KVILT_TRY_ASSIGN(member, part(old[n], now[place]));
+            path_.pop_back();
+            step.order[place] = static_cast<std::uint32_t>(step.parts.size());
+            add_part(step, member);
+        }
+        add_defaults(step, *to.type, in_order ? next : 0, now.size());
+        return step;
+    }
+
+    // For each old member the place of the new one with its name, or the number of new members.
+    static std::vector<std::size_t> places_of(const std::vector<ShapePart>& old, const std::vector<ShapePart>& now) {
+        std::vector<std::size_t> places;
+        for (const ShapePart& member : old) {
+            const auto found = std::find_if(now.begin(), now.end(), [&](auto& one) { return one.name == member.name; });
+            places.push_back(static_cast<std::size_t>(found - now.begin()));
+        }
+        return places;
+    }
+
+    // The new members from `first` to `end` that no old member has written.
+    void add_defaults(Step& step, const ShapeNode& type, std::size_t first, std::size_t end) {
+        for (std::size_t n = first; n < end; ++n) {
+            if (step.order[n] != none) continue;
+            step.order[n] = static_cast<std::uint32_t>(step.parts.size());
+            add_part(step, add({.kind = Step::Kind::text, .text = type.defaults.at(n)}));
+        }
+    }
+
+    Result<void> drop(Step& step, const ShapePart& member) {
+        if (in_key_)
+            return refuse("is a key, or a part of one, and has lost the member `" + std::string(member.name) +
+                          "`: two keys could become equal");
+        drops_members_ = true;
+        KVILT_TRY_ASSIGN(all, part(member, member));
+        add_part(step, add({.kind = Step::Kind::drop, .parts = {all}}));
+        return {};
+    }
+
+    // ---- steps and errors
+
+    std::uint32_t add(Step step) {
+        steps_.push_back(std::move(step));
+        return static_cast<std::uint32_t>(steps_.size() - 1);
+    }
+
+    // Two steps that copy, or write a text, become one, so that unchanged members cost little.
+    void add_part(Step& step, std::uint32_t next) {
+        if (step.kind == Step::Kind::all && !step.parts.empty()) {
+            const Step& last = steps_[step.parts.back()];
+            const Step& more = steps_[next];
+            if (last.kind == more.kind && (last.kind == Step::Kind::copy || last.kind == Step::Kind::text)) {
+                Step both{
+                    .kind = last.kind, .count = sum_of_bytes(last.count, more.count), .text = last.text + more.text};
+                step.parts.back() = add(std::move(both));
+                return;
+            }
+        }
+        step.parts.push_back(next);
+    }
+
+    Position mismatch(const ShapePart& from, const ShapePart& to, const char* why = "") const {
+        return refuse("was " + type_name(from) + " and is now " + type_name(to) + why);
+    }
+
+    std::unexpected<Error> refuse(const std::string& what) const {
+        std::string where = path_.empty() ? "the value" : "member `";
+        for (const std::string_view& name : path_) where.append(name).append(&name == &path_.back() ? "`" : ".");
+        return failure(Errc::incompatible, "resolve shapes", where + " " + what);
+    }
+
+    static constexpr std::uint32_t none = ~std::uint32_t{0};
+
+    std::vector<Step> steps_{};
+    std::map<std::tuple<const ShapeNode*, const ShapeNode*, bool>, std::uint32_t> structs_{};
+    std::vector<std::string_view> path_{}; // the members around the present part
+    std::size_t levels_ = 0;
+    bool in_key_ = false;
+    bool drops_members_ = false;
+};
+
+} // namespace kvilt::typed

@@ -1,0 +1,308 @@
+// Reads the text of a shape, which may come from a damaged disk.
+// docs/formats/typed.md
+#pragma once
+
+#include <kvilt/core/result.hpp>
+#include <kvilt/detail/codec/shape_writers.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kvilt::typed {
+
+struct ShapeNode;
+
+// A member of a struct, an alternative of a variant, the element of a container.
+struct ShapePart {
+    std::string_view
+        name; // of a member or alternative; of a count of time, the seconds that one stands for; else empty
+    std::string_view text;
+    const ShapeNode* type;
+
+    // The size of the shortest value, exactly 0 if the type has one value only. What "^" refers to has a container.
+    std::uint64_t bytes_min() const noexcept;
+};
+
+struct ShapeNode {
+    // `integer` and `real` have a width; `set` and `map` have keys, which are different from one another.
+    enum class Kind : std::uint8_t {
+        boolean,
+        character,
+        integer,
+        real,
+        duration,
+        time,
+        string,
+        user,
+        optional,
+        sequence,
+        set,
+        map,
+        variant,
+        array,
+        tuple,
+        structure
+    };
+
+    Kind kind{};
+    bool is_signed = false;
+    std::uint64_t count = 0; // of the elements of an array
+    std::uint64_t bytes_min = 0;
+    std::vector<ShapePart> parts{};
+    std::vector<std::string> defaults{}; // the encoded members of a new object: see value_type.hpp
+};
+
+inline std::uint64_t ShapePart::bytes_min() const noexcept { return text.starts_with('^') ? 1 : type->bytes_min; }
+
+// Limits for hostile texts; those of real types are far smaller.
+inline constexpr std::size_t shape_levels_max = 64;
+inline constexpr std::size_t shape_parts_max = 100'000;
+inline constexpr std::size_t shape_members_max = 256;
+
+// No value has so many bytes, and the sum of two such numbers does not overflow.
+inline constexpr std::uint64_t bytes_limit = std::uint64_t{1} << 62;
+constexpr std::uint64_t sum_of_bytes(std::uint64_t a, std::uint64_t b) noexcept { return std::min(a + b, bytes_limit); }
+constexpr std::uint64_t product_of_bytes(std::uint64_t bytes, std::uint64_t count) noexcept {
+    return bytes == 0 || count <= bytes_limit / bytes ? bytes * count : bytes_limit;
+}
+
+// The type that a text describes. A struct that contains itself is a part of its own parts.
+class ShapeTree {
+public:
+    // Errc::corruption: this is no shape.
+    static Result<ShapeTree> parse(std::string text);
+
+    const ShapePart& root() const noexcept { return root_; }
+
+    // The defaults of all structs, in the order in which their texts begin.
+    void set_defaults(std::vector<std::vector<std::string>> defaults) {
+        auto next = defaults.begin();
+        for (const auto& node : nodes_)
+            if (node->kind == ShapeNode::Kind::structure && next != defaults.end()) node->defaults = std::move(*next++);
+    }
+
+    // For a tree that is only compared with others, and never the target of a translation that runs.
+    void set_empty_defaults() {
+        for (const auto& node : nodes_) node->defaults.resize(node->parts.size());
+    }
+
+private:
+    friend class ShapeParser;
+
+    std::unique_ptr<const std::string> text_{}; // the nodes point into it
+    std::vector<std::unique_ptr<ShapeNode>> nodes_{};
+    ShapePart root_{};
+};
+
+class ShapeParser {
+    using Kind = ShapeNode::Kind;
+
+public:
+    explicit ShapeParser(ShapeTree& tree) : tree_(tree), rest_(*tree.text_) {}
+
+    bool parse() { return part({}, tree_.root_) && rest_.empty(); }
+    std::size_t position() const noexcept { return tree_.text_->size() - rest_.size(); }
+
+private:
+    struct Scalar {
+        std::string_view text;
+        Kind kind;
+        bool is_signed;
+        std::uint64_t bytes;
+    };
+    static constexpr Scalar scalars[] = {
+        {"bool", Kind::boolean, false, 1}, {"char", Kind::character, false, 1}, {"i8", Kind::integer, true, 1},
+        {"i16", Kind::integer, true, 2},   {"i32", Kind::integer, true, 4},     {"i64", Kind::integer, true, 8},
+        {"u8", Kind::integer, false, 1},   {"u16", Kind::integer, false, 2},    {"u32", Kind::integer, false, 4},
+        {"u64", Kind::integer, false, 8},  {"f32", Kind::real, true, 4},        {"f64", Kind::real, true, 8}};
+
+    // A struct whose members are being read.
+    struct Open {
+        const ShapeNode* type;
+        std::size_t containers; // around it
+    };
+
+    bool take(std::string_view text) {
+        if (!rest_.starts_with(text)) return false;
+        rest_.remove_prefix(text.size());
+        return true;
+    }
+
+    bool part(std::string_view name, ShapePart& to) {
+        if (++levels_ > shape_levels_max || tree_.nodes_.size() >= shape_parts_max) return false;
+        const char* const begin = rest_.data();
+        to = {name, {}, take("^") ? outer_struct() : type()};
+        if (to.type == nullptr) return false;
+        to.text = {begin, static_cast<std::size_t>(rest_.data() - begin)};
+        --levels_;
+        return true;
+    }
+
+    const ShapeNode* type() {
+        ShapeNode& node = *tree_.nodes_.emplace_back(std::make_unique<ShapeNode>());
+        return read(node) ? &node : nullptr;
+    }
+
+    bool read(ShapeNode& node) {
+        if (take("{")) return members(node);
+        if (take("(")) return parts(node, Kind::tuple, ',');
+        if (take("variant(")) return parts(node, Kind::variant, '|') && !node.parts.empty();
+        if (take("optional(")) return elements(node, Kind::optional, 1) && take(")");
+        if (take("sequence(")) return elements(node, Kind::sequence, 1) && take(")");
+        if (take("set(")) return elements(node, Kind::set, 1) && take(")");
+        if (take("map(")) return elements(node, Kind::map, 2) && take(")");
+        if (take("array(")) return elements(node, Kind::array, 1) && take(" ") && array_size(node) && take(")");
+        if (take("duration(")) return time(node, Kind::duration);
+        if (take("time(")) return time(node, Kind::time);
+        if (take("user(")) return user(node);
+        if (take("string")) {
+            node.kind = Kind::string;
+            node.bytes_min = 1;
+            return true;
+        }
+        const bool is_enum = take("enum ");
+        for (const Scalar& scalar : scalars) {
+            if ((is_enum && scalar.kind == Kind::real) || !take(scalar.text)) continue;
+            node.kind = scalar.kind;
+            node.is_signed = scalar.is_signed;
+            node.bytes_min = scalar.bytes;
+            return true;
+        }
+        return false;
+    }
+
+    // A struct can contain itself only in a container, or it would have no end.
+    const ShapeNode* outer_struct() {
+        const std::optional<std::uint64_t> levels = number();
+        if (!levels || *levels == 0 || *levels > open_.size()) return nullptr;
+        const Open& outer = open_[open_.size() - *levels];
+        return containers_ > outer.containers ? outer.type : nullptr;
+    }
+
+    bool members(ShapeNode& node) {
+        node.kind = Kind::structure;
+        open_.push_back({&node, containers_});
+        while (!take("}")) {
+            const std::size_t end = rest_.find_first_of(":,(){}|^ ");
+            if (end == 0 || end == rest_.npos || rest_[end] != ':') return false;
+            const std::string_view name = rest_.substr(0, end);
+            rest_.remove_prefix(end + 1);
+            const auto has_name = [&](const ShapePart& other) { return other.name == name; };
+            if (node.parts.size() == shape_members_max || std::any_of(node.parts.begin(), node.parts.end(), has_name))
+                return false;
+            ShapePart member;
+            if (!part(name, member) || !take(",")) return false;
+            node.parts.push_back(member);
+            node.bytes_min = sum_of_bytes(node.bytes_min, member.bytes_min());
+        }
+        open_.pop_back();
+        return true;
+    }
+
+    bool parts(ShapeNode& node, Kind kind, char separator) {
+        node.kind = kind;
+        while (!take(")")) {
+            ShapePart next;
+            if (!part(kind == Kind::variant ? alternative_name() : "", next) || !take({&separator, 1})) return false;
+            node.parts.push_back(next);
+            if (kind == Kind::tuple) node.bytes_min = sum_of_bytes(node.bytes_min, next.bytes_min());
+        }
+        if (kind == Kind::variant) node.bytes_min = 1;
+        return true;
+    }
+
+    std::string_view alternative_name() {
+        std::size_t end = 0;
+        while (end < rest_.size() && is_name_character(rest_[end])) ++end;
+        if (end == 0 || !rest_.substr(end).starts_with('=')) return {};
+        const std::string_view name = rest_.substr(0, end);
+        rest_.remove_prefix(end + 1);
+        return name;
+    }
+
+    bool elements(ShapeNode& node, Kind kind, std::size_t count) {
+        const bool container = kind == Kind::sequence || kind == Kind::set || kind == Kind::map;
+        node.kind = kind;
+        node.bytes_min = 1;
+        containers_ += container;
+        bool empty = true;
+        for (std::size_t n = 0; n < count; ++n) {
+            ShapePart next;
+            if ((n > 0 && !take(" ")) || !part({}, next)) return false;
+            node.parts.push_back(next);
+            if (next.bytes_min() > 0) empty = false;
+        }
+        containers_ -= container;
+        return !container || !empty; // see read_count()
+    }
+
+    bool array_size(ShapeNode& node) {
+        const std::optional<std::uint64_t> count = number();
+        if (!count) return false;
+        node.count = *count;
+        const std::uint64_t bytes = node.parts[0].bytes_min();
+        node.bytes_min = product_of_bytes(bytes, *count);
+        return true;
+    }
+
+    bool time(ShapeNode& node, Kind kind) {
+        const std::size_t end = std::min(rest_.find_first_not_of("0123456789/"), rest_.size());
+        const std::string_view seconds = rest_.substr(0, end);
+        rest_.remove_prefix(end);
+        ShapePart count;
+        if (!take(":") || !part(seconds, count) || !take(")")) return false;
+        node.kind = kind;
+        node.bytes_min = count.type->bytes_min;
+        node.parts.push_back(count);
+        return count.type->kind == Kind::integer || count.type->kind == Kind::real;
+    }
+
+    // The codec's text may be any, but its parentheses come in pairs.
+    bool user(ShapeNode& node) {
+        node.kind = Kind::user;
+        node.bytes_min = 1;
+        for (std::size_t open = 1; !rest_.empty();) {
+            const char c = rest_.front();
+            rest_.remove_prefix(1);
+            open += c == '(';
+            open -= c == ')';
+            if (open == 0) return true;
+        }
+        return false;
+    }
+
+    std::optional<std::uint64_t> number() {
+        constexpr std::size_t digits_max = 19; // so that no number overflows
+        const std::size_t digits = std::min(rest_.find_first_not_of("0123456789"), rest_.size());
+        if (digits == 0 || digits > digits_max) return std::nullopt;
+        std::uint64_t value = 0;
+        for (const char digit : rest_.substr(0, digits)) value = 10 * value + static_cast<std::uint64_t>(digit - '0');
+        rest_.remove_prefix(digits);
+        return value;
+    }
+
+    ShapeTree& tree_;
+    std::string_view rest_;
+    std::vector<Open> open_{};
+    std::size_t containers_ = 0;
+    std::size_t levels_ = 0;
+};
+
+inline Result<ShapeTree> ShapeTree::parse(std::string text) {
+    ShapeTree tree;
+    tree.text_ = std::make_unique<const std::string>(std::move(text));
+    ShapeParser parser(tree);
+    if (parser.parse()) return tree;
+    return failure(Errc::corruption, "read shape",
+                   "the description of a stored type is damaged at its byte " + std::to_string(parser.position()) +
+                       ", or it has more than " + std::to_string(shape_levels_max) +
+                       " levels: " + tree.text_->substr(0, 200));
+}
+
+} // namespace kvilt::typed

@@ -1,0 +1,80 @@
+// Describes the types of keys and values as text. Two types with the same text store the same bytes.
+// docs/formats/typed.md
+#pragma once
+
+#include <kvilt/codec/key_codec.hpp>
+#include <kvilt/detail/codec/value_parts.hpp>
+
+#include <string>
+
+namespace kvilt::typed {
+
+// The shape of a type that is made of others.
+template <class T>
+struct KeyShape;
+
+// A codec of the user may name its schema, as one for values may: static constexpr std::string_view schema.
+template <PartOfKey T>
+void append_key_shape(std::string& to) {
+    if constexpr (UserKey<T>) {
+        to += "user(";
+        if constexpr (requires { std::string_view(KeyCodec<T>::schema); }) to += KeyCodec<T>::schema;
+        to += ')';
+    } else if constexpr (Scalar<T> || Time<T> || std::same_as<T, std::string>) {
+        ValuePart<T>::shape(to);
+    } else {
+        KeyShape<T>::append(to);
+    }
+}
+
+template <PartOfKey T>
+std::string key_shape_of() {
+    std::string text;
+    append_key_shape<T>(text);
+    return text;
+}
+
+template <class T>
+struct KeyShape<std::optional<T>> {
+    static void append(std::string& to) { to.append("optional(").append(key_shape_of<T>()).append(")"); }
+};
+template <class T, class Allocator>
+struct KeyShape<std::vector<T, Allocator>> {
+    static void append(std::string& to) { to.append("sequence(").append(key_shape_of<T>()).append(")"); }
+};
+template <class T, std::size_t count>
+struct KeyShape<std::array<T, count>> {
+    static void append(std::string& to) {
+        to.append("array(").append(key_shape_of<T>()).append(" ").append(std::to_string(count)).append(")");
+    }
+};
+template <class... Ts>
+struct KeyShape<std::tuple<Ts...>> {
+    static void append(std::string& to) {
+        to += '(';
+        (to.append(key_shape_of<Ts>()).append(","), ...);
+        to += ')';
+    }
+};
+template <class A, class B>
+struct KeyShape<std::pair<A, B>> : KeyShape<std::tuple<A, B>> {};
+
+template <StructOfKeyParts T>
+struct KeyShape<T> {
+    static void append(std::string& to) {
+        to += '{';
+        with_members<T>([&]<class... M>(M...) {
+            (to.append(M::name).append(":").append(key_shape_of<typename M::type>()).append(","), ...);
+        });
+        to += '}';
+    }
+};
+
+template <class T>
+std::string value_shape_of() {
+    ShapeText shape;
+    Part<T>::shape(shape);
+    return std::move(shape.text);
+}
+
+} // namespace kvilt::typed

@@ -1,0 +1,166 @@
+// Turns the bytes of a value of one type into those of a value of another type, step by step.
+// docs/formats/typed.md
+#pragma once
+
+#include <kvilt/detail/core/coding.hpp>
+
+#include <bit>
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::typed {
+
+// A number as it is stored.
+struct NumberFormat {
+    std::uint8_t bytes = 0;
+    bool is_signed = false;
+    bool is_real = false;
+    bool operator==(const NumberFormat&) const = default;
+};
+
+// What to do with the next bytes of a value. `parts` are positions of other steps.
+struct TranslationStep {
+    enum class Kind : std::uint8_t {
+        copy,     // copies `count` bytes
+        blob,     // copies a length and as many bytes
+        number,   // reads a number in one format and writes it in another
+        text,     // reads nothing and writes `text`
+        drop,     // does parts[0], and then removes what it has written
+        all,      // does all parts
+        reorder,  // does all parts, then brings what they have written into `order`
+        optional, // copies a byte; if it is 1, does parts[0]
+        repeat,   // copies a number, and does all parts as many times; each time they read at least `count` bytes
+        times,    // does parts[0] `count` times
+        choose    // reads a number, writes order[number], and does parts[number]
+    };
+
+    Kind kind = Kind::all;
+    NumberFormat from{};
+    NumberFormat to{};
+    std::uint64_t count = 0;
+    std::string text{};
+    std::vector<std::uint32_t> parts{};
+    std::vector<std::uint32_t> order{};
+};
+
+// Safe for any bytes: it reads nothing else, and stops at damage. What it writes is checked when it is decoded.
+class Translation {
+public:
+    Translation(std::vector<TranslationStep> steps, std::uint32_t first) : steps_(std::move(steps)), first_(first) {}
+
+    // Returns false if `body` is no value of the type that it was translated from.
+    bool run(Bytes body, std::string& to) const {
+        coding::Reader from(body);
+        return run(first_, from, to, 0) && from.done();
+    }
+
+private:
+    using Step = TranslationStep;
+
+    // So many fit on a stack. Values within value_levels_max need fewer, unless each level has dozens of types.
+    static constexpr std::size_t calls_max = 1'024;
+
+    bool run(std::uint32_t at, coding::Reader& from, std::string& to, std::size_t calls) const {
+        const Step& step = steps_[at];
+        if (++calls > calls_max) return false;
+        switch (step.kind) {
+        case Step::Kind::copy:
+            to.append(from.bytes(step.count));
+            return from.ok();
+        case Step::Kind::blob:
+            coding::append_length_prefixed(to, from.length_prefixed());
+            return from.ok();
+        case Step::Kind::number:
+            convert(step, from, to);
+            return from.ok();
+        case Step::Kind::text:
+            to.append(step.text);
+            return true;
+        case Step::Kind::drop: {
+            const std::size_t size = to.size();
+            const bool good = run(step.parts[0], from, to, calls);
+            to.resize(size);
+            return good;
+        }
+        case Step::Kind::all:
+            return all(step, from, to, calls);
+        case Step::Kind::reorder:
+            return reorder(step, from, to, calls);
+        case Step::Kind::optional: {
+            const auto present = from.fixed<std::uint8_t>();
+            to.push_back(static_cast<char>(present));
+            return from.ok() && present <= 1 && (present == 0 || run(step.parts[0], from, to, calls));
+        }
+        case Step::Kind::repeat:
+            return repeat(step, from, to, calls);
+        case Step::Kind::times:
+            for (std::uint64_t n = 0; n < step.count; ++n)
+                if (!run(step.parts[0], from, to, calls)) return false;
+            return true;
+        case Step::Kind::choose: {
+            const std::uint64_t index = from.varint();
+            if (!from.ok() || index >= step.parts.size()) return false;
+            coding::append_varint(to, step.order[index]);
+            return run(step.parts[index], from, to, calls);
+        }
+        }
+        return false;
+    }
+
+    bool all(const Step& step, coding::Reader& from, std::string& to, std::size_t calls) const {
+        for (const std::uint32_t part : step.parts)
+            if (!run(part, from, to, calls)) return false;
+        return true;
+    }
+
+    bool reorder(const Step& step, coding::Reader& from, std::string& to, std::size_t calls) const {
+        const std::size_t begin = to.size();
+        std::vector<std::size_t> ends{begin};
+        for (const std::uint32_t part : step.parts) {
+            if (!run(part, from, to, calls)) return false;
+            ends.push_back(to.size());
+        }
+        const std::string written = to.substr(begin);
+        to.resize(begin);
+        for (const std::uint32_t part : step.order) to.append(written, ends[part] - begin, ends[part + 1] - ends[part]);
+        return true;
+    }
+
+    bool repeat(const Step& step, coding::Reader& from, std::string& to, std::size_t calls) const {
+        const std::uint64_t count = from.varint();
+        if (!from.ok() || count > from.rest().size() / step.count) return false;
+        coding::append_varint(to, count);
+        if (const Step& only = steps_[step.parts[0]]; step.parts.size() == 1 && only.kind == Step::Kind::copy) {
+            to.append(from.bytes(count * only.count));
+            return from.ok();
+        }
+        for (std::uint64_t n = 0; n < count; ++n)
+            if (!all(step, from, to, calls)) return false;
+        return true;
+    }
+
+    // The new format has all numbers of the old one.
+    static void convert(const Step& step, coding::Reader& from, std::string& to) {
+        const std::size_t bytes = step.from.bytes;
+        std::uint64_t bits = 0;
+        const Bytes stored = from.bytes(bytes);
+        stored.copy(reinterpret_cast<char*>(&bits), stored.size()); // damaged values may have too few bytes
+        if (step.from.is_signed && !step.from.is_real && bytes < 8 && (bits >> (8 * bytes - 1)) != 0)
+            bits |= ~std::uint64_t{0} << (8 * bytes);
+        if (step.to.is_real) {
+            const double number = step.from.is_real     ? std::bit_cast<float>(static_cast<std::uint32_t>(bits))
+                                  : step.from.is_signed ? static_cast<double>(static_cast<std::int64_t>(bits))
+                                                        : static_cast<double>(bits);
+            bits = step.to.bytes == 8 ? std::bit_cast<std::uint64_t>(number)
+                                      : std::bit_cast<std::uint32_t>(static_cast<float>(number));
+        }
+        to.append(reinterpret_cast<const char*>(&bits), step.to.bytes);
+    }
+
+    std::vector<Step> steps_;
+    std::uint32_t first_;
+};
+
+} // namespace kvilt::typed

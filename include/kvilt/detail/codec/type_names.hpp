@@ -1,0 +1,116 @@
+// The names of types, as far as g++ and clang spell them alike. Schemas identify the alternatives of a variant by them.
+// docs/formats/typed.md
+#pragma once
+
+#include <kvilt/detail/codec/shape_writers.hpp>
+
+#include <cstddef>
+#include <string_view>
+#include <type_traits>
+
+namespace kvilt::typed {
+
+// The compiler's own spelling. g++ writes "[with T = bank::Deposit]", clang "[T = bank::Deposit]".
+template <class T>
+consteval auto spelling_of() {
+    std::string_view text = __PRETTY_FUNCTION__;
+    text.remove_suffix(1);
+    return text.substr(text.find("T = ") + 4);
+}
+
+constexpr std::string_view last_identifier(std::string_view text) noexcept {
+    std::size_t begin = text.size();
+    while (begin != 0 && is_name_character(text[begin - 1])) --begin;
+    return text.substr(begin);
+}
+
+// The name of a class or enum without its scope and template arguments. Empty for any other type, or if it has none.
+template <class T>
+consteval std::string_view unqualified_name() {
+    if (!std::is_class_v<T> && !std::is_enum_v<T>) return {};
+    std::string_view text = spelling_of<T>();
+    for (std::size_t open = 0; open != 0 || text.ends_with('>'); text.remove_suffix(1)) {
+        if (text.back() == '>') ++open;
+        if (text.back() == '<') --open;
+    }
+    return last_identifier(text);
+}
+
+// The namespace or class directly around T. Empty for an instance of a template, and if the scope has no name.
+template <class T>
+consteval std::string_view scope_name() {
+    std::string_view text = spelling_of<T>();
+    text.remove_suffix(last_identifier(text).size());
+    return text.ends_with("::") ? last_identifier(text.substr(0, text.size() - 2)) : std::string_view();
+}
+
+template <class T>
+inline constexpr bool is_standard_type = spelling_of<T>().starts_with("std::");
+
+// Calls visit(std::string_view) with the name of each class and enum of the user among the template arguments of T, and
+// with each integer or enumerator, in decimal, that is an argument of a template of the user.
+template <class T>
+struct TemplateArguments {
+    static constexpr void visit_names(auto&) {}
+};
+
+template <class T>
+constexpr void visit_argument(auto& visit) {
+    constexpr std::string_view name = unqualified_name<T>();
+    if constexpr (!is_standard_type<T> && !name.empty()) visit(name);
+    // These only repeat the type of a container's elements.
+    constexpr bool repeats = name == "allocator" || name == "less" || name == "hash" || name == "equal_to";
+    if constexpr (!is_standard_type<T> || !repeats) TemplateArguments<T>::visit_names(visit);
+}
+
+template <class T, auto value>
+constexpr void visit_number(auto& visit) {
+    if constexpr (!is_standard_type<T> && (std::is_integral_v<decltype(value)> || std::is_enum_v<decltype(value)>)) {
+        char digits[20]{};
+        std::size_t begin = sizeof digits;
+        for (auto rest = static_cast<unsigned long long>(value); rest != 0 || begin == sizeof digits; rest /= 10)
+            digits[--begin] = static_cast<char>('0' + rest % 10);
+        visit(std::string_view(digits + begin, sizeof digits - begin));
+    }
+}
+
+template <template <class...> class Template, class... Arguments>
+struct TemplateArguments<Template<Arguments...>> {
+    static constexpr void visit_names([[maybe_unused]] auto& visit) {
+        using T = Template<Arguments...>;
+        // A nested variant names its own alternatives, and may gain more of them.
+        if constexpr (!is_standard_type<T> || unqualified_name<T>() != "variant")
+            (visit_argument<std::remove_cv_t<Arguments>>(visit), ...);
+    }
+};
+template <template <auto...> class Template, auto first, auto... rest>
+struct TemplateArguments<Template<first, rest...>> {
+    static constexpr void visit_names(auto& visit) {
+        visit_number<Template<first, rest...>, first>(visit);
+        (visit_number<Template<first, rest...>, rest>(visit), ...);
+    }
+};
+template <template <class, auto> class Template, class Argument, auto value>
+struct TemplateArguments<Template<Argument, value>> {
+    static constexpr void visit_names(auto& visit) {
+        visit_argument<std::remove_cv_t<Argument>>(visit);
+        visit_number<Template<Argument, value>, value>(visit);
+    }
+};
+
+// Calls visit(std::string_view) with each name that tells T from other types with its unqualified name: "In" for
+// Amount<In>, "Deposit" for std::vector<Deposit>, "deposit" for deposit::Event.
+template <class T>
+constexpr void visit_qualifiers(auto visit) {
+    if constexpr (!is_standard_type<T> && !scope_name<T>().empty()) visit(scope_name<T>());
+    TemplateArguments<T>::visit_names(visit);
+}
+
+template <class T>
+consteval bool has_qualifiers() {
+    bool any = false;
+    visit_qualifiers<T>([&](std::string_view) { any = true; });
+    return any;
+}
+
+} // namespace kvilt::typed

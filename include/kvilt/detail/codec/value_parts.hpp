@@ -1,0 +1,380 @@
+// Encodes values as bytes, and describes their types as text for the schema. Decoding is safe for any bytes.
+// docs/formats/typed.md
+//
+//   integer, enum, float   its bits, little-endian
+//   duration, time_point   their count
+//   bool                   00 or 01
+//   string                 varint length, bytes
+//   optional               00, or 01 and the value
+//   sequence, set, map     varint count, then the elements; of a map key and value in turn
+//   variant                varint index, then the alternative
+//   array, pair, tuple, struct   their members
+//   a user's codec         varint length, its bytes
+#pragma once
+
+#include <kvilt/core/codec.hpp>
+#include <kvilt/detail/codec/members.hpp>
+#include <kvilt/detail/codec/scalars.hpp>
+#include <kvilt/detail/codec/shape_writers.hpp>
+#include <kvilt/detail/codec/time.hpp>
+#include <kvilt/detail/codec/type_names.hpp>
+#include <kvilt/detail/core/coding.hpp>
+
+#include <array>
+#include <cstdlib>
+#include <optional>
+#include <tuple>
+#include <variant>
+
+namespace kvilt::typed {
+
+// Also stores the error that a user's codec has returned.
+struct ValueReader : coding::Reader {
+    using coding::Reader::Reader;
+    std::optional<Error> error{};
+};
+
+// The codec of one part of a value:
+//   static constexpr std::size_t bytes_min    the size of the shortest encoding
+//   static constexpr void shape(auto& to)     appends the text that describes the type in the schema
+//   static void append(std::string& to, const T& value)
+//   static bool read(ValueReader& from, T& value)
+template <class T>
+struct ValuePart;
+
+template <class T>
+concept BuiltInValue = requires(std::string& to, const T& value) { ValuePart<T>::append(to, value); };
+
+template <class T>
+concept BuiltInValueCodec = requires { typename ValueCodec<T>::BuiltIn; };
+
+template <class T>
+concept HasValueCodec = requires(std::string& to, const T& value) { ValueCodec<T>::append(to, value); };
+
+template <class T>
+concept UserValue = HasValueCodec<T> && !BuiltInValueCodec<T>;
+
+template <class T>
+concept PartOfValue = std::default_initializable<T> && (UserValue<T> || BuiltInValue<T>);
+
+// The part for a type with a codec of the user. The codec may name its schema: static constexpr std::string_view
+// schema.
+template <class T>
+struct UserValuePart {
+    static constexpr std::size_t bytes_min = 1;
+    static constexpr void shape(auto& to) {
+        to += "user(";
+        if constexpr (requires { std::string_view(ValueCodec<T>::schema); }) to += ValueCodec<T>::schema;
+        to += ')';
+    }
+    static void append(std::string& to, const T& value) {
+        std::string bytes;
+        ValueCodec<T>::append(bytes, value);
+        coding::append_length_prefixed(to, bytes);
+    }
+    static bool read(ValueReader& from, T& value) {
+        const Bytes bytes = from.length_prefixed();
+        if (!from.ok()) return false;
+        auto decoded = ValueCodec<T>::decode(bytes);
+        if (decoded)
+            value = std::move(*decoded);
+        else
+            from.error = std::move(decoded).error();
+        return !from.error;
+    }
+};
+
+template <PartOfValue T>
+using Part =
+    std::conditional_t<UserValue<T>, std::type_identity<UserValuePart<T>>, std::type_identity<ValuePart<T>>>::type;
+
+template <Scalar T>
+struct ValuePart<T> {
+    static constexpr std::size_t bytes_min = sizeof(T);
+
+    static constexpr void shape(auto& to) {
+        if constexpr (std::is_enum_v<T>) {
+            to += "enum ";
+            ValuePart<std::underlying_type_t<T>>::shape(to);
+        } else if constexpr (is_bool<T>) {
+            to += "bool";
+        } else if constexpr (std::same_as<T, char>) {
+            to += "char";
+        } else {
+            constexpr std::size_t width = 8 * sizeof(T);
+            to += Float<T> ? 'f' : std::is_signed_v<T> ? 'i' : 'u';
+            if (width >= 10) to += static_cast<char>('0' + width / 10);
+            to += static_cast<char>('0' + width % 10);
+        }
+    }
+    static void append(std::string& to, T value) { coding::append(to, to_bits(value)); }
+    static bool read(ValueReader& from, T& value) {
+        const auto bits = from.template fixed<Bits<T>>();
+        if (is_bool<T> && bits > 1) return false;
+        value = from_bits<T>(bits);
+        return from.ok();
+    }
+};
+
+template <>
+struct ValuePart<std::string> {
+    static constexpr std::size_t bytes_min = 1;
+    static constexpr void shape(auto& to) { to += "string"; }
+    static void append(std::string& to, const std::string& value) { coding::append_length_prefixed(to, value); }
+    static bool read(ValueReader& from, std::string& value) {
+        value = from.length_prefixed();
+        return from.ok();
+    }
+};
+
+// The shape names the seconds that a count of one stands for.
+template <Time T>
+struct ValuePart<T> {
+    using Count = ValuePart<CountOf<T>>;
+    static constexpr std::size_t bytes_min = Count::bytes_min;
+    static constexpr void shape(auto& to) {
+        to += Duration<T> ? "duration(" : "time(";
+        append_decimal(to, static_cast<std::size_t>(T::period::num));
+        to += '/';
+        append_decimal(to, static_cast<std::size_t>(T::period::den));
+        to += ':';
+        Count::shape(to);
+        to += ')';
+    }
+    static void append(std::string& to, const T& value) { Count::append(to, count_of(value)); }
+    static bool read(ValueReader& from, T& value) {
+        CountOf<T> count{};
+        const bool good = Count::read(from, count);
+        value = from_count<T>(count);
+        return good;
+    }
+};
+
+template <PartOfValue T>
+struct ValuePart<std::optional<T>> {
+    static constexpr std::size_t bytes_min = 1;
+    static constexpr void shape(auto& to) {
+        to += "optional(";
+        Part<T>::shape(to);
+        to += ')';
+    }
+    static void append(std::string& to, const std::optional<T>& value) {
+        to.push_back(value ? '\1' : '\0');
+        if (value) Part<T>::append(to, *value);
+    }
+    static bool read(ValueReader& from, std::optional<T>& value) {
+        value.reset();
+        const auto present = from.fixed<std::uint8_t>();
+        if (present > 1 || !from.ok()) return false;
+        return present == 0 || Part<T>::read(from, value.emplace());
+    }
+};
+
+template <>
+struct ValuePart<std::monostate> {
+    static constexpr std::size_t bytes_min = 0;
+    static constexpr void shape(auto& to) { to += "()"; }
+    static void append(std::string&, std::monostate) {}
+    static bool read(ValueReader&, std::monostate&) { return true; }
+};
+
+template <PartOfValue... Ts>
+struct ValuePart<std::variant<Ts...>> {
+    using Value = std::variant<Ts...>;
+    static constexpr std::size_t bytes_min = 1;
+    static constexpr void shape(auto& to) {
+        to += "variant(";
+        (alternative_shape<Ts>(to), ...);
+        to += ')';
+    }
+    // Throws std::bad_variant_access if the variant is valueless by exception.
+    static void append(std::string& to, const Value& value) {
+        coding::append_varint(to, value.index());
+        std::visit([&]<class T>(const T& alternative) { Part<T>::append(to, alternative); }, value);
+    }
+    static bool read(ValueReader& from, Value& value) {
+        const std::uint64_t index = from.varint();
+        return from.ok() && read_alternative(from, value, index, std::index_sequence_for<Ts...>());
+    }
+
+private:
+    // Two alternatives may have the same shape, so those whose types the user has named get that name. If two types
+    // have the same name, as Amount<In> and Amount<Out> or two vectors of structs do, their qualifiers follow it.
+    template <class T>
+    static constexpr void alternative_shape(auto& to) {
+        constexpr std::string_view name = unqualified_name<T>();
+        constexpr bool is_named =
+            std::is_enum_v<T> || UserValue<T> || (StructWithMembers<T> && !std::same_as<T, std::monostate>);
+        constexpr bool is_qualified =
+            ((!std::same_as<T, Ts> && unqualified_name<Ts>() == name) || ...) && has_qualifiers<T>();
+        if constexpr (!name.empty() && (is_named || is_qualified)) {
+            to.append_name(name);
+            if constexpr (is_qualified)
+                visit_qualifiers<T>([&](std::string_view qualifier) {
+                    to.append_name(".");
+                    to.append_name(qualifier);
+                });
+            to.append_name("=");
+        }
+        Part<T>::shape(to);
+        to += '|';
+    }
+
+    template <std::size_t... indexes>
+    static bool read_alternative(ValueReader& from, Value& value, std::uint64_t index,
+                                 std::index_sequence<indexes...>) {
+        return ((index == indexes && Part<Ts>::read(from, value.template emplace<indexes>())) || ...);
+    }
+};
+
+template <PartOfValue... Ts>
+struct ValuePart<std::tuple<Ts...>> {
+    static constexpr std::size_t bytes_min = (std::size_t{0} + ... + Part<Ts>::bytes_min);
+    static constexpr void shape(auto& to) {
+        to += '(';
+        ((Part<Ts>::shape(to), to += ','), ...);
+        to += ')';
+    }
+    static void append(std::string& to, const std::tuple<Ts...>& value) {
+        std::apply([&](const Ts&... members) { (Part<Ts>::append(to, members), ...); }, value);
+    }
+    static bool read(ValueReader& from, std::tuple<Ts...>& value) {
+        return std::apply([&](Ts&... members) { return (Part<Ts>::read(from, members) && ...); }, value);
+    }
+};
+
+template <PartOfValue A, PartOfValue B>
+struct ValuePart<std::pair<A, B>> {
+    static constexpr std::size_t bytes_min = Part<A>::bytes_min + Part<B>::bytes_min;
+    static constexpr void shape(auto& to) { ValuePart<std::tuple<A, B>>::shape(to); }
+    static void append(std::string& to, const std::pair<A, B>& value) {
+        Part<A>::append(to, value.first);
+        Part<B>::append(to, value.second);
+    }
+    static bool read(ValueReader& from, std::pair<A, B>& value) {
+        return Part<A>::read(from, value.first) && Part<B>::read(from, value.second);
+    }
+};
+
+template <PartOfValue T, std::size_t count>
+struct ValuePart<std::array<T, count>> {
+    static constexpr std::size_t bytes_min = count * Part<T>::bytes_min;
+    static constexpr void shape(auto& to) {
+        to += "array(";
+        Part<T>::shape(to);
+        to += ' ';
+        append_decimal(to, count);
+        to += ')';
+    }
+    static void append(std::string& to, const std::array<T, count>& value) {
+        for (const T& element : value) Part<T>::append(to, element);
+    }
+    static bool read(ValueReader& from, std::array<T, count>& value) {
+        for (T& element : value)
+            if (!Part<T>::read(from, element)) return false;
+        return true;
+    }
+};
+
+inline constexpr auto is_part_of_value = [](auto member) {
+    return std::bool_constant<PartOfValue<typename decltype(member)::type>>();
+};
+
+template <class T>
+concept StructOfValueParts = StructWithMembers<T> && decltype(with_members<T>([](auto... members) {
+                                 return std::bool_constant<(decltype(is_part_of_value(members))::value && ...)>{};
+                             }))::value;
+
+template <BuiltInValue T>
+constexpr SchemaHash hash_shape() noexcept {
+    SchemaHash hash;
+    ValuePart<T>::shape(hash);
+    return hash;
+}
+template <BuiltInValue T>
+inline constexpr bool contains_itself = hash_shape<T>().contains_itself;
+
+// Values that contain themselves can be nested without end, and so can damaged ones: this many levels fit on a stack.
+inline constexpr std::size_t value_levels_max = 128;
+
+// Counts the levels at which this thread encodes or decodes such a value.
+class ValueLevel {
+public:
+    ValueLevel() noexcept { ++count_; }
+    ValueLevel(const ValueLevel&) = delete;
+    ValueLevel& operator=(const ValueLevel&) = delete;
+    ~ValueLevel() { --count_; }
+
+    bool allowed() const noexcept { return count_ <= value_levels_max; }
+
+private:
+    static inline constinit thread_local std::size_t count_ = 0;
+};
+
+[[noreturn, gnu::cold, gnu::noinline]] inline void throw_too_many_levels() {
+    Result<void>(failure(Errc::invalid_argument, "encode value",
+                         "the value contains itself on more than " + std::to_string(value_levels_max) +
+                             " levels: store its parts under keys of their own"))
+        .value();
+    std::abort();
+}
+
+// The shape has the names and types of the members, but not the name of the struct.
+template <StructOfValueParts T>
+struct ValuePart<T> {
+    static constexpr std::size_t bytes_min = with_members<T>(
+        [](auto... members) { return (std::size_t{0} + ... + Part<typename decltype(members)::type>::bytes_min); });
+
+    static constexpr void shape(auto& to) {
+        if (const std::size_t levels = to.levels_up_to(&type_mark<T>); levels > 0) {
+            to += '^';
+            return append_decimal(to, levels);
+        }
+        const OpenStruct self{&type_mark<T>, to.innermost};
+        to.innermost = &self;
+        if constexpr (requires { to.template begin_struct<T>(); }) to.template begin_struct<T>();
+        to += '{';
+        with_members<T>([&](auto... members) {
+            [[maybe_unused]] const auto add = [&]<class M>(M) {
+                to += M::name;
+                to += ':';
+                Part<typename M::type>::shape(to);
+                to += ',';
+            };
+            (add(members), ...);
+        });
+        to += '}';
+        to.innermost = self.outer;
+    }
+    // Throws an Exception if the value contains itself on too many levels.
+    static void append(std::string& to, const T& value) {
+        if constexpr (contains_itself<T>) {
+            const ValueLevel level;
+            if (!level.allowed()) throw_too_many_levels();
+            append_members(to, value);
+        } else {
+            append_members(to, value);
+        }
+    }
+    static bool read(ValueReader& from, T& value) {
+        if constexpr (contains_itself<T>) {
+            const ValueLevel level;
+            if (!level.allowed()) return false;
+            return read_members(from, value);
+        } else {
+            return read_members(from, value);
+        }
+    }
+
+private:
+    static void append_members(std::string& to, const T& value) {
+        for_each_member(value, [&]<class M>(const M& member) { Part<M>::append(to, member); });
+    }
+    static bool read_members(ValueReader& from, T& value) {
+        bool good = true;
+        for_each_member(value, [&]<class M>(M& member) { good = good && Part<M>::read(from, member); });
+        return good;
+    }
+};
+
+} // namespace kvilt::typed

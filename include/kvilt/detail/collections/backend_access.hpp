@@ -1,0 +1,174 @@
+// What a collection knows of a store: the node behind it, and which calls that node has.
+#pragma once
+
+#include <kvilt/core/consistency_level.hpp>
+#include <kvilt/core/policy.hpp>
+#include <kvilt/core/range.hpp>
+#include <kvilt/core/result.hpp>
+#include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/env/fork_guard.hpp>
+#include <kvilt/detail/front/backend_access.hpp>
+
+#include <optional>
+#include <type_traits>
+#include <utility>
+
+namespace kvilt {
+
+namespace collections {
+
+// The engine or router that a store forwards its calls to. It stays where it is when the store is moved.
+template <class S>
+using NodeOf = std::remove_reference_t<decltype(detail::NodeAccess::node(std::declval<S&>()))>;
+
+template <class S>
+inline constexpr bool ordered =
+    S::template has<Capability::ordered_keys> && S::template has<Capability::ordered_placement>;
+template <class S>
+inline constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
+
+// The node of a transaction, which keeps all writes until its commit.
+template <class Node>
+concept InTransaction = requires(const Node& node) { node.store(); };
+
+// The shards of a node, which is one engine if it has none.
+template <class Node>
+std::size_t shard_count(const Node& node) noexcept {
+    if constexpr (requires { node.shard_count(); }) {
+        return node.shard_count();
+    } else {
+        static_assert(!requires { node.shard_index(Bytes()); }, "a node with shards must say how many it has");
+        return 1;
+    }
+}
+template <class Node>
+auto scan_shard(const Node& node, std::size_t shard, Range range,
+                const std::optional<typename Node::SnapshotMark>& at = std::nullopt) {
+    if constexpr (requires { node.scan_shard(shard, range, at); })
+        return node.scan_shard(shard, std::move(range), at);
+    else
+        return node.scan(std::move(range), at);
+}
+template <class Node>
+auto scan_all(const Node& node, Range range, const std::optional<typename Node::SnapshotMark>& at = std::nullopt) {
+    if constexpr (requires { node.scan(range, at); })
+        return node.scan(std::move(range), at);
+    else
+        return node.scan(std::move(range), {.level = at.value_or(typename Node::SnapshotMark{})},
+                         MapRows::shown); // a ring, whose scans have options
+}
+// The shard of all keys that are placed as `key` is.
+template <class Node>
+std::size_t shard_of(const Node& node, Bytes key) {
+    if constexpr (requires { node.shard_index(key); })
+        return node.shard_index(key);
+    else
+        return 0;
+}
+// Scans the shard of `placed`, or `all`.
+template <bool all, class Node>
+auto scan_placed(const Node& node, Bytes placed, Range range,
+                 const std::optional<typename Node::SnapshotMark>& at = std::nullopt) {
+    if constexpr (all)
+        return scan_all(node, std::move(range), at);
+    else
+        return scan_shard(node, shard_of(node, placed), std::move(range), at);
+}
+
+// The options and the result of a write, which a store with replicas has of its own.
+template <class S>
+struct WritesOf {
+    using Options = WriteOptions;
+    using EraseOptions = WriteOptions;
+    using Written = Result<void>;
+};
+template <class S>
+    requires requires { typename S::PutResult; }
+struct WritesOf<S> {
+    using Options = typename S::PutOptions;
+    using EraseOptions = typename S::EraseOptions;
+    using Written = typename S::PutResult;
+};
+
+// What reads of a table pass on as a snapshot: none, or on a ring the level that at() has chosen.
+template <class S>
+struct ReadLevel {
+    static constexpr std::nullopt_t mark() noexcept { return std::nullopt; }
+};
+template <class S>
+    requires(S::template has<Capability::replicated>)
+struct ReadLevel<S> {
+    constexpr const std::optional<Level>& mark() const noexcept { return level; }
+    std::optional<Level> level{};
+};
+
+// Part of each object that writes to a collection.
+template <class S>
+class WriteGuard {
+public:
+    // Errc::closed: the store was closed, or belongs to the parent process. Errc::invalid_argument: the function of a
+    // transact() has called, and `node` is not that of its transaction.
+    Result<void> check(const detail::NodeRef<NodeOf<S>>& node) const {
+        KVILT_TRY(node.check());
+        if constexpr (on_disk<S>) KVILT_TRY(creator_.check_is_current());
+        return RunningTransaction::check_none(
+            node.get(), "write", "write through the argument of the function, as in t.put(map, key, value)");
+    }
+
+private:
+    detail::CreatorProcess creator_{};
+};
+
+// Checked before all else, so that the compiler begins with the sentence.
+template <class S>
+struct CanHoldMaps {
+    static_assert(!S::template has<Capability::replicated>,
+                  "kvilt: a store with replicas has no maps, and cannot rename or drop its tables, because this needs "
+                  "compare-and-set. Use a kvilt::Table, or a store without replicas.");
+    static_assert(!S::template has<Capability::evicting>,
+                  "kvilt: a cache has no maps and tables, because it could evict the list of their names. "
+                  "Use another memtable, or the typed keys of the cache.");
+};
+
+// Whether a write of this store must name the version that it replaces.
+template <class S>
+concept WritesNameVersions = S::template has<Capability::total_order> && NodeOf<S>::Ring::Conflict::needs_present;
+
+template <class S>
+struct CanHoldTables {
+    static constexpr bool replicated = S::template has<Capability::replicated>;
+    static_assert(!WritesNameVersions<S>,
+                  "kvilt: rows are written without naming the version that they replace, which conflict::Version "
+                  "refuses. Use conflict::Overwrite or conflict::LastWriteWins.");
+    static_assert(!replicated || S::template has<Capability::total_order>,
+                  "kvilt: tables do not show concurrent values, so a store with replicas needs a conflict policy that "
+                  "keeps one: conflict::LastWriteWins, for example.");
+    static_assert(!S::template has<Capability::evicting>,
+                  "kvilt: a cache has no maps and tables, because it could evict the list of their names. "
+                  "Use another memtable, or the typed keys of the cache.");
+};
+
+// Whether a query asks all shards.
+template <class S, bool all>
+consteval bool needs_order() {
+    static_assert(!all || ordered<S>,
+                  "kvilt: this store keeps its partitions in no order, so a query must name the first member. Use "
+                  "memtable::Art, and for hashed shards partition::ScatterGather.");
+    return all;
+}
+
+// Base of the checks in calls that change a row depending on what it is.
+template <class S>
+struct NeedsOneStore {
+    static_assert(
+        !S::template has<Capability::replicated>,
+        "kvilt: the tables of a ring have put, erase, get, contains, query and scan. The other calls need "
+        "compare-and-set or a snapshot, which a ring does not have. If only one thread changes the row, get() "
+        "it and put() the new one; otherwise take a store without replicas.");
+};
+
+} // namespace collections
+
+} // namespace kvilt

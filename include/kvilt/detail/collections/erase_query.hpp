@@ -1,0 +1,105 @@
+// Erases the rows that a query of a table selects.
+// docs/decisions/0034-a-range-is-erased-by-one-record.md
+#pragma once
+
+#include <kvilt/collections/query.hpp>
+#include <kvilt/detail/collections/erase_rows.hpp>
+#include <kvilt/detail/collections/index_set.hpp>
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::collections {
+
+// Calls erase(options), which commits several times. All of it is synced together at the end.
+template <class Node, class Erase>
+Result<void> sync_once(Node& node, const WriteOptions& options, Erase erase) {
+    if constexpr (requires { node.sync(); }) {
+        KVILT_TRY(erase(WriteOptions()));
+        return options.sync ? node.sync() : Result<void>();
+    } else {
+        return erase(options);
+    }
+}
+
+// A friend of Query. `S` is the type of the store.
+template <class S, class Row, class... Indexes>
+class QueryEraser {
+    using Node = NodeOf<S>;
+
+public:
+    QueryEraser(Node& node, const IndexSet<Row, Indexes...>& indexes) : node_(node), indexes_(indexes) {}
+
+    // key_of(row) returns the key of a row.
+    template <class Query, class KeyOf>
+    Result<void> erase(const Query& query, const WriteOptions& options, KeyOf key_of) const {
+        KVILT_TRY_ASSIGN(selected, query.selected());
+        if (selected.empty()) return {};
+        if (query.source_.source.node.get() != &node_ || !indexes_.answers(query.first_))
+            return failure(Errc::invalid_argument, "erase", "the query is one of another table");
+        const Collection& table = *indexes_.collection();
+        if constexpr (sizeof...(Indexes) == 0 && !InTransaction<Node>) {
+            KVILT_TRY_ASSIGN(erased, write_rows(node_, table, [&](const Definition& current) -> Result<bool> {
+                                 if (query.rows_max_ != query.no_limit || indexes_.has_entries(current)) return false;
+                                 KVILT_TRY(erase_range(query, selected, current.fence, options));
+                                 return true;
+                             }));
+            if (erased) return {};
+        }
+        return sync_once(node_, options, [&](const WriteOptions& each) {
+            return visit(query, selected, [&](const Row& found) -> Result<void> {
+                const std::string key = key_of(found);
+                const auto erase = [&](std::optional<Row>& row) {
+                    const bool erases = row && indexes_.leads_to(selected, *row, key);
+                    if (erases) row.reset();
+                    return erases;
+                };
+                KVILT_TRY(write_rows(node_, table, [&](const Definition& current) {
+                    return indexes_.change_row(node_, current, key, each, true, erase);
+                }));
+                return {};
+            });
+        });
+    }
+
+private:
+    template <class Query>
+    Result<void> erase_range(const Query& query, const Range& selected, const Fence& fence,
+                             const WriteOptions& options) const {
+        if constexpr (decltype(query.source_.source)::in_all_shards)
+            return erase_rows<S>(node_, selected, fence, options);
+        else
+            return erase_range_of_shard(node_, shard_of(node_, query.placed_key()), selected, fence, options);
+    }
+
+    // Calls visit(row) for each row. No scan is open meanwhile, because it would hold back what is freed.
+    template <class Query, class Visitor>
+    static Result<void> visit(const Query& query, Range rest, Visitor visit) {
+        constexpr std::size_t part = 1'000;
+        std::vector<Row> rows;
+        for (std::size_t left = query.rows_max_; left != 0; left -= rows.size()) {
+            rows.clear();
+            {
+                auto some = query.cursor(rest, std::min(left, part));
+                while (some.next()) {
+                    KVILT_TRY_ASSIGN(row, decode_value<Row>(some.value()));
+                    rows.push_back(std::move(row));
+                    (query.reverse_ ? *rest.to : rest.from) = some.key();
+                }
+                KVILT_TRY(some.status());
+            }
+            if (!query.reverse_) rest.from.push_back('\0'); // the least key above the last one
+            for (const Row& row : rows) KVILT_TRY(visit(row));
+            if (rows.size() < part) return {};
+        }
+        return {};
+    }
+
+    Node& node_;
+    const IndexSet<Row, Indexes...>& indexes_;
+};
+
+} // namespace kvilt::collections

@@ -1,0 +1,81 @@
+// Erases many rows of a map or table at once.
+// docs/decisions/0034-a-range-is-erased-by-one-record.md
+#pragma once
+
+#include <kvilt/core/batch.hpp>
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/front/erase_range.hpp>
+
+#include <string>
+#include <utility>
+
+namespace kvilt::collections {
+
+inline void add_range_tombstone(Batch& batch, const Range& rows) {
+    if (!rows.empty()) batch.add({.key = rows.from, .cell = {.kind = Kind::range_tombstone, .value = *rows.to}});
+}
+
+// Erases the rows of a range, which has an end. They are all in this shard.
+template <class Node>
+Result<void> erase_range_of_shard(Node& node, std::size_t shard, const Range& rows, const Fence& fence,
+                                  const WriteOptions& options) {
+    Batch batch;
+    batch.require(fence);
+    add_range_tombstone(batch, rows);
+    if constexpr (requires { node.shards(); }) {
+        auto& engine = *node.shards()[shard];
+        if constexpr (requires { node.sync(); })
+            if (engine.syncs(options)) { // a durable write syncs all shards
+                KVILT_TRY(cluster::erase_ranges(engine, batch, {}));
+                return node.sync();
+            }
+        return cluster::erase_ranges(engine, batch, options);
+    } else {
+        return cluster::erase_ranges(node, batch, options);
+    }
+}
+
+// Erases many rows at a time, each time from the last key on, so as not to pass the erased ones again.
+template <class Node>
+Result<void> erase_rows_of_shard(Node& node, std::size_t shard, Range rows) {
+    if constexpr (requires(const Batch& ranges) { node.erase_ranges(ranges, {}); }) {
+        Batch range;
+        add_range_tombstone(range, rows);
+        return node.erase_ranges(range, {});
+    }
+    constexpr std::size_t batch_bytes = 256_KiB;
+    for (;;) {
+        Batch erased;
+        {
+            auto scan = scan_shard(node, shard, rows);
+            while (erased.bytes().size() < batch_bytes && scan.next()) {
+                rows.from = scan.key();
+                erased.add({.key = rows.from, .cell = {.kind = Kind::tombstone}});
+            }
+            KVILT_TRY(scan.status());
+        }
+        if (erased.empty()) return {};
+        KVILT_TRY(node.apply(erased, {}));
+    }
+}
+
+// Erases the rows of a range, which has an end, in all shards of a store of type S.
+template <class S, class Node>
+Result<void> erase_rows(Node& node, const Range& rows, [[maybe_unused]] const Fence& fence,
+                        const WriteOptions& options) {
+    static_assert(S::template has<Capability::ordered_keys>,
+                  "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
+                  "memtable::Art or remote::Etcd.");
+    if constexpr (InTransaction<Node>) {
+        for (std::size_t shard = 0; shard < shard_count(node); ++shard)
+            KVILT_TRY(erase_rows_of_shard(node, shard, rows));
+        return {};
+    } else {
+        Batch batch;
+        batch.require(fence);
+        add_range_tombstone(batch, rows);
+        return cluster::erase_ranges(node, batch, options);
+    }
+}
+
+} // namespace kvilt::collections

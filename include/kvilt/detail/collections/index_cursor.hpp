@@ -1,0 +1,134 @@
+// Reads the rows to which the entries of an index lead.
+#pragma once
+
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/front/snapshot.hpp>
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::collections {
+
+// Has the keys of the entries and the values of the rows, all as of one moment.
+template <class Node, class Index, bool all>
+class IndexCursor {
+public:
+    // `rows` is the beginning of the keys of all rows of the table. See scan_placed() for `placed` and `all`.
+    IndexCursor(const Node& node, std::string rows, Bytes placed, Range entries)
+        : node_(&node), rows_(std::move(rows)), moment_(node),
+          entries_(scan_placed<all>(node, placed, std::move(entries), moment_.mark())) {}
+
+    void reverse() { entries_.reverse(); }
+
+    bool next() {
+        if (!entries_.next()) {
+            status_ = entries_.status();
+            return false;
+        }
+        std::string key = rows_;
+        Result<bool> found = false;
+        if (Index::append_row_key(key, entries_.key(), entries_.value()))
+            found = node_->view(key, moment_.mark(), [this](Bytes row) { row_ = row; });
+        if (found && *found) return true;
+        if (found)
+            status_ = failure(Errc::corruption, "read by index",
+                              "an entry of the index leads to no row: call verify() of the table");
+        else
+            status_ = std::unexpected(std::move(found).error());
+        return false;
+    }
+
+    Bytes key() const noexcept { return entries_.key(); }
+    Bytes value() const noexcept { return row_; }
+    Result<void> status() const { return status_; }
+
+private:
+    using Entries = decltype(scan_placed<all>(std::declval<const Node&>(), {}, {}));
+
+    const Node* node_;
+    std::string rows_;
+    ReadPoint<Node> moment_;
+    Entries entries_;
+    std::string row_{};
+    Result<void> status_{};
+};
+
+// The same for a store on other machines: asks for many rows with one request.
+template <class Node, class Index, bool all>
+class ReadAheadIndexCursor {
+public:
+    ReadAheadIndexCursor(const Node& node, std::string rows, Bytes placed, Range entries)
+        : node_(&node), rows_(std::move(rows)), moment_(node),
+          entries_(scan_placed<all>(node, placed, std::move(entries), moment_.mark())) {}
+
+    void reverse() { entries_.reverse(); }
+
+    bool next() {
+        if (++at_ >= found_.size()) {
+            status_ = read();
+            if (!status_ || found_.empty()) return false;
+        }
+        if (found_[at_].row) return true;
+        status_ = failure(Errc::corruption, "read by index",
+                          "an entry of the index leads to no row: call verify() of the table");
+        return false;
+    }
+
+    Bytes key() const noexcept { return found_[at_].entry; }
+    Bytes value() const noexcept { return *found_[at_].row; }
+    Result<void> status() const { return status_; }
+
+private:
+    using Entries = decltype(scan_placed<all>(std::declval<const Node&>(), {}, {}));
+
+    struct Found {
+        std::string entry{};
+        std::optional<std::string> row{};
+    };
+
+    Result<void> read() {
+        constexpr std::size_t rows_max = 128;
+        found_.clear();
+        at_ = 0;
+        std::vector<std::string> keys;
+        while (keys.size() < ahead_ && entries_.next()) {
+            keys.push_back(rows_);
+            if (!Index::append_row_key(keys.back(), entries_.key(), entries_.value())) keys.back() = rows_;
+            found_.push_back({std::string(entries_.key()), std::nullopt});
+        }
+        KVILT_TRY(entries_.status());
+        ahead_ = std::min(2 * ahead_, rows_max);
+        const std::vector<Bytes> wanted(keys.begin(), keys.end());
+        return node_->view_many(wanted, moment_.mark(), [this](std::size_t n, Bytes row) { found_[n].row = row; });
+    }
+
+    const Node* node_;
+    std::string rows_;
+    ReadPoint<Node> moment_;
+    Entries entries_;
+    std::size_t ahead_ = 16; // a query may want only some rows
+    std::vector<Found> found_{};
+    std::size_t at_ = 0;
+    Result<void> status_{};
+};
+
+// Where a query by an index reads.
+template <class Node, class Index, bool all>
+struct IndexSource {
+    detail::NodeRef<Node> node;
+    std::string rows;
+
+    auto scan(Bytes placed, Range entries) const {
+        if constexpr (requires(const typename Node::SnapshotMark& at) {
+                          node->view_many({}, at, [](std::size_t, Bytes) {});
+                      })
+            return ReadAheadIndexCursor<Node, Index, all>(*node, rows, placed, std::move(entries));
+        else
+            return IndexCursor<Node, Index, all>(*node, rows, placed, std::move(entries));
+    }
+};
+
+} // namespace kvilt::collections

@@ -1,0 +1,201 @@
+// The indexes of a table: writes their entries in the same commit as the row, and checks them.
+// docs/decisions/0030-the-partition-key-places-a-row.md
+#pragma once
+
+#include <kvilt/collections/secondary_index.hpp>
+#include <kvilt/detail/collections/change_value.hpp>
+#include <kvilt/detail/collections/erase_rows.hpp>
+#include <kvilt/detail/collections/index_cursor.hpp>
+#include <kvilt/detail/collections/row_commit.hpp>
+#include <kvilt/detail/collections/schema/rewrite_rows.hpp>
+
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::collections {
+
+// Copies are cheap enough for a table to be copied. Thread-safe.
+template <class Row, class... Indexes>
+class IndexSet {
+    static constexpr std::size_t count = sizeof...(Indexes);
+    using Entries = std::array<IndexEntry, count>;
+
+public:
+    // The indexes of `table` are these, in the same order.
+    explicit IndexSet(std::shared_ptr<const Collection> table) : rows_(table->rows()), table_(std::move(table)) {
+        for (std::size_t n = 0; n < count; ++n) prefixes_[n] = row_prefix(table_->indexes()[n].number, table_marker);
+    }
+
+    // The beginning of the keys of all rows, and of all entries of an index.
+    const std::string& rows() const noexcept { return rows_; }
+    const std::string& prefix(std::size_t index) const noexcept { return prefixes_[index]; }
+    const std::shared_ptr<const Collection>& collection() const noexcept { return table_; }
+
+    // Whether writes must maintain index entries, also those of indexes that only other programs declare.
+    static bool has_entries(const Definition& current) noexcept {
+        return count != 0 || !current.unknown_indexes.empty();
+    }
+
+    // Calls change(std::optional<Row>&) with the row of `key`, which it may replace, set or reset, and writes the
+    // result with all entries that differ. As change_value() does, it begins again if another thread has changed the
+    // row, or has taken a place in a unique index. `deadline_stays` says whether a row without a new deadline keeps the
+    // one that it has.
+    template <class Node, class Options, class Change>
+    Result<bool> change_row(Node& node, const Definition& current, const std::string& key, const Options& options,
+                            bool deadline_stays, Change& change) const {
+        for (;;) {
+            RowCommit<Node> commit(node, key, current.fence);
+            KVILT_TRY_ASSIGN(present, commit.read());
+            const auto stored = present ? std::optional<Bytes>(commit.stored()) : std::nullopt;
+            std::optional<Row> row;
+            if (present) {
+                KVILT_TRY_ASSIGN(decoded, decode_row<Row>(*table_, *stored));
+                row.emplace(std::move(decoded));
+            }
+            const Entries before = entries_of(row, key);
+            KVILT_TRY_ASSIGN(writes, Result<bool>(change(row)));
+            if (!writes) return false;
+            const Entries after = entries_of(row, key);
+
+            KVILT_TRY(current.fence.check());
+            KVILT_TRY(commit.choose_deadline(options, deadline_stays));
+            KVILT_TRY_ASSIGN(encoded, row ? current.encode_over(*row, stored) : Result<std::string>());
+            if (row)
+                commit.put(key, encoded);
+            else
+                commit.erase(key);
+            for (std::size_t n = 0; n < count; ++n)
+                KVILT_TRY(commit.change_entry(current.entry, table_->indexes()[n], before[n], after[n]));
+            KVILT_TRY_ASSIGN(unknown_before, unknown_entries(current, stored, key));
+            KVILT_TRY_ASSIGN(unknown_after,
+                             unknown_entries(current, row ? std::optional<Bytes>(encoded) : std::nullopt, key));
+            for (std::size_t n = 0; n < unknown_after.size(); ++n)
+                KVILT_TRY(commit.change_entry(current.entry, current.unknown_indexes[n].index, unknown_before[n],
+                                              unknown_after[n]));
+            KVILT_TRY_ASSIGN(written, commit.commit({.sync = options.sync}));
+            if (written) return true;
+        }
+    }
+
+    // For a bulk load into a table without rows: adds a row with its entries to a batch.
+    void load_in(Batch& batch, const Row& row, const std::string& key, const void* node) const {
+        const auto current = table_->for_batch(batch, Kind::put);
+        if (!current) return batch.refuse(current.error());
+        batch.add_row({.key = key, .cell = {.value = (*current)->encode(row)}}, node);
+        for (const IndexEntry& entry : entries_of(row, key, std::index_sequence_for<Indexes...>()))
+            batch.add_row({.key = entry.key, .cell = {.value = entry.value}}, node);
+    }
+
+    // For Upgrade.
+    static Result<std::vector<IndexEntry>> entries_of(Bytes encoded, Bytes row_key,
+                                                      const std::vector<std::string>& prefixes) {
+        KVILT_TRY_ASSIGN(row, decode_value<Row>(encoded));
+        std::size_t n = 0;
+        return std::vector<IndexEntry>{Indexes::entry_of(row, prefixes[n++], row_key)...};
+    }
+
+    // Erases all rows and entries of the table, which is in a store of type S.
+    template <class S, class Node>
+    Result<void> clear(Node& node, const Definition& current, const WriteOptions& options) const {
+        if (!has_entries(current)) return erase_rows<S>(node, kvilt::prefix(rows_), current.fence, options);
+        if constexpr (InTransaction<Node>) {
+            const auto erase = [](std::optional<Row>& row) { return std::exchange(row, std::nullopt).has_value(); };
+            return visit_keys(node, rows_, every_row, [&](const std::string& key) -> Result<void> {
+                KVILT_TRY(change_row(node, current, key, options, true, erase));
+                return {};
+            });
+        } else {
+            Batch batch;
+            batch.require(current.fence);
+            add_range_tombstone(batch, kvilt::prefix(rows_));
+            for (const CatalogueIndex& index : current.entry.indexes)
+                add_range_tombstone(batch, kvilt::prefix(row_prefix(index.number, table_marker)));
+            return cluster::erase_ranges(node, batch, options);
+        }
+    }
+
+    // Whether a query whose keys begin with `first` is one of this table.
+    bool answers(Bytes first) const noexcept {
+        return first.starts_with(rows_) || std::any_of(prefixes_.begin(), prefixes_.end(),
+                                                       [&](const auto& prefix) { return first.starts_with(prefix); });
+    }
+    // Whether a query that selects these keys, of rows or of entries, finds the row.
+    bool leads_to(const Range& selected, const Row& row, Bytes key) const {
+        const Entries entries = entries_of(row, key);
+        return selected.contains(key) || std::any_of(entries.begin(), entries.end(), [&](const IndexEntry& entry) {
+                   return selected.contains(entry.key);
+               });
+    }
+
+    // Checks that each row lies under its own key, which key_of(row) returns, and that it has its entries and no entry
+    // is without a row, all as of one moment. Returns the number of rows.
+    template <class Node, class KeyOf>
+    Result<std::uint64_t> verify(const Node& node, KeyOf key_of) const {
+        const ReadPoint<Node> moment(node);
+        std::uint64_t rows = 0;
+        const auto check_row = [&](Bytes key, Bytes value) -> Result<void> {
+            ++rows;
+            KVILT_TRY_ASSIGN(row, decode_row<Row>(*table_, value));
+            if (key != key_of(row)) return disagreement("a row lies under the key of another one");
+            for (const IndexEntry& entry : entries_of(row, key)) {
+                bool same = false;
+                KVILT_TRY(node.view(entry.key, moment.mark(), [&](Bytes found) { same = found == entry.value; }));
+                if (!same) return disagreement("a row has no entry in an index");
+            }
+            return {};
+        };
+        KVILT_TRY(for_each_pair(node, rows_, moment, check_row));
+        for (const std::string& prefix : prefixes_) {
+            std::uint64_t entries = 0;
+            KVILT_TRY(for_each_pair(node, prefix, moment, [&](Bytes, Bytes) {
+                ++entries;
+                return Result<void>();
+            }));
+            if (entries != rows) return disagreement("an index has an entry without a row");
+        }
+        return rows;
+    }
+
+private:
+    // The entries of a row, all empty if there is no row.
+    Entries entries_of(const std::optional<Row>& row, Bytes key) const {
+        if (!row) return {};
+        return entries_of(*row, key, std::index_sequence_for<Indexes...>());
+    }
+    template <std::size_t... n>
+    Entries entries_of(const Row& row, Bytes key, std::index_sequence<n...>) const {
+        return {Indexes::entry_of(row, prefixes_[n], key.substr(rows_.size()))...};
+    }
+
+    Result<std::vector<IndexEntry>> unknown_entries(const Definition& current, std::optional<Bytes> row,
+                                                    Bytes key) const {
+        if (!row || current.unknown_indexes.empty()) return std::vector<IndexEntry>(current.unknown_indexes.size());
+        return unknown_entries_of(current, *row, key.substr(rows_.size()));
+    }
+
+    template <class Node, class Visitor>
+    static Result<void> for_each_pair(const Node& node, const std::string& first, const ReadPoint<Node>& moment,
+                                      Visitor visit) {
+        for (std::size_t shard = 0; shard < shard_count(node); ++shard) {
+            auto pairs = scan_shard(node, shard, kvilt::prefix(first), moment.mark());
+            while (pairs.next()) KVILT_TRY(visit(pairs.key(), pairs.value()));
+            KVILT_TRY(pairs.status());
+        }
+        return {};
+    }
+
+    static std::unexpected<Error> disagreement(const char* what) {
+        return failure(Errc::corruption, "verify table", what);
+    }
+
+    std::string rows_;
+    std::array<std::string, count> prefixes_{};
+    std::shared_ptr<const Collection> table_;
+};
+
+} // namespace kvilt::collections

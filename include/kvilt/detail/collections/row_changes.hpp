@@ -1,0 +1,83 @@
+// What a commit of a change feed has changed in one collection.
+// docs/changes.md
+#pragma once
+
+#include <kvilt/core/codec.hpp>
+#include <kvilt/detail/codec/key_argument.hpp>
+#include <kvilt/detail/collections/collection.hpp>
+#include <kvilt/detail/core/range_tombstones.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+
+#include <optional>
+#include <string>
+#include <tuple>
+#include <type_traits>
+#include <utility>
+
+namespace kvilt::collections {
+
+// Where the rows of a collection are, and how to read them.
+struct RowsOfCollection {
+    Bytes prefix{};               // of the keys of all rows
+    std::size_t placed_bytes = 0; // behind the members of each key: see append_placed_bytes()
+    const Collection* collection = nullptr;
+};
+
+// Rows that were erased together, as by links.clear().
+template <class Key>
+class ErasedRows {
+public:
+    ErasedRows(const LogRecord& range, const RowsOfCollection& rows) : range_(range), rows_(rows) {}
+
+    bool contains(const Key& key) const {
+        std::string row(rows_.prefix);
+        typed::append_key_as<Key>(row, key);
+        if constexpr (requires { std::get<0>(key); })
+            if (rows_.placed_bytes != 0) {
+                std::string placed(rows_.prefix);
+                typed::append_key_part(placed, std::get<0>(key));
+                append_placed_bytes(row, placed.size());
+            }
+        return range_.contains(row);
+    }
+
+private:
+    RangeTombstone range_;
+    RowsOfCollection rows_;
+};
+
+// Calls visit(const Key&, std::optional<Value>) for each changed row; without a value, it was erased. If a range was
+// erased, calls visit(ErasedRows<Key>), or returns an error if there is no such function.
+template <class Key, class Value, class Commit, class Visitor>
+Result<void> visit_rows(const Commit& commit, const RowsOfCollection& rows, Visitor& visit) {
+    const auto pass_on = [&](Bytes bytes, const LogRecord& record) -> Result<void> {
+        if (record.kind() == Kind::range_tombstone) {
+            if constexpr (std::is_invocable_v<Visitor&, ErasedRows<Key>>)
+                return visit(ErasedRows<Key>(record, rows)), Result<void>();
+            else
+                return failure(
+                    Errc::invalid_argument, "visit changes",
+                    "a range of rows was erased: pass an object that can also be called with the ErasedRows");
+        }
+        KVILT_TRY_ASSIGN(key, decode_key<Key>(bytes.substr(0, bytes.size() - rows.placed_bytes)));
+        std::optional<Value> value;
+        if (record.kind() == Kind::put) {
+            KVILT_TRY(rows.collection->recognize(record.value()));
+            if (!rows.collection->knows(record.value())) // kvilt 0.6.0 forgot schemas
+                return failure(Errc::gap, "visit changes",
+                               "the type of this row is no longer known: copy the store again");
+            KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*rows.collection, record.value()));
+            value.emplace(std::move(decoded));
+        }
+        visit(std::as_const(key), std::move(value));
+        return {};
+    };
+    Result<void> result;
+    commit.records().for_each([&](const LogRecord& record) {
+        if (result && record.key().starts_with(rows.prefix))
+            result = pass_on(record.key().substr(rows.prefix.size()), record);
+    });
+    return result;
+}
+
+} // namespace kvilt::collections

@@ -1,0 +1,121 @@
+// Reads a row, and commits it together with its index entries if nobody has changed it meanwhile.
+// docs/decisions/0030-the-partition-key-places-a-row.md
+#pragma once
+
+#include <kvilt/core/batch.hpp>
+#include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/collections/index_entry.hpp>
+#include <kvilt/detail/collections/unique_violation.hpp>
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/txn/transaction_backend.hpp>
+
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace kvilt::collections {
+
+// Whether a node can commit several keys on a condition. Rings, Redis and a DualStore cannot.
+template <class Node>
+concept CommitsRows = requires(Node& node, std::span<const engine::ExpectedValue> keys, const Batch& batch) {
+    node.apply_if(keys, no_deadline, batch, WriteOptions());
+};
+
+// For one attempt: if commit() returns false, begin again with another object. `key` and all other keys must outlive
+// it. In a store whose values expire, the row and its entries get the same deadline.
+template <class Node>
+class RowCommit {
+    static constexpr bool expires = Node::expires;
+
+public:
+    RowCommit(Node& node, Bytes key) : node_(node), key_(key) {}
+    // commit() fails with Errc::conflict unless the fence holds.
+    RowCommit(Node& node, Bytes key, const Fence& fence) : node_(node), key_(key) { batch_.require(fence); }
+
+    // Returns whether the row is present. Its value is then stored().
+    Result<bool> read() {
+        if constexpr (expires)
+            present_ = node_.view_record(key_, std::nullopt, [this](const Record& record) {
+                stored_ = record.cell.value;
+                deadline_ = DeadlineStamp::read(record.cell);
+            });
+        else
+            present_ = node_.view(key_, std::nullopt, [this](Bytes value) { stored_ = value; });
+        return present_;
+    }
+    const std::string& stored() const noexcept { return stored_; }
+
+    // Chooses the deadline of all that is put afterwards: that of `options`, or else the present one if it `stays`.
+    template <class Options>
+    Result<void> choose_deadline([[maybe_unused]] const Options& options, [[maybe_unused]] bool stays) {
+        if constexpr (expires) {
+            next_deadline_ = stays ? deadline_ : no_deadline;
+            if constexpr (engine::TtlOptions<Options>)
+                if (options.has_deadline()) {
+                    KVILT_TRY_ASSIGN(chosen, node_.deadline_of(options));
+                    next_deadline_ = chosen;
+                }
+        }
+        return {};
+    }
+    // Whether entries that stay must be written too.
+    bool moves_deadline() const noexcept { return expires && next_deadline_ != deadline_; }
+
+    void put(Bytes key, Bytes value) {
+        const DeadlineStamp stamp(next_deadline_);
+        batch_.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = value}});
+    }
+    void erase(Bytes key) { batch_.add({.key = key, .cell = {.kind = Kind::tombstone}}); }
+    // Another key that must have this value at the commit, or be absent.
+    void expect(Bytes key, std::optional<Bytes> value) { expected_.push_back({key, value}); }
+
+    // Replaces an entry of the row in an index. Errc::exists: the index is unique, and `after` leads to another row.
+    Result<void> change_entry(const CatalogueEntry& table, const CatalogueIndex& index, const IndexEntry& before,
+                              const IndexEntry& after) {
+        if (before == after && !moves_deadline()) return {};
+        if (before != after && !before.key.empty()) KVILT_TRY(erase_entry(index, before));
+        if (after.key.empty()) return {};
+        if (index.unique) {
+            std::string row;
+            KVILT_TRY_ASSIGN(taken, node_.view(after.key, std::nullopt, [&](Bytes value) { row = value; }));
+            if (taken && row != after.value) return unique_violation(table, index, row);
+            // Another thread may take or free the place before the commit.
+            expect(after.key, taken ? std::optional<Bytes>(after.value) : std::nullopt);
+            if (taken && !moves_deadline()) return {};
+        }
+        put(after.key, after.value);
+        return {};
+    }
+
+    // Returns whether it wrote: not if the row has changed, or another expected value.
+    Result<bool> commit(const WriteOptions& options) {
+        expected_.insert(expected_.begin(), {key_, *present_ ? std::optional<Bytes>(stored_) : std::nullopt});
+        return node_.apply_if(expected_, deadline_, batch_, options);
+    }
+
+private:
+    // While a unique index is being built, the row may have no entry yet, and its place may belong to a duplicate.
+    Result<void> erase_entry(const CatalogueIndex& index, const IndexEntry& entry) {
+        if (index.unique && index.state == IndexState::building) {
+            bool is_own = false;
+            KVILT_TRY_ASSIGN(taken,
+                             node_.view(entry.key, std::nullopt, [&](Bytes row) { is_own = row == entry.value; }));
+            if (taken && !is_own) return {};
+            expect(entry.key, taken ? std::optional<Bytes>(entry.value) : std::nullopt);
+        }
+        erase(entry.key);
+        return {};
+    }
+
+    Node& node_;
+    Bytes key_;
+    Result<bool> present_ = false;
+    std::string stored_{};
+    Deadline deadline_ = no_deadline;
+    Deadline next_deadline_ = no_deadline;
+    Batch batch_{};
+    std::vector<engine::ExpectedValue> expected_{}; // beside the row
+};
+
+} // namespace kvilt::collections

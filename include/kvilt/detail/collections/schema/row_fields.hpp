@@ -1,0 +1,257 @@
+// Works on encoded rows by their shapes alone, so that a program can keep fields and indexes that its types lack.
+// docs/formats/typed.md
+#pragma once
+
+#include <kvilt/detail/codec/key_parts.hpp>
+#include <kvilt/detail/codec/shape_resolution.hpp>
+
+#include <algorithm>
+#include <bit>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kvilt::collections {
+
+// ---- shapes
+
+enum class Fit : std::uint8_t { unreadable, lossy, lossless };
+
+// How values of shape `from` are read as `to` by the rules for compatible changes.
+inline Fit fit_of(std::string_view from, std::string_view to) {
+    if (from == to) return Fit::lossless;
+    const auto older = typed::ShapeTree::parse(std::string(from));
+    auto newer = typed::ShapeTree::parse(std::string(to));
+    if (!older || !newer) return Fit::unreadable;
+    newer->set_empty_defaults();
+    typed::ShapeResolver resolver;
+    if (!resolver.resolve(*older, *newer)) return Fit::unreadable;
+    return resolver.drops_members() ? Fit::lossy : Fit::lossless;
+}
+
+inline void add_field_paths(std::set<std::string>& to, const typed::ShapePart& part, const std::string& path) {
+    if (part.text.starts_with('^')) return;
+    for (const typed::ShapePart& inner : part.type->parts) {
+        const bool is_field = part.type->kind == typed::ShapeNode::Kind::structure;
+        add_field_paths(to, inner, is_field ? *to.insert(path + "." + std::string(inner.name)).first : path);
+    }
+}
+
+// All fields of a shape at any depth, such as ".address" and ".address.street".
+inline std::set<std::string> field_paths(std::string_view shape) {
+    std::set<std::string> paths;
+    if (const auto tree = typed::ShapeTree::parse(std::string(shape))) add_field_paths(paths, tree->root(), "");
+    return paths;
+}
+
+// A field of a struct at any depth of a shape.
+struct NestedField {
+    std::string path;       // "address.street"; "pair.1.street" in a type that has several unnamed parts
+    std::string_view shape; // points into the ShapeTree
+    std::size_t owner;      // its initializer is ShapeWithDefaults::defaults[owner][position]
+    std::size_t position;
+};
+
+// `structs` counts the structs that begin before `part`.
+inline void add_nested_fields(std::vector<NestedField>& to, const typed::ShapePart& part, const std::string& prefix,
+                              std::size_t& structs) {
+    if (part.text.starts_with('^')) return;
+    const std::vector<typed::ShapePart>& parts = part.type->parts;
+    const bool is_struct = part.type->kind == typed::ShapeNode::Kind::structure;
+    const std::size_t owner = is_struct ? structs++ : 0;
+    for (std::size_t n = 0; n < parts.size(); ++n) {
+        const std::string path = prefix + (is_struct ? std::string(parts[n].name) : std::to_string(n));
+        if (is_struct) to.push_back({path, parts[n].text, owner, n});
+        add_nested_fields(to, parts[n], is_struct || parts.size() > 1 ? path + '.' : prefix, structs);
+    }
+}
+
+inline std::vector<NestedField> nested_fields(const typed::ShapeTree& tree) {
+    std::vector<NestedField> fields;
+    std::size_t structs = 0;
+    add_nested_fields(fields, tree.root(), "", structs);
+    return fields;
+}
+
+// Returns the encoded value of a field as another type. Fails for differing types with structs in them, because the
+// result could depend on initializers that only another program knows.
+inline std::optional<std::string> translate_field(std::string_view from, Bytes value, std::string_view to) {
+    if (from == to) return std::string(value);
+    const auto older = typed::ShapeTree::parse(std::string(from));
+    const auto newer = typed::ShapeTree::parse(std::string(to));
+    if (!older || !newer || to.contains('{')) return std::nullopt;
+    // Both shapes may come from a damaged catalogue. A huge array of empty elements would take no input and never end.
+    if (from.contains("()") || from.contains(" 0)") || from.contains(" 00")) return std::nullopt;
+    const auto translation = typed::ShapeResolver().resolve(*older, *newer);
+    std::string translated;
+    if (!translation || !translation->run(value, translated)) return std::nullopt;
+    return translated;
+}
+
+// ---- values
+
+// Walks over one encoded value, and optionally encodes it as a part of a key. Safe for arbitrary bytes.
+class ValueWalker {
+    using Kind = typed::ShapeNode::Kind;
+
+public:
+    // With a `key`, walk() also fails for types that cannot be in a key or have a codec of the user.
+    explicit ValueWalker(coding::Reader& from, std::string* key = nullptr) : from_(from), key_(key) {}
+
+    bool walk(const typed::ShapePart& part, std::size_t depth = 0) {
+        constexpr std::size_t depth_max = 1'024;
+        const typed::ShapeNode& type = *part.type;
+        if (++depth > depth_max || !from_.ok()) return false;
+        if (part.bytes_min() == 0) return true;
+        switch (type.kind) {
+        case Kind::boolean:
+        case Kind::character:
+        case Kind::integer:
+        case Kind::real:
+            return scalar(type);
+        case Kind::string:
+        case Kind::user: {
+            const Bytes bytes = from_.length_prefixed();
+            if (key_ != nullptr) typed::append_escaped(*key_, bytes);
+            return from_.ok() && (key_ == nullptr || type.kind == Kind::string);
+        }
+        case Kind::optional: {
+            const auto present = from_.fixed<std::uint8_t>();
+            mark(present != 0);
+            return from_.ok() && present <= 1 && (present == 0 || walk(type.parts[0], depth));
+        }
+        case Kind::variant: {
+            const std::uint64_t index = from_.varint();
+            return key_ == nullptr && index < type.parts.size() && walk(type.parts[index], depth);
+        }
+        case Kind::sequence:
+        case Kind::set:
+        case Kind::map:
+            for (std::uint64_t count = from_.varint(); count > 0; --count) {
+                mark(true);
+                if (!all(type, depth)) return false;
+            }
+            mark(false);
+            return from_.ok();
+        case Kind::array:
+            for (std::uint64_t count = type.count; count > 0; --count)
+                if (!all(type, depth)) return false;
+            return true;
+        default:
+            return all(type, depth);
+        }
+    }
+
+private:
+    bool all(const typed::ShapeNode& type, std::size_t depth) {
+        for (const typed::ShapePart& part : type.parts)
+            if (!walk(part, depth)) return false;
+        return true;
+    }
+
+    void mark(bool more) {
+        if (key_ != nullptr) key_->push_back(more ? '\1' : '\0');
+    }
+
+    bool scalar(const typed::ShapeNode& type) {
+        const Bytes bytes = from_.bytes(type.bytes_min);
+        if (!from_.ok() || key_ == nullptr) return from_.ok();
+        if (type.kind == Kind::real && bytes.size() == sizeof(float)) {
+            typed::append_key_part(*key_, std::bit_cast<float>(coding::load<std::uint32_t>(bytes.data())));
+        } else if (type.kind == Kind::real) {
+            typed::append_key_part(*key_, std::bit_cast<double>(coding::load<std::uint64_t>(bytes.data())));
+        } else {
+            key_->push_back(static_cast<char>(bytes.back() ^ (type.is_signed ? '\x80' : '\0')));
+            key_->append(bytes.rbegin() + 1, bytes.rend());
+        }
+        return true;
+    }
+
+    coding::Reader& from_;
+    std::string* key_;
+};
+
+// An encoded value with its type. Both are borrowed.
+struct Field {
+    const typed::ShapePart* part;
+    Bytes value;
+};
+
+// Errc::corruption: `whole` is no valid struct.
+inline Result<std::vector<Field>> split_fields(const Field& whole) {
+    std::vector<Field> fields;
+    coding::Reader from(whole.value);
+    bool valid = whole.part->type->kind == typed::ShapeNode::Kind::structure;
+    for (const typed::ShapePart& part : whole.part->type->parts) {
+        const Bytes rest = from.rest();
+        valid = valid && ValueWalker(from).walk(part);
+        if (valid) fields.push_back({&part, rest.substr(0, rest.size() - from.rest().size())});
+    }
+    if (valid && from.done()) return fields;
+    return failure(Errc::corruption, "decode row", "it is not a valid value of type " + std::string(whole.part->text));
+}
+
+inline const Field* find_field(const std::vector<Field>& fields, std::string_view name) noexcept {
+    for (const Field& field : fields)
+        if (field.part->name == name) return &field;
+    return nullptr;
+}
+
+// Combines a value that a program has written with those fields of the stored value that the program's type lacks.
+class FieldMerger {
+public:
+    std::string shape{};
+    std::string body{};
+
+    // `as_read` is `stored` as the program saw it. Errc::incompatible: the program has changed a container whose
+    // elements have fields that it lacks, so nobody can tell which new element they belong to.
+    Result<void> merge(const Field& stored, Bytes as_read, const Field& written) {
+        if (fit_of(stored.part->text, written.part->text) == Fit::lossless) return take(written);
+        const auto is_struct = [](const Field& one) { return one.part->text.starts_with('{'); };
+        const bool are_structs = is_struct(stored) && is_struct(written);
+        // An unchanged struct is merged too: the row may lack fields whose initializers a later program changes.
+        if (as_read == written.value && (!are_structs || stored.part->text.contains('^'))) return take(stored);
+        if (!are_structs) return cannot_keep(stored);
+        KVILT_TRY_ASSIGN(old_fields, split_fields(stored));
+        KVILT_TRY_ASSIGN(read_fields, split_fields({written.part, as_read}));
+        KVILT_TRY_ASSIGN(new_fields, split_fields(written));
+        shape += '{';
+        for (const Field& old : old_fields) {
+            const std::string_view name = old.part->name;
+            const Field* const now = find_field(new_fields, name);
+            shape.append(name).append(":");
+            KVILT_TRY(now == nullptr ? take(old) : merge(old, find_field(read_fields, name)->value, *now));
+            shape += ',';
+        }
+        for (const Field& now : new_fields) {
+            if (find_field(old_fields, now.part->name) != nullptr) continue;
+            shape.append(now.part->name).append(":");
+            KVILT_TRY(take(now));
+            shape += ',';
+        }
+        shape += '}';
+        return {};
+    }
+
+private:
+    Result<void> take(const Field& field) {
+        // A field that refers to an enclosing struct would change its meaning in the merged one.
+        if (field.part->text.contains('^') && !typed::ShapeTree::parse(std::string(field.part->text)))
+            return cannot_keep(field);
+        shape += field.part->text;
+        body += field.value;
+        return {};
+    }
+
+    static std::unexpected<Error> cannot_keep(const Field& field) {
+        return failure(Errc::incompatible, "write row",
+                       "the stored row has fields within " + std::string(field.part->text) +
+                           " that this program's type lacks and this write would lose: use the newer program, or drop "
+                           "the fields with a migration");
+    }
+};
+
+} // namespace kvilt::collections

@@ -1,0 +1,371 @@
+// Reads rows of every schema that a collection has had as the type of one program.
+// docs/formats/typed.md
+#pragma once
+
+#include <kvilt/detail/codec/value_type.hpp>
+#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/collections/schema/row_fields.hpp>
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kvilt::collections {
+
+// A function of the user that turns an older type into a newer one.
+struct Conversion {
+    std::uint32_t number = 0; // of the migration; 0 for an unnumbered function
+    typed::ShapeWithDefaults from{};
+    std::string to{};
+    std::function<Result<std::string>(Bytes value)> convert{}; // takes and returns what ValueCodec encodes
+};
+
+// A collection as one program declares it to open().
+struct Declaration {
+    std::string name{};
+    std::string kind{};
+    std::string key{};
+    typed::ShapeWithDefaults type{};
+    std::vector<CatalogueIndex> indexes{}; // without numbers
+    std::uint32_t migration = 0;           // the highest number
+    std::vector<Conversion> conversions{};
+    bool maintains_indexes = false; // the store can commit a row together with index entries
+    bool is_shared = false;         // other processes may change the catalogue
+    // Set if there are unnumbered functions, so that other programs do not compile it: see conversion.hpp.
+    Result<void> (*assign_stages)(CatalogueEntry&, const Declaration&) = nullptr;
+
+    // Equal for programs that write the same rows and index entries.
+    std::string signature() const {
+        std::string text = type.text + '@' + std::to_string(migration);
+        for (const CatalogueIndex& index : indexes) text.append(index.unique ? " unique " : " ").append(index.members);
+        return text;
+    }
+};
+
+// Strings, and values with a codec of the user, are stored without a tag.
+inline bool is_tagged(std::string_view shape) noexcept { return shape != "string" && !shape.starts_with("user("); }
+
+// The first four bytes of a row. They include the migration, so a row cannot pass one twice even if its type stays.
+inline std::uint32_t tag_of(std::string_view shape, std::uint32_t migration = 0) {
+    typed::SchemaHash hash;
+    hash += shape;
+    if (migration != 0) hash += std::string_view('@' + std::to_string(migration));
+    return hash.value();
+}
+
+// Requires that `row` has a tag.
+inline void set_tag(std::string& row, std::uint32_t tag) noexcept { coding::store(row.data(), tag); }
+
+// The value that the catalogue prescribes for a field in rows that lack it, encoded as `shape`. `path` is a
+// NestedField::path.
+inline std::optional<std::string> pinned_default(const CatalogueEntry& entry, std::uint32_t migration,
+                                                 std::string_view path, std::string_view shape) {
+    for (const CatalogueDefault& one : entry.defaults)
+        if (one.migration == migration && one.field == path)
+            if (auto value = translate_field(one.shape, one.value, shape)) return value;
+    return std::nullopt;
+}
+
+// A stored row, taken apart.
+struct TaggedRow {
+    // Marks a row that carries its own shape, because it combines the fields of several schemas.
+    static constexpr std::uint32_t merged_tag = 0x6772656d;
+
+    std::uint32_t tag = 0; // of the schema of the row, or of the program that merged it
+    Bytes shape{};         // empty unless merged
+    Bytes body{};
+
+    static std::optional<TaggedRow> parse(Bytes stored) noexcept {
+        coding::Reader from(stored);
+        TaggedRow row{from.fixed<std::uint32_t>()};
+        if (row.tag == merged_tag) {
+            row.tag = from.fixed<std::uint32_t>();
+            row.shape = from.length_prefixed();
+            if (row.shape.empty()) return std::nullopt;
+        }
+        row.body = from.rest();
+        return from.ok() ? std::optional(row) : std::nullopt;
+    }
+};
+
+// For each recorded schema, a route to the program's type: a translation by the rules for compatible changes, and for
+// rows of an earlier stage a function of the user, from whose result the next route continues.
+// Thread-safe, if the user's functions are.
+class SchemaHistory {
+public:
+    // `entry` must contain the schema of `program`. Errc::incompatible: some rows could not be read.
+    static Result<std::shared_ptr<const SchemaHistory>> open(const CatalogueEntry& entry,
+                                                             std::shared_ptr<const Declaration> program) {
+        const auto history = std::make_shared<SchemaHistory>();
+        history->entry_ = entry;
+        history->program_ = std::move(program);
+        KVILT_TRY(history->add_routes());
+        return history;
+    }
+
+    std::uint32_t tag() const noexcept { return known_[own_].tag; }
+
+    // Whether some rows may have fields that the program lacks.
+    bool has_unknown_fields() const noexcept { return has_unknown_fields_; }
+    // Whether some rows may still need a function.
+    bool has_earlier_stages() const noexcept { return has_earlier_stages_; }
+    // Whether rows of the schema at this position in the entry can be rewritten in the program's type without loss.
+    bool supersedes(std::size_t schema) const noexcept {
+        return schema != own_ && known_[schema].route && !known_[schema].route->lossy;
+    }
+
+    bool knows(Bytes stored) const noexcept {
+        const auto row = TaggedRow::parse(stored);
+        return row && find(row->tag) != known_.size();
+    }
+    bool needs_function(Bytes stored) const {
+        const auto found = locate(stored);
+        return found && found->route->conversion != nullptr;
+    }
+    Result<bool> supersedes_row(Bytes stored) const {
+        KVILT_TRY_ASSIGN(found, locate(stored));
+        return !found.route->lossy && (found.row.tag != tag() || !found.row.shape.empty());
+    }
+
+    // Returns a row as ValueCodec encodes the program's type.
+    // Errc::gap: the row comes from history, and the program no longer has the function for it.
+    // Errc::invalid_argument: a function has changed the primary key.
+    Result<std::string> upgrade(Bytes stored) const {
+        KVILT_TRY_ASSIGN(found, locate(stored));
+        std::string converted;
+        Bytes body = found.row.body;
+        for (const Route* route = found.route;;) {
+            std::string value;
+            value.reserve(2 * stored.size()); // most need no more
+            coding::append(value, route->target_tag);
+            if (route == &*known_[own_].route) return std::move(value.append(body));
+            if (!route->translation.run(body, value))
+                return failure(Errc::corruption, "decode row",
+                               std::to_string(stored.size()) + " bytes are not a valid value of type " +
+                                   std::string(route->source.root().text));
+            if (route->conversion == nullptr) {
+                if (route != found.route && key_) KVILT_TRY(check_key_stays(found, Bytes(value).substr(tag_bytes)));
+                return value;
+            }
+            KVILT_TRY_ASSIGN(result, route->conversion->convert(value));
+            converted = std::move(result);
+            body = Bytes(converted).substr(tag_bytes);
+            route = &onward_[static_cast<std::size_t>(route->conversion - program_->conversions.data())];
+        }
+    }
+
+    // Returns the row that replaces `stored`: `written`, which has the program's schema, plus all unknown fields.
+    Result<std::string> merge(Bytes stored, std::string written) const {
+        KVILT_TRY_ASSIGN(found, locate(stored));
+        if (!found.route->lossy) return written;
+        KVILT_TRY_ASSIGN(as_read, upgrade(stored));
+        const typed::ShapePart& source = found.route->source.root();
+        FieldMerger merged;
+        KVILT_TRY(merged.merge({&source, found.row.body}, Bytes(as_read).substr(tag_bytes),
+                               {&known_[own_].route->source.root(), Bytes(written).substr(tag_bytes)}));
+        std::string row;
+        if (merged.shape == source.text) {
+            row = stored.substr(0, stored.size() - found.row.body.size());
+        } else {
+            coding::append(row, TaggedRow::merged_tag);
+            coding::append(row, tag());
+            coding::append_length_prefixed(row, merged.shape);
+        }
+        return std::move(row.append(merged.body));
+    }
+
+    // The top-level fields of a stored row. They point into `stored` and into this object.
+    Result<std::vector<Field>> fields_of(Bytes stored) const {
+        KVILT_TRY_ASSIGN(found, locate(stored));
+        return split_fields({&found.route->source.root(), found.row.body});
+    }
+
+private:
+    static constexpr std::size_t tag_bytes = sizeof(std::uint32_t);
+
+    struct Route {
+        typed::ShapeTree source;
+        typed::Translation translation;
+        std::uint32_t target_tag;
+        const Conversion* conversion; // takes the translated value; nullptr if that has the program's type
+        bool lossy;                   // the program lacks fields of the source, and no function has dropped them
+    };
+    struct Known {
+        std::uint32_t tag;
+        Result<Route> route; // an error only for retired schemas
+    };
+    struct Located {
+        TaggedRow row;
+        const Route* route;
+    };
+
+    static std::unexpected<Error> refuse(std::string why) {
+        return failure(Errc::incompatible, "open", std::move(why));
+    }
+
+    std::size_t find(std::uint32_t tag) const noexcept {
+        std::size_t n = known_.size();
+        while (n > 0 && known_[n - 1].tag != tag) --n;
+        return n == 0 ? known_.size() : n - 1;
+    }
+
+    Result<Located> locate(Bytes stored) const {
+        const auto row = TaggedRow::parse(stored);
+        const std::size_t schema = row ? find(row->tag) : known_.size();
+        if (schema == known_.size())
+            return failure(Errc::incompatible, "decode row", "it has a type that " + entry_.name + " has not recorded");
+        const Result<Route>* route = &known_[schema].route;
+        if (!row->shape.empty()) {
+            const std::lock_guard lock(mutex_);
+            const Bytes header = stored.substr(0, stored.size() - row->body.size());
+            auto cached = merged_.find(header);
+            if (cached == merged_.end())
+                cached = merged_.emplace(header, route_from(entry_.schemas[schema], std::string(row->shape))).first;
+            route = &cached->second;
+        }
+        if (*route) return Located{*row, &**route};
+        return failure(row->shape.empty() ? Errc::gap : route->error().code, "decode row", route->error().subject);
+    }
+
+    // A row stays under its key, so with other key fields it could be neither found nor updated.
+    Result<void> check_key_stays(const Located& stored, Bytes converted) const {
+        KVILT_TRY_ASSIGN(before, split_fields({&stored.route->source.root(), stored.row.body}));
+        KVILT_TRY_ASSIGN(after, split_fields({&known_[own_].route->source.root(), converted}));
+        for (const typed::ShapePart& member : key_->root().type->parts) {
+            const Field* const old = find_field(before, member.name);
+            const Field* const now = find_field(after, member.name);
+            if (old != nullptr && now != nullptr && old->part->text == now->part->text && old->value != now->value)
+                return failure(Errc::invalid_argument, "convert row",
+                               entry_.name + ": the function has changed the field `" + std::string(member.name) +
+                                   "` of the primary key: keep it, or copy the rows into another table");
+        }
+        return {};
+    }
+
+    Result<void> add_routes() {
+        const std::string& present = program_->type.text;
+        if (program_->kind == "table" && !program_->conversions.empty()) {
+            KVILT_TRY_ASSIGN(key, typed::ShapeTree::parse(program_->key));
+            key_.emplace(std::move(key));
+        }
+        own_ = entry_.find_schema(present, program_->migration);
+        for (const Conversion& conversion : program_->conversions) {
+            CatalogueSchema result = entry_.schemas[own_];
+            if (conversion.number != 0) result = {.migration = conversion.number};
+            KVILT_TRY_ASSIGN(route, route_from(result, conversion.to));
+            onward_.push_back(std::move(route));
+        }
+        for (const CatalogueSchema& schema : entry_.schemas) {
+            if (entry_.schemas.size() > 1 && (!is_tagged(schema.shape) || !is_tagged(present)) &&
+                schema.shape != present)
+                return refuse("its values were " + schema.shape + " and are now " + present +
+                              ", of which one is stored without a schema, so that rows of both could not be told "
+                              "apart: copy them into a collection with another name");
+            const std::uint32_t tag = tag_of(schema.shape, schema.migration);
+            if (tag == TaggedRow::merged_tag || find(tag) != known_.size())
+                return refuse("the type " + schema.shape +
+                              " happens to have the schema number of another one: rename or move one of its fields");
+            Result<Route> route = route_from(schema, schema.shape);
+            if (schema.state != SchemaState::retired) {
+                if (!route) return std::unexpected(std::move(route).error());
+                has_unknown_fields_ |= route->lossy;
+                has_earlier_stages_ |= route->conversion != nullptr;
+            }
+            known_.push_back({tag, std::move(route)});
+        }
+        return {};
+    }
+
+    // The route for values with this shape, which have the stage of `schema`.
+    Result<Route> route_from(const CatalogueSchema& schema, const std::string& shape) const {
+        KVILT_TRY_ASSIGN(source, typed::ShapeTree::parse(shape));
+        KVILT_TRY_ASSIGN(conversion, conversion_for(schema));
+        const typed::ShapeWithDefaults& type = conversion == nullptr ? program_->type : conversion->from;
+        KVILT_TRY_ASSIGN(target, typed::ShapeTree::parse(type.text));
+        target.set_defaults(defaults_for(type, target, schema.migration));
+        typed::ShapeResolver resolver;
+        auto translation = resolver.resolve(source, target);
+        if (!translation)
+            return refuse(translation.error().subject +
+                          ": open it with a function that makes the new value of the old one, whose type is " + shape);
+        if (conversion != nullptr && resolver.drops_members()) KVILT_TRY(check_nothing_bypasses(*conversion, shape));
+        return Route{std::move(source), std::move(*translation), tag_of(type.text), conversion,
+                     conversion == nullptr && resolver.drops_members()};
+    }
+
+    // A function drops the fields that its argument lacks. That is a mistake if its result has them again.
+    Result<void> check_nothing_bypasses(const Conversion& conversion, const std::string& shape) const {
+        const auto passed = field_paths(conversion.from.text);
+        auto wanted = field_paths(conversion.to);
+        wanted.merge(field_paths(program_->type.text));
+        for (const std::string& path : field_paths(shape))
+            if (!passed.contains(path) && wanted.contains(path))
+                return refuse("its rows have the field `" + path.substr(1) + "`, which would be lost because the " +
+                              "function takes " + conversion.from.text +
+                              ": add that field to its argument, and keep the others");
+        return {};
+    }
+
+    std::vector<std::vector<std::string>> defaults_for(const typed::ShapeWithDefaults& type,
+                                                       const typed::ShapeTree& tree, std::uint32_t migration) const {
+        std::vector<std::vector<std::string>> defaults = type.defaults;
+        if (entry_.defaults.empty() || !type.text.starts_with('{')) return defaults;
+        for (const NestedField& field : nested_fields(tree))
+            if (auto pinned = pinned_default(entry_, migration, field.path, field.shape))
+                defaults[field.owner][field.position] = std::move(*pinned);
+        return defaults;
+    }
+
+    // Returns nullptr for a schema of the program's own stage.
+    Result<const Conversion*> conversion_for(const CatalogueSchema& schema) const {
+        if (schema.stage() == entry_.schemas[own_].stage()) return nullptr;
+        if (program_->migration == 0) return unnumbered_for(schema);
+        for (const Conversion& conversion : program_->conversions) {
+            if (conversion.number != schema.migration + 1) continue;
+            for (const CatalogueSchema& other : entry_.schemas) {
+                const bool takes_other = other.shape == conversion.from.text && other.stage() < schema.stage();
+                if (other.migration == schema.migration && (takes_other || schema.stage() < other.stage()))
+                    return refuse("migration 1 must start from the result of the unnumbered function that was used "
+                                  "before: keep that function until convert_older_rows() has succeeded");
+            }
+            return &conversion;
+        }
+        return refuse("rows of type " + schema.shape + " still need migration " + std::to_string(schema.migration + 1) +
+                      ": pass it to open()");
+    }
+
+    // The function for exactly this schema, or else for the next one of the same stage, or else for any that fits.
+    Result<const Conversion*> unnumbered_for(const CatalogueSchema& schema) const {
+        const std::size_t count = entry_.schemas.size();
+        const std::size_t first = entry_.find_schema(schema.shape, 0);
+        for (std::size_t n = first; n < first + count; ++n) {
+            const CatalogueSchema& other = entry_.schemas[n % count];
+            if (other.stage() != schema.stage()) continue;
+            const Fit fit = fit_of(schema.shape, other.shape);
+            for (const Conversion& conversion : program_->conversions)
+                if (conversion.from.text == other.shape && fit >= (n < count ? Fit::lossy : Fit::lossless))
+                    return &conversion;
+        }
+        return refuse("rows of type " + schema.shape +
+                      " still need the function that an earlier open() was given: pass one that takes this type");
+    }
+
+    CatalogueEntry entry_{};
+    std::shared_ptr<const Declaration> program_{};
+    std::size_t own_ = 0;                   // the position of the program's schema
+    std::vector<Known> known_{};            // parallel to entry_.schemas
+    std::vector<Route> onward_{};           // from the result of each conversion
+    std::optional<typed::ShapeTree> key_{}; // only for a table with functions
+    bool has_unknown_fields_ = false;
+    bool has_earlier_stages_ = false;
+    mutable std::mutex mutex_{};
+    mutable std::map<std::string, Result<Route>, std::less<>> merged_{}; // by the headers of merged rows
+};
+
+} // namespace kvilt::collections

@@ -1,0 +1,222 @@
+// Reads the cells of VectorClock in place: a vector of known writes, and the siblings.
+// docs/formats/stamps.md
+#pragma once
+
+#include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/record.hpp>
+
+#include <algorithm>
+#include <bit>
+
+// stamp   varint bytes of the vector | vector | for each sibling, by dot: varint index, varint behind, varint bytes
+// vector  for each actor, ascending: varint node, varint incarnation, varint counter
+// value   the siblings, one after the other
+// The dot of a sibling is (actor at index, its counter - behind).
+namespace kvilt::conflict::detail {
+
+// node << 32 | incarnation: a node that may have forgotten writes becomes a new actor.
+using Actor = std::uint64_t;
+inline constexpr Actor no_actor = ~Actor{0};
+inline constexpr std::uint64_t counter_max = ~std::uint64_t{0} >> 1;
+
+constexpr Actor actor_of(NodeId node, std::uint32_t incarnation) noexcept {
+    return Actor{node.number} << 32 | incarnation;
+}
+
+constexpr std::size_t varint_bytes(std::uint64_t value) noexcept {
+    return (static_cast<std::size_t>(std::bit_width(value | 1)) + 6) / 7;
+}
+constexpr std::size_t entry_bytes(Actor actor, std::uint64_t counter) noexcept {
+    return varint_bytes(actor >> 32) + varint_bytes(actor & 0xffff'ffff) + varint_bytes(counter);
+}
+
+// Iterates over the entries of a vector; at the end the actor is no_actor. Safe on any bytes.
+class VectorCursor {
+public:
+    explicit VectorCursor(Bytes vector) noexcept : rest_(vector) { next(); }
+
+    Actor actor() const noexcept { return actor_; }
+    std::uint64_t counter() const noexcept { return counter_; }
+    std::size_t index() const noexcept { return index_; }
+
+    void next() noexcept {
+        ++index_;
+        const bool more = !rest_.rest().empty();
+        const std::uint64_t node = rest_.varint(), incarnation = rest_.varint();
+        counter_ = rest_.varint();
+        actor_ = more && rest_.ok() ? node << 32 | incarnation : no_actor;
+    }
+
+private:
+    coding::Reader rest_;
+    Actor actor_ = no_actor;
+    std::uint64_t counter_ = 0;
+    std::size_t index_ = ~std::size_t{0};
+};
+
+// Iterates over the siblings. Safe on any bytes.
+class SiblingCursor {
+public:
+    SiblingCursor(Bytes dots, Bytes values) noexcept : dots_(dots), values_(values) { next(); }
+
+    bool done() const noexcept { return done_; }
+    std::uint64_t index() const noexcept { return index_; }
+    std::uint64_t behind() const noexcept { return behind_; }
+    Bytes value() const noexcept { return value_; }
+
+    void next() noexcept {
+        done_ = dots_.rest().empty();
+        index_ = dots_.varint();
+        behind_ = dots_.varint();
+        value_ = values_.bytes(dots_.varint());
+    }
+
+private:
+    coding::Reader dots_;
+    coding::Reader values_;
+    Bytes value_{};
+    std::uint64_t index_ = 0;
+    std::uint64_t behind_ = 0;
+    bool done_ = true;
+};
+
+// The two parts of a stamp.
+struct StampParts {
+    explicit StampParts(Bytes stamp) noexcept {
+        coding::Reader reader(stamp);
+        vector = reader.length_prefixed();
+        dots = reader.rest();
+    }
+    Bytes vector{};
+    Bytes dots{};
+};
+
+// One input of a join: an iterator over its vector and over the siblings of each actor. An absent cell is Cell{}.
+class JoinInput {
+public:
+    explicit JoinInput(const Cell& cell) noexcept : JoinInput(StampParts(cell.stamp), cell.value) {}
+    explicit JoinInput(Bytes vector) noexcept : vector_(vector), siblings_({}, {}) {}
+
+    Actor actor() const noexcept { return vector_.actor(); }
+    std::uint64_t counter(Actor actor) const noexcept { return vector_.actor() == actor ? vector_.counter() : 0; }
+    // The counter of the actor's next sibling, or no_dot.
+    std::uint64_t dot(Actor actor) const noexcept {
+        const bool there = vector_.actor() == actor && !siblings_.done() && siblings_.index() == vector_.index();
+        return there ? vector_.counter() - siblings_.behind() : no_dot;
+    }
+    Bytes value() const noexcept { return siblings_.value(); }
+    void next_sibling() noexcept { siblings_.next(); }
+    void skip(Actor actor) noexcept {
+        if (vector_.actor() == actor) vector_.next();
+    }
+
+    static constexpr std::uint64_t no_dot = ~std::uint64_t{0};
+
+private:
+    JoinInput(const StampParts& parts, Bytes value) noexcept : vector_(parts.vector), siblings_(parts.dots, value) {}
+
+    VectorCursor vector_;
+    SiblingCursor siblings_;
+};
+
+// A new sibling of a write. Its counter is greater than all others of its actor.
+struct NewSibling {
+    Actor actor = no_actor;
+    std::uint64_t counter = 0;
+    Bytes value{};
+};
+
+template <class Visit>
+void visit_siblings(JoinInput& a, JoinInput& b, Actor actor, Visit& visit) {
+    const std::uint64_t in_a = a.counter(actor), in_b = b.counter(actor);
+    while (true) {
+        const std::uint64_t dot_a = a.dot(actor), dot_b = b.dot(actor), dot = std::min(dot_a, dot_b);
+        if (dot == JoinInput::no_dot) return;
+        if (dot_a == dot_b)
+            visit.sibling(dot, std::max(a.value(), b.value()), a.value() >= b.value(), b.value() >= a.value());
+        else if (dot_a < dot_b)
+            dot > in_b ? visit.sibling(dot, a.value(), true, false) : visit.dropped(true);
+        else
+            dot > in_a ? visit.sibling(dot, b.value(), false, true) : visit.dropped(false);
+        if (dot_a == dot) a.next_sibling();
+        if (dot_b == dot) b.next_sibling();
+    }
+}
+
+// Visits the join of `a`, `b` and `added`, in the order of the stamp format:
+//   visit.entry(actor, counter, counter in a, counter in b)
+//   visit.sibling(counter of the dot, value, whether `a` has the same sibling, whether `b` has)
+//   visit.dropped(whether it was a sibling of `a`)
+// A sibling stays if both inputs have it, or if the other input's vector does not know its dot. One dot with two values
+// means that some node broke its promise; then the greater value stays, on every node.
+template <class Visit>
+void visit_join(JoinInput a, JoinInput b, NewSibling added, Visit& visit) {
+    while (true) {
+        const Actor actor = std::min({a.actor(), b.actor(), added.actor});
+        if (actor == no_actor) return;
+        const std::uint64_t in_a = a.counter(actor), in_b = b.counter(actor);
+        visit.entry(actor, std::max({in_a, in_b, actor == added.actor ? added.counter : 0}), in_a, in_b);
+        visit_siblings(a, b, actor, visit);
+        if (actor == added.actor) {
+            visit.sibling(added.counter, added.value, false, false);
+            added.actor = no_actor;
+        }
+        a.skip(actor);
+        b.skip(actor);
+    }
+}
+
+// The counter of the actor in a vector; 0 if it has no entry.
+inline std::uint64_t counter_of(Bytes vector, Actor actor) noexcept {
+    VectorCursor at(vector);
+    while (at.actor() < actor) at.next();
+    return at.actor() == actor ? at.counter() : 0;
+}
+
+// Equal cells must have equal bytes, so that replicas can be compared by checksum. So a varint must have its minimum
+// length.
+inline bool read_canonical(coding::Reader& from, std::uint64_t& value) noexcept {
+    const std::size_t before = from.rest().size();
+    value = from.varint();
+    return from.ok() && before - from.rest().size() == varint_bytes(value);
+}
+
+inline bool well_formed_vector(Bytes vector) noexcept {
+    coding::Reader rest(vector);
+    Actor least = 0;
+    while (!rest.rest().empty()) {
+        std::uint64_t node = 0, incarnation = 0, counter = 0;
+        if (!read_canonical(rest, node) || !read_canonical(rest, incarnation) || !read_canonical(rest, counter))
+            return false;
+        if (node >= no_node.number || incarnation > 0xffff'ffff || counter == 0 || counter > counter_max) return false;
+        const Actor actor = node << 32 | incarnation;
+        if (actor < least) return false;
+        least = actor + 1;
+    }
+    return true;
+}
+
+inline bool well_formed_cell(const Cell& cell) noexcept {
+    if (cell.kind != Kind::put || cell.stamp.size() > stamp_bytes_max || cell.value.size() > value_bytes_max)
+        return false;
+    coding::Reader rest(cell.stamp);
+    std::uint64_t vector_bytes = 0;
+    if (!read_canonical(rest, vector_bytes)) return false;
+    const Bytes vector = rest.bytes(vector_bytes);
+    if (!rest.ok() || !well_formed_vector(vector)) return false;
+    VectorCursor at(vector);
+    std::uint64_t value_left = cell.value.size(), last_dot = 0;
+    while (!rest.rest().empty()) {
+        std::uint64_t index = 0, behind = 0, bytes = 0;
+        if (!read_canonical(rest, index) || !read_canonical(rest, behind) || !read_canonical(rest, bytes)) return false;
+        for (; at.index() < index && at.actor() != no_actor; at.next()) last_dot = 0;
+        if (at.index() != index || at.actor() == no_actor || behind >= at.counter()) return false;
+        if (at.counter() - behind <= last_dot || bytes > value_left) return false;
+        last_dot = at.counter() - behind;
+        value_left -= bytes;
+    }
+    return value_left == 0;
+}
+
+} // namespace kvilt::conflict::detail

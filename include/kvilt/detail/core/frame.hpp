@@ -1,0 +1,176 @@
+// A frame: what the log writes and recovers as one unit. Log segments and manifests consist of a file header and frames
+// of LogRecords.
+// docs/formats/frame.md
+//
+//   frame  u32 checksum | u32 length | u64 synced position + kind | LogRecords (length bytes)
+//
+// The checksum is stored last. It chains XXH3 over the records, each from LogRecord::checksum_begin on. Its seed is
+// made of the store's identity, the file's number and the frame's offset. So a frame is invalid if it is left over from
+// an earlier use of a recycled file, or was copied from another file or another offset.
+#pragma once
+
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/record.hpp>
+
+#include <compare>
+#include <optional>
+
+namespace kvilt {
+
+// A position in a log: file number, then offset. Positions sort in the order of the commits.
+struct LogPosition {
+    std::uint32_t number = 0;
+    std::uint32_t offset = 0; // a multiple of 8
+    friend auto operator<=>(LogPosition, LogPosition) = default;
+
+    constexpr std::uint64_t packed() const noexcept { return std::uint64_t{number} << 32 | offset; }
+    static constexpr LogPosition unpack(std::uint64_t packed) noexcept {
+        return {static_cast<std::uint32_t>(packed >> 32), static_cast<std::uint32_t>(packed & 0xffff'fff8)};
+    }
+};
+
+// Stored in the low three bits of the synced position: part of the format.
+enum class FrameKind : std::uint8_t {
+    records = 0,
+    seal = 1, // no records: the log was closed here, and everything before is durable and complete
+    part = 2, // one shard's part of a batch over shards; the value of its first record names all parts (see cluster/)
+    copy = 3, // live records that the cleaner copied, with their old sequences
+};
+inline constexpr std::uint8_t frame_kinds = 4;
+
+struct Frame {
+    LogPosition position{}; // of the frame's first byte
+    LogPosition synced{};   // everything before this position was durable when the frame was written
+    FrameKind kind = FrameKind::records;
+    Bytes records{}; // well-formed LogRecords back to back
+
+    std::size_t end() const noexcept { return position.offset + header_bytes + records.size(); }
+
+    static constexpr std::size_t header_bytes = 16;
+
+    template <class Visitor>
+    [[gnu::always_inline]] void for_each(Visitor&& visit) const {
+        for (std::size_t at = 0; at < records.size();) {
+            auto* record = reinterpret_cast<LogRecord*>(const_cast<char*>(records.data() + at));
+            const std::size_t bytes = record->bytes();
+            visit(*record);
+            at += bytes;
+        }
+    }
+};
+
+namespace detail {
+
+inline std::uint64_t frame_seed(std::uint64_t identity, LogPosition position) noexcept {
+    return mix(identity, position.packed());
+}
+
+// `records` must be well-formed.
+[[gnu::always_inline]] inline std::uint32_t frame_checksum(std::uint64_t seed, std::uint64_t synced_and_kind,
+                                                           Bytes records) noexcept {
+    std::uint64_t sum = mix(seed ^ synced_and_kind, records.size());
+    for (std::size_t at = 0; at < records.size();) {
+        const std::size_t bytes = reinterpret_cast<const LogRecord*>(records.data() + at)->bytes();
+        sum = checksum64({records.data() + at + LogRecord::checksum_begin, bytes - LogRecord::checksum_begin}, sum);
+        at += bytes;
+    }
+    const auto low = static_cast<std::uint32_t>(sum);
+    return low == 0 ? 1 : low; // a checksum of zero marks the end of the log
+}
+
+inline bool records_well_formed(Bytes records) noexcept {
+    while (!records.empty()) {
+        if (!LogRecord::well_formed(records)) return false;
+        records.remove_prefix(reinterpret_cast<const LogRecord*>(records.data())->bytes());
+    }
+    return true;
+}
+
+} // namespace detail
+
+// Completes a frame whose records, `length` bytes, are in memory already, from `at + Frame::header_bytes` on. `at` is
+// the 8-byte aligned address of `position`.
+[[gnu::always_inline]] inline void seal_frame(char* at, std::uint64_t identity, LogPosition position,
+                                              LogPosition synced, FrameKind kind, std::size_t length) noexcept {
+    const std::uint64_t synced_and_kind = synced.packed() | static_cast<std::uint8_t>(kind);
+    coding::store(at + 4, static_cast<std::uint32_t>(length));
+    coding::store(at + 8, synced_and_kind);
+    const std::uint32_t sum = detail::frame_checksum(detail::frame_seed(identity, position), synced_and_kind,
+                                                     {at + Frame::header_bytes, length});
+    __atomic_store_n(reinterpret_cast<std::uint32_t*>(at), sum, __ATOMIC_RELEASE);
+}
+
+namespace detail {
+
+// The rest of frame_at(), given the two words of the header. `rest` begins with that header.
+[[gnu::always_inline]] inline std::optional<Frame> frame_with_header(Bytes rest, std::uint64_t identity,
+                                                                     LogPosition position, std::uint64_t sum_and_length,
+                                                                     std::uint64_t synced_and_kind) noexcept {
+    const auto sum = static_cast<std::uint32_t>(sum_and_length);
+    const std::size_t length = sum_and_length >> 32;
+    const auto kind = static_cast<std::uint8_t>(synced_and_kind & 7);
+    if (sum == 0 || length % 8 != 0 || length > rest.size() - Frame::header_bytes || kind >= frame_kinds) return {};
+    const Bytes records = rest.substr(Frame::header_bytes, length);
+    const LogPosition synced = LogPosition::unpack(synced_and_kind);
+    if (synced > position || !detail::records_well_formed(records)) return std::nullopt;
+    if (detail::frame_checksum(detail::frame_seed(identity, position), synced_and_kind, records) != sum) return {};
+    return Frame{position, synced, static_cast<FrameKind>(kind), records};
+}
+
+} // namespace detail
+
+// Returns the frame at `position.offset` of `file`, or nothing if there is no valid one: at the end of the log, in a
+// gap or after damage. Safe for any bytes, and reads no more of them than the frame claims to have. `file` is 8-byte
+// aligned.
+inline std::optional<Frame> frame_at(Bytes file, std::uint64_t identity, LogPosition position) noexcept {
+    if (position.offset % 8 != 0 || file.size() < position.offset) return std::nullopt;
+    const Bytes rest = file.substr(position.offset);
+    if (rest.size() < Frame::header_bytes) return std::nullopt;
+    return detail::frame_with_header(rest, identity, position, coding::load<std::uint64_t>(rest.data()),
+                                     coding::load<std::uint64_t>(rest.data() + 8));
+}
+
+// The first 64 bytes of every log segment and manifest.
+//   "kvilt" kind(3) | u32 version | u32 number | u64 identity | u64 synced position | u32 previous end | u32 zero |
+//   u64 checksum | zeros to 64
+struct FileHeader {
+    std::uint32_t version = 1;
+    std::uint32_t number = 0;       // never used twice in one directory: a recycled file gets a new one
+    std::uint64_t identity = 0;     // identity of the store
+    LogPosition synced{};           // what was durable when the file was begun
+    std::uint32_t previous_end = 0; // where the file with the previous number ended; 0 if this file continues none
+
+    static constexpr std::size_t bytes = 64;
+
+    // `kind` has three characters: "log" or "man".
+    void write(char* to, Bytes kind) const noexcept {
+        std::memset(to, 0, bytes);
+        std::memcpy(to, "kvilt", 5);
+        std::memcpy(to + 5, kind.data(), 3);
+        coding::store(to + 8, version);
+        coding::store(to + 12, number);
+        coding::store(to + 16, identity);
+        coding::store(to + 24, synced.packed());
+        coding::store(to + 32, previous_end);
+        coding::store(to + checked_bytes, checksum64({to, checked_bytes}, 0));
+    }
+
+    // Returns nothing if the bytes are not such a header. The caller checks the version.
+    static std::optional<FileHeader> read(Bytes from, Bytes kind) noexcept {
+        if (from.size() < bytes || from.substr(0, 5) != "kvilt" || from.substr(5, 3) != kind) return std::nullopt;
+        const auto sum = coding::load<std::uint64_t>(from.data() + checked_bytes);
+        if (sum != checksum64(from.substr(0, checked_bytes), 0)) return std::nullopt;
+        for (const char rest : from.substr(checked_bytes + 8, bytes - checked_bytes - 8))
+            if (rest != 0) return std::nullopt;
+        return FileHeader{coding::load<std::uint32_t>(from.data() + 8), coding::load<std::uint32_t>(from.data() + 12),
+                          coding::load<std::uint64_t>(from.data() + 16),
+                          LogPosition::unpack(coding::load<std::uint64_t>(from.data() + 24)),
+                          coding::load<std::uint32_t>(from.data() + 32)};
+    }
+
+private:
+    static constexpr std::size_t checked_bytes = 40;
+};
+
+} // namespace kvilt

@@ -1,0 +1,210 @@
+// Allocates the nodes of an index: a few fixed sizes, cut from large pages. Retired nodes return when no reader sees
+// them.
+#pragma once
+
+#include <kvilt/detail/core/epoch.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/pages.hpp>
+
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <mutex>
+#include <new>
+#include <utility>
+
+namespace kvilt {
+
+// Only the writer of the index allocates and retires nodes; any thread may call bytes(). A node whose size is a
+// multiple of 128 is aligned to 128 bytes, any other to the largest power of two that divides its size. Memory returns
+// to the system when the pool and all that it retired are gone, or through compact().
+template <ThreadsTag Threads, std::size_t Classes>
+class NodePool {
+public:
+    // `class_bytes` are the sizes of nodes, multiples of 8.
+    NodePool(Epochs<Threads>& epochs, const std::array<std::size_t, Classes>& class_bytes)
+        : epochs_(epochs), birth_epoch_(epochs.now()), class_bytes_(class_bytes) {}
+    NodePool(const NodePool&) = delete;
+    NodePool& operator=(const NodePool&) = delete;
+
+    // Returns the memory of a node; its content is unspecified. Throws std::bad_alloc.
+    void* allocate(std::size_t size_class) {
+        Free*& first = state_.free[size_class];
+        if (first == nullptr) reclaim_returned();
+        if (first == nullptr) carve(size_class);
+        Free* const node = first;
+        first = node->next;
+        state_.bytes_in_use += class_bytes_[size_class];
+        return node;
+    }
+
+    // For a node that no reader can have seen.
+    void deallocate(void* node, std::size_t size_class) noexcept {
+        state_.bytes_in_use -= class_bytes_[size_class];
+        set_free(node, size_class);
+    }
+
+    // For a node that new readers can no longer reach. The pool hands retired nodes to the epochs in batches, because
+    // each call takes a lock. If memory is short the node stays unused until the pool is destroyed.
+    void retire(void* node, std::size_t size_class) noexcept {
+        if constexpr (!Threads::many) {
+            if (epochs_.idle()) {
+                epochs_.advance_epoch();
+                return deallocate(node, size_class);
+            }
+        }
+        state_.bytes_in_use -= class_bytes_[size_class];
+        KVILT_TRY_BLOCK {
+            Memory& memory = *state_.memory;
+            if (memory.batch == nullptr) memory.batch = std::make_unique<Batch>();
+            Batch& batch = *memory.batch;
+            batch.items[batch.count++] = {node, size_class};
+            batch.bytes += class_bytes_[size_class];
+            if (batch.count == batch.items.size() || batch.bytes >= batch_bytes_max) retire_batch();
+        }
+        KVILT_CATCH(const std::bad_alloc&) {}
+    }
+
+    // The memory that the pool has taken from the system, used or free.
+    std::size_t bytes() const noexcept { return bytes_.load(std::memory_order_relaxed); }
+
+    // Whether the pool is large and less than half of it is used: then the index should call compact(). For the writer.
+    bool mostly_free() const noexcept { return bytes() >= sparse_bytes_min && state_.bytes_in_use < bytes() / 2; }
+
+    // Moves the index to new memory. `move` allocates copies of all nodes and publishes them in its last step; then the
+    // pool retires all old memory at once. If `move` throws std::bad_alloc nothing changes.
+    template <class Move>
+    void compact(Move move) noexcept {
+        KVILT_TRY_BLOCK {
+            State former;
+            auto holder = std::make_unique<Batch>();
+            const std::size_t former_bytes = bytes_.exchange(0);
+            std::swap(state_, former);
+            KVILT_TRY_BLOCK { move(); }
+            KVILT_CATCH(const std::bad_alloc&) {
+                std::swap(state_, former);
+                bytes_.store(former_bytes);
+                return;
+            }
+            if constexpr (!Threads::many) {
+                if (epochs_.idle()) return epochs_.advance_epoch();
+            }
+            holder->memory = std::move(former.memory);
+            epochs_.retire(birth_epoch_, nullptr, holder.release(), return_batch);
+        }
+        KVILT_CATCH(const std::bad_alloc&) {}
+    }
+
+private:
+    static constexpr std::size_t chunk_bytes_min = 4_KiB;
+    static constexpr std::size_t chunk_bytes_max = 2_MiB; // one huge page
+    static constexpr std::size_t carve_bytes = 128;       // processors fetch cache lines in pairs
+    static constexpr std::size_t batch_bytes_max = 64_KiB;
+    static constexpr std::size_t sparse_bytes_min = 64_KiB;
+
+    struct Free {
+        Free* next;
+    };
+    struct Item {
+        void* node;
+        std::size_t size_class;
+    };
+    struct Memory;
+    struct Batch {
+        std::shared_ptr<Memory>
+            memory{}; // keeps the memory while the batch waits in the epochs, which may outlive the pool
+        std::unique_ptr<Batch> next{};
+        std::size_t count = 0;
+        std::size_t bytes = 0;
+        std::array<Item, 64> items;
+    };
+    struct Chunk {
+        ZeroedPages pages;
+        Chunk* next;
+    };
+    struct Memory {
+        Chunk* chunks = nullptr;
+        std::unique_ptr<Batch> batch; // retired, and not yet handed to the epochs
+        typename Threads::Mutex mutex;
+        std::unique_ptr<Batch> returned; // guarded by the mutex
+        typename Threads::template Atomic<bool> any_returned{false};
+
+        Memory() = default;
+        Memory(const Memory&) = delete;
+        Memory& operator=(const Memory&) = delete;
+        ~Memory() { // with loops, since recursion could overflow the stack
+            while (returned != nullptr) returned = std::move(returned->next);
+            while (chunks != nullptr) delete std::exchange(chunks, chunks->next);
+        }
+    };
+    struct State {
+        std::shared_ptr<Memory> memory = std::make_shared<Memory>();
+        std::array<Free*, Classes> free{};
+        char* at = nullptr;
+        char* end = nullptr;
+        std::size_t bytes_in_use = 0;
+    };
+
+    void retire_batch() {
+        std::unique_ptr<Batch> batch = std::move(state_.memory->batch);
+        batch->memory = state_.memory;
+        epochs_.retire(birth_epoch_, nullptr, batch.get(), return_batch);
+        static_cast<void>(batch.release());
+    }
+
+    static void return_batch(void*, void* object) {
+        std::unique_ptr<Batch> batch(static_cast<Batch*>(object));
+        const std::shared_ptr<Memory> memory = std::move(batch->memory);
+        const std::lock_guard lock(memory->mutex);
+        batch->next = std::move(memory->returned);
+        memory->returned = std::move(batch);
+        memory->any_returned.store(true, std::memory_order_release);
+    }
+
+    void set_free(void* node, std::size_t size_class) noexcept {
+        state_.free[size_class] = ::new (node) Free{state_.free[size_class]};
+    }
+
+    // Moves the nodes that the epochs have returned to the free lists.
+    void reclaim_returned() {
+        Memory& memory = *state_.memory;
+        if (!memory.any_returned.load(std::memory_order_acquire)) return;
+        std::unique_ptr<Batch> batch;
+        {
+            const std::lock_guard lock(memory.mutex);
+            batch = std::move(memory.returned);
+            memory.any_returned.store(false, std::memory_order_release);
+        }
+        while (batch != nullptr) {
+            for (std::size_t i = 0; i < batch->count; ++i) set_free(batch->items[i].node, batch->items[i].size_class);
+            batch = std::move(batch->next);
+        }
+    }
+
+    // Adds fresh nodes of this size to its free list: one, or several if they are small.
+    void carve(std::size_t size_class) {
+        const std::size_t node_bytes = class_bytes_[size_class];
+        const std::size_t wanted = round_up(node_bytes, carve_bytes);
+        if (static_cast<std::size_t>(state_.end - state_.at) < wanted) add_chunk(wanted);
+        for (std::size_t left = wanted / node_bytes; left-- > 0;) set_free(state_.at + left * node_bytes, size_class);
+        state_.at += wanted;
+    }
+
+    // Chunks grow with the pool: so a small index takes little memory, and a large one gets huge pages.
+    void add_chunk(std::size_t wanted) {
+        const std::size_t half = round_up(bytes() / 2, chunk_bytes_min);
+        Chunk*& last = state_.memory->chunks;
+        last = new Chunk{ZeroedPages(std::max(std::clamp(half, chunk_bytes_min, chunk_bytes_max), wanted)), last};
+        state_.at = last->pages.data();
+        state_.end = state_.at + last->pages.bytes();
+        bytes_.store(bytes() + last->pages.bytes(), std::memory_order_relaxed);
+    }
+
+    Epochs<Threads>& epochs_;
+    const ReclaimEpoch birth_epoch_; // when the pool was created: a scan that began earlier cannot see its nodes
+    std::array<std::size_t, Classes> class_bytes_;
+    State state_;
+    typename Threads::template Atomic<std::size_t> bytes_{0};
+};
+
+} // namespace kvilt

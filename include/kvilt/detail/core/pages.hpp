@@ -1,0 +1,71 @@
+// Zeroed memory for arenas, tables of slots and log segments in memory. Large blocks come straight from the kernel.
+#pragma once
+
+#include <kvilt/core/bytes.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+
+#include <cstdint>
+#include <cstdlib>
+#include <new>
+#include <sys/mman.h>
+#include <utility>
+
+namespace kvilt {
+
+// Owns zeroed memory: a multiple of 4096 bytes, aligned to 128. Less than 128 KiB comes from the allocator, which has
+// pages ready: mapping costs page faults, and unmapping interrupts every processor that the process has run on. From 2
+// MiB on it asks for huge pages, on which pointer structures run 1.3 to 1.6 times faster. Throws std::bad_alloc.
+class ZeroedPages {
+public:
+    ZeroedPages() = default;
+    explicit ZeroedPages(std::size_t bytes) : bytes_(round_up(bytes, 4096)) {
+        if (bytes_ == 0) return; // the kernel refuses to map zero bytes
+        if (bytes_ < mapped_bytes_min)
+            allocate();
+        else
+            map();
+    }
+    ZeroedPages(ZeroedPages&& other) noexcept
+        : block_(std::exchange(other.block_, nullptr)), data_(std::exchange(other.data_, nullptr)),
+          bytes_(std::exchange(other.bytes_, 0)) {}
+    ZeroedPages& operator=(ZeroedPages&& other) noexcept {
+        std::swap(block_, other.block_);
+        std::swap(data_, other.data_);
+        std::swap(bytes_, other.bytes_);
+        return *this;
+    }
+    ~ZeroedPages() {
+        if (block_ != nullptr)
+            std::free(block_);
+        else if (data_ != nullptr)
+            ::munmap(data_, bytes_);
+    }
+
+    char* data() const noexcept { return data_; }
+    std::size_t bytes() const noexcept { return bytes_; }
+
+private:
+    static constexpr std::size_t mapped_bytes_min = 128_KiB; // allocators, too, ask the kernel from this size on
+    static constexpr std::size_t alignment = 128;
+
+    void allocate() {
+        block_ = std::calloc(1, bytes_ + alignment); // does not touch pages that are fresh from the kernel
+        if (block_ == nullptr) detail::throw_bad_alloc();
+        data_ = static_cast<char*>(block_) + (alignment - reinterpret_cast<std::uintptr_t>(block_) % alignment);
+    }
+
+    void map() {
+        void* at = ::mmap(nullptr, bytes_, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+        if (at == MAP_FAILED) detail::throw_bad_alloc();
+        data_ = static_cast<char*>(at);
+#ifdef MADV_HUGEPAGE
+        if (bytes_ >= (std::size_t{2} << 20)) ::madvise(at, bytes_, MADV_HUGEPAGE);
+#endif
+    }
+
+    void* block_ = nullptr; // what the allocator returned; null if the memory is mapped
+    char* data_ = nullptr;
+    std::size_t bytes_ = 0;
+};
+
+} // namespace kvilt

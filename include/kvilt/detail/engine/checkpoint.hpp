@@ -1,0 +1,131 @@
+// Checkpoints: copies of a running store, which open as stores.
+#pragma once
+
+#include <kvilt/detail/engine/read/scan.hpp>
+#include <kvilt/detail/engine/state.hpp>
+
+#include <string>
+#include <vector>
+
+namespace kvilt::engine {
+
+// Creates `directory`, or checks that it is empty. It does not open as a store until its manifest is complete, which is
+// written last.
+inline Result<void> prepare_checkpoint(const Environment& environment, const std::string& directory) {
+    FileSystem& files = *environment.files;
+    KVILT_TRY_ASSIGN(there, files.exists(directory));
+    if (!there) {
+        KVILT_TRY(files.create_directory(directory));
+    } else {
+        KVILT_TRY_ASSIGN(names, files.list(directory));
+        if (!names.empty())
+            return failure(Errc::exists, "checkpoint", directory + " is not empty; choose a new directory");
+    }
+    return Manifest::mark_unfinished(environment, directory);
+}
+
+// Makes hard links to the tables and writes a new manifest. The caller holds the maintainer lock and has flushed.
+template <class P>
+Result<void> checkpoint_tables(State<P>& state, const std::string& directory) {
+    const typename Epochs<typename P::Threads>::Pin pin(state.epochs);
+    const View<P>& view = state.current_view();
+    if (state.options.read_only && (view.active->index.count() != 0 || view.active->has_range_tombstones))
+        return failure(
+            Errc::read_only, "checkpoint",
+            "the log of " + state.disk.directory +
+                " contains records that a read-only store cannot flush to tables; open it without .read_only");
+    KVILT_TRY(prepare_checkpoint(state.disk.environment, directory));
+    KVILT_TRY(state.tables->link(*view.tables, directory));
+    const ManifestState& own = state.disk.manifest->state();
+    auto made = Manifest::create(state.disk.environment, directory,
+                                 {.identity = own.identity, // the checksums in the tables depend on it
+                                  .formats = own.formats,
+                                  .sequence = own.sequence,
+                                  .tables = state.tables->files(*view.tables),
+                                  .range_tombstones = own.range_tombstones});
+    if (!made) return std::unexpected(std::move(made).error());
+    return {};
+}
+
+// Without tables: writes the records that are live now to a new log.
+template <class P>
+class LogCheckpoint {
+public:
+    LogCheckpoint(State<P>& state, std::string directory) : state_(state), directory_(std::move(directory)) {}
+
+    Result<void> run() {
+        const Environment& environment = state_.disk.environment;
+        KVILT_TRY(verify_source()); // so that the copy follows no damaged length
+        KVILT_TRY(prepare_checkpoint(environment, directory_));
+        ManifestState manifest = empty_copy();
+        KVILT_TRY_ASSIGN(
+            log, P::Log::open({.environment = environment, .directory = directory_, .identity = manifest.identity},
+                              state_.options.log));
+        log_ = std::move(log);
+        KVILT_TRY_ASSIGN(scanned, log_->scan(manifest.log));
+        KVILT_TRY_ASSIGN(settled, log_->finish_recovery(scanned));
+        KVILT_TRY(copy());
+        KVILT_TRY(verify_source()); // the cleaner frees no damaged segment, so damage that was copied is still there
+        manifest.formats = empty_copy().formats; // the first deadline may have come meanwhile, and adds a format
+        KVILT_TRY(log_->seal());
+        manifest.log.unlisted_from = log_->next_number();
+        for (const SegmentNumber number : log_->segments())
+            manifest.log.sealed.push_back({number, static_cast<std::uint32_t>(log_->used_bytes(number))});
+        KVILT_TRY(Manifest::create(environment, directory_, std::move(manifest)));
+        return {};
+    }
+
+private:
+    Result<void> verify_source() {
+        const typename State<P>::SegmentPin pin(state_);
+        for (const SegmentNumber number : state_.log->segments()) KVILT_TRY(state_.log->verify_frames({number, 0}));
+        return {};
+    }
+
+    // The maintainer lock guards the manifest: the maintainer edits it when it frees segments.
+    ManifestState empty_copy() const {
+        const std::lock_guard lock(state_.maintainer);
+        const ManifestState& own = state_.disk.manifest->state();
+        return {.identity = own.identity, .formats = own.formats};
+    }
+
+    // Only the holder of the writer lock may walk an unordered index, so writers wait until the copy is complete.
+    Result<void> copy() {
+        if constexpr (P::ordered) {
+            Scan<P> scan(state_, all(), std::nullopt);
+            while (scan.next()) KVILT_TRY(add({.key = scan.key(), .sequence = ++sequence_, .cell = scan.cell()}));
+            return scan.status();
+        } else {
+            Result<void> result;
+            const std::lock_guard lock(state_.writer);
+            state_.active->index.for_each([&](const LogRecord* head) {
+                if (!result || head->kind() != Kind::put) return;
+                Record record = head->record();
+                record.sequence = ++sequence_;
+                result = add(record);
+            });
+            return result;
+        }
+    }
+
+    Result<void> add(const Record& record) {
+        const std::size_t body_bytes = LogRecord::bytes_for(record);
+        if (log_->room() < body_bytes) KVILT_TRY(log_->rotate(body_bytes));
+        LogRecord::write(log_->begin(body_bytes), record);
+        auto end = log_->commit(FrameKind::records, body_bytes);
+        if (!end) return std::unexpected(std::move(end).error());
+        return {};
+    }
+
+    State<P>& state_;
+    std::string directory_;
+    std::unique_ptr<typename P::Log> log_{};
+    Sequence sequence_ = 0;
+};
+
+template <class P>
+Result<void> checkpoint_log(State<P>& state, const std::string& directory) {
+    return LogCheckpoint<P>(state, directory).run();
+}
+
+} // namespace kvilt::engine

@@ -1,0 +1,173 @@
+// Makes a run part of the store that was written beside it: the last step of a bulk load.
+// docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
+#pragma once
+
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/engine/read/commits_since.hpp>
+
+#include <algorithm>
+#include <cerrno>
+#include <memory>
+#include <mutex>
+#include <new>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+
+namespace kvilt::engine {
+
+// Errc::exists: a key begins with one of these prefixes, which are those of tables with indexes.
+template <class P>
+Result<void> check_absent(const Engine<P>& engine, std::span<const std::string> prefixes) {
+    if constexpr (P::ordered)
+        for (const std::string& one : prefixes) {
+            auto rows = engine.scan(prefix(one), std::nullopt);
+            if (rows.next())
+                return failure(Errc::exists, "bulk load",
+                               "a table with indexes has rows already: put the others, or load into a new table");
+            KVILT_TRY(rows.status());
+        }
+    return {};
+}
+
+// For one run: see detail/table/bulk_run.hpp. All of its records appear at one moment, and are newer than all that was
+// written before. Reads look into memtables first, so what these contain must be in tables by then. Nearly all of it is
+// flushed while writers go on. They wait only for the small rest, and for the edit of the manifest.
+template <class P, class Run>
+    requires P::tables
+class RunInstaller {
+public:
+    // No key may begin with one of the `absent` prefixes when the run appears.
+    RunInstaller(Engine<P>& engine, Run& run, std::span<const std::string> absent)
+        : state_(engine.state()), engine_(engine), run_(run), absent_(absent) {}
+
+    // Returns false if it has to be tried again, because writers have used the sequences of the run, or written a key
+    // that must be absent. After an error the store is as before. Errc::exists: there is such a key.
+    Result<bool> install() {
+        KVILT_TRY(state_.health.check_writable());
+        {
+            const std::lock_guard maintaining(state_.maintainer);
+            KVILT_TRY(flush_most());
+            CommitCursor seen = CommitCursor::at(state_.log->end());
+            seen.seen = state_.published.load();
+            KVILT_TRY(check_absent(engine_, absent_));
+            std::unique_lock writing(state_.writer);
+            while (state_.current_view().frozen != 0) {
+                writing.unlock();
+                KVILT_TRY(engine_.maintenance().maintainer().flush_all());
+                writing.lock();
+            }
+            if (state_.published.load() >= run_.sequence_lowest()) return false;
+            if (!absent_.empty() && !still_absent(seen)) return false;
+            KVILT_TRY(install_alone());
+            writing.unlock();
+            retire();
+        }
+        compact();
+        return true;
+    }
+
+private:
+    using Tables = typename TablesOf<P>::type;
+
+    // Whether no commit since has written such a key.
+    bool still_absent(CommitCursor& seen) const {
+        const auto affects = [this](const LogRecord& record) {
+            return std::any_of(absent_.begin(), absent_.end(),
+                               [&](const std::string& prefix) { return record.key().starts_with(prefix); });
+        };
+        return commits_since(state_, seen, ~std::size_t{0}, affects) == Changes::none;
+    }
+
+    Result<void> flush_most() {
+        auto& maintainer = engine_.maintenance().maintainer();
+        KVILT_TRY(maintainer.flush_all()); // first: only a few memtables may be frozen at a time
+        {
+            const std::lock_guard writing(state_.writer);
+            KVILT_TRY(engine_.writer().freeze());
+        }
+        return maintainer.flush_all();
+    }
+
+    // With the writer lock held and no frozen memtable. One edit of the manifest adds the run, and the rest of what is
+    // in memory. One view has both, and a new memtable. If the old one got later writes, a scan that began before could
+    // see these without the run.
+    Result<void> install_alone() {
+        [[maybe_unused]] TaskTimer<P> timer(state_, Task::load); // the time for which writers wait
+        memtable_ = state_.active;
+        KVILT_TRY(state_.log->end_segment());
+        TableEdit edit;
+        if (memtable_->index.count() != 0) {
+            FlushSource<P> source(state_, *memtable_);
+            auto flushed = state_.tables->flush(source, state_.snapshots.list());
+            if (!flushed) return state_.health.note_if_damage(std::move(flushed).error());
+            edit = std::move(*flushed);
+        }
+        run_.release_to(edit);
+        const std::uint64_t bytes = edit.bytes_written();
+        auto prepared = state_.tables->prepare(edit);
+        auto next = std::make_unique<View<P>>(state_.current_view());
+        state_.prepare_to_free(memtable_->segments, 3);
+        std::unique_ptr<MemTableInstance<P>> fresh(state_.new_memtable());
+        ManifestEdit change{.sequence = run_.sequence_highest(), .tables = std::move(edit)};
+        change.range_tombstones = ErasedRanges<P>(state_).committed_until(memtable_->highest);
+        if constexpr (P::durable) change.freed = memtable_->segments;
+        Result<void> recorded;
+        KVILT_TRY_BLOCK { recorded = state_.disk.manifest->append(std::move(change)); }
+        KVILT_CATCH(const std::bad_alloc&) { // the edit may be on disk, and later writes would get lower sequences
+            recorded = failure(Errc::full, "bulk load", {}, ENOMEM);
+        }
+        if (!recorded) {
+            if (state_.disk.manifest->broken()) return state_.health.enter_read_only(std::move(recorded).error());
+            state_.tables->discard(prepared);
+            return recorded;
+        }
+        state_.empty_ranges.note_load();
+        tables_ = state_.tables->current();
+        tables_birth_epoch_ = next->tables_birth_epoch;
+        next->tables = state_.tables->install(std::move(prepared));
+        next->tables_birth_epoch = state_.epochs.now();
+        next->active = next->oldest = state_.active = fresh.release();
+        state_.publish_view(std::move(next));
+        // Afterwards: whoever reads at this sequence finds the run, and others skip it.
+        state_.published.store(run_.sequence_highest(), std::memory_order_seq_cst);
+        timer.finish([&] { return bytes; });
+        return {};
+    }
+
+    // Merges runs if there are too many. Many small loads in a row can add them faster than the worker merges them; and
+    // without a worker, only calls like this one do maintenance. A failure is tried again later.
+    void compact() {
+        constexpr std::size_t runs_max = 16;
+        auto& maintainer = engine_.maintenance().maintainer();
+        KVILT_TRY_BLOCK {
+            for (Result<bool> more = true; more && *more;) {
+                const std::lock_guard maintaining(state_.maintainer); // between two slices, writers may flush
+                if (MaintenanceScheduler<P>::has_worker && maintainer.current().runs() <= runs_max) break;
+                more = maintainer.compact_slice(Maintainer<P>::slice_bytes);
+            }
+        }
+        KVILT_CATCH(const std::bad_alloc&) {} // as after any other failure
+        engine_.maintenance().wake();
+    }
+
+    // Frees what the new view no longer has.
+    void retire() {
+        state_.epochs.retire_delete(tables_birth_epoch_, const_cast<typename Tables::Version*>(tables_));
+        for (const SegmentNumber number : memtable_->segments) state_.retire_segment(number, memtable_->birth_epoch);
+        state_.epochs.retire_delete(memtable_->birth_epoch, memtable_);
+        state_.epochs.collect();
+    }
+
+    State<P>& state_;
+    Engine<P>& engine_;
+    Run& run_;
+    std::span<const std::string> absent_;
+    MemTableInstance<P>* memtable_ = nullptr; // the last one before the run
+    const typename Tables::Version* tables_ = nullptr;
+    ReclaimEpoch tables_birth_epoch_ = 0;
+};
+
+} // namespace kvilt::engine

@@ -1,0 +1,319 @@
+// Flushes frozen memtables to tables, and compacts the tables.
+#pragma once
+
+#include <kvilt/detail/engine/compaction/erased_ranges.hpp>
+#include <kvilt/detail/engine/compaction/flush_source.hpp>
+#include <kvilt/detail/engine/write/writer.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <mutex>
+#include <utility>
+#include <vector>
+
+namespace kvilt::engine {
+
+inline std::size_t most_runs_in_a_level(const std::vector<TableFile>& files) {
+    std::vector<const TableFile*> runs; // one file of each
+    std::size_t most = 0;
+    for (const TableFile& file : files) {
+        std::size_t others = 0;
+        bool known = false;
+        for (const TableFile* run : runs) {
+            others += run->level == file.level;
+            known = known || (run->level == file.level && run->run == file.run);
+        }
+        if (known) continue;
+        runs.push_back(&file);
+        most = std::max(most, others + 1);
+    }
+    return most;
+}
+
+// The caller holds the maintainer lock but not the writer lock. A failed call changes nothing and may be repeated. Only
+// a failed manifest edit and damaged input make the store read-only.
+template <class P>
+    requires P::tables
+class Maintainer {
+public:
+    static constexpr std::size_t slice_bytes = 1 << 20;
+
+    explicit Maintainer(State<P>& state) : state_(state) {}
+
+    bool flush_due() const { return frozen_count() != 0; }
+
+    // Writes the oldest frozen memtable, if there is one, to a run.
+    Result<void> flush_oldest() {
+        bool done = !flush_due();
+        while (!done) {
+            KVILT_TRY_ASSIGN(whole, flush_slice(slice_bytes));
+            done = whole;
+        }
+        return {};
+    }
+
+    // Writes about `bytes` more of the oldest frozen memtable, which must exist. Returns true when it is complete.
+    Result<bool> flush_slice(std::size_t bytes) {
+        [[maybe_unused]] TaskTimer<P> timer(state_, Task::flush);
+        if (!flush_) {
+            flushing_ = oldest_frozen();
+            // Has parts of batches over shards: tables are durable, so the other parts must be durable first.
+            if (flushing_->has_parts && state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
+            flush_ = state_.tables->plan_flush(FlushSource<P>(state_, *flushing_), state_.snapshots.list(),
+                                               erased_ranges_.hiding_until(flushing_->highest));
+        }
+        auto flush = std::move(flush_); // if it fails or throws, it is destroyed and removes its files
+        auto done = flush->step(bytes);
+        if constexpr (requires { state_.log->drop_history(); })
+            if (!done && done.error() == Errc::full && state_.log->drop_history()) return false; // there is room now
+        if (!done) return state_.health.note_if_damage(std::move(done).error());
+        if (!*done) {
+            flush_ = std::move(flush);
+            return false;
+        }
+        KVILT_TRY(commit_edit({.sequence = flushing_->highest,
+                               .tables = flush->edit(),
+                               .freed = freed_by(*flushing_),
+                               .range_tombstones = erased_ranges_.committed_until(flushing_->highest)},
+                              flushing_));
+        timer.finish([&] { return flush->edit().bytes_written(); });
+        flushing_ = nullptr;
+        erased_ranges_.examine_again();
+        restart_read_count();
+        state_.counters.flushes.fetch_add(1, std::memory_order_relaxed);
+        return true;
+    }
+
+    // Flushes what is frozen at the time of the call. With fast writers there is always more.
+    Result<void> flush_all() {
+        for (std::size_t left = frozen_count(); left > 0; --left) KVILT_TRY(flush_oldest());
+        return {};
+    }
+
+    // Does about `bytes` more of the present compaction, or plans one. Returns false if the tables need none. Between
+    // two slices the caller flushes what was frozen meanwhile.
+    Result<bool> compact_slice(std::size_t bytes, bool everything = false) {
+        if (!job_) {
+            KVILT_TRY(drop_erased_files());
+            job_ = state_.tables->plan(current(), state_.snapshots.list(), everything, erased_ranges_.hiding());
+        }
+        if (!job_) return false;
+        [[maybe_unused]] TaskTimer<P> timer(state_, Task::compaction);
+        auto job = std::move(job_); // as in flush_slice
+        auto done = job->step(bytes);
+        if (!done) return compaction_failed(std::move(done).error());
+        if (!*done) {
+            job_ = std::move(job);
+            return true;
+        }
+        KVILT_TRY(commit_edit({.tables = job->edit()}, nullptr));
+        timer.finish([&] { return job->edit().bytes_written(); });
+        restart_read_count();
+        state_.counters.compactions.fetch_add(1, std::memory_order_relaxed);
+        KVILT_TRY(drop_erased_files());
+        return true;
+    }
+
+    // Merges all present tables into one run without hidden records and without tombstones that hide nothing. Flushes
+    // what is frozen meanwhile.
+    Result<void> compact_all() {
+        while (job_) KVILT_TRY(compact_and_flush(false));
+        do KVILT_TRY(compact_and_flush(true));
+        while (job_);
+        return {};
+    }
+
+    // Compacts while the store is being opened, because a short-lived process abandons every job that it begins. Small
+    // tables are brought into shape completely. Large ones wait until a level is far over its limit, so that a
+    // long-lived process rarely waits here. A job that is unfinished afterwards continues as usual.
+    Result<void> compact_overdue() {
+        constexpr std::size_t small_bytes = 32 << 20;
+        if (table_bytes() > small_bytes && !compaction_overdue()) return {};
+        std::size_t slices = 256; // for jobs that only free space; enough for a few files
+        for (bool more = true; more && slices > 0;) {
+            slices = compaction_overdue() ? slices + 2 : slices - 1;
+            KVILT_TRY_ASSIGN(worked, compact_slice(slice_bytes));
+            more = worked;
+        }
+        return {};
+    }
+
+    // Merges the small files that the flushes of short-lived processes have left, while the store is being opened.
+    Result<void> merge_small_files() {
+        constexpr std::size_t slices_max = 32; // then it only finishes its job, and the next opening continues
+        if (job_) return {};
+        for (std::size_t slice = 0; job_ || slice < slices_max; ++slice) {
+            if (!job_)
+                job_ = state_.tables->plan_small_files(current(), state_.snapshots.list(), erased_ranges_.hiding());
+            if (!job_) break;
+            KVILT_TRY(compact_slice(slice_bytes));
+        }
+        return {};
+    }
+
+    // When nothing else is due: begins to merge runs if enough reads had to search more than one. Not while there is
+    // more than one write to eight reads: writers need the processor, and will change the runs themselves. Returns
+    // whether it began.
+    bool compact_for_reads()
+        requires counts_reads<P>
+    {
+        const std::uint64_t reads = state_.epochs.reads();
+        const Sequence written = state_.published.load(std::memory_order_relaxed);
+        const bool calm = (written - written_before_) * 8 <= reads - reads_before_;
+        reads_before_ = reads;
+        written_before_ = written;
+        if (job_ || !calm) return false;
+        job_ = state_.tables->plan_for_reads(current(), state_.snapshots.list(), reads - reads_at_last_change_,
+                                             erased_ranges_.hiding());
+        if (!job_) return false;
+        restart_read_count(); // also if it fails: the next attempt has to be paid for as well
+        return true;
+    }
+
+    // Verifies about `bytes` of new blocks, so that the first read need not. Returns whether there is more.
+    Result<bool> check_ahead(std::size_t bytes) { return state_.tables->check_ahead(bytes); }
+
+    // If nothing was written since the last flush, shrinks the spare segments of the log to an eighth of the size of
+    // the tables.
+    void release_spare_segments() {
+        state_.epochs.collect();
+        release_spare_segments(std::unique_lock(state_.writer));
+    }
+
+    // The same for the worker, which calls it often. If a writer has the lock it does nothing: a store that is written
+    // keeps its spare segments.
+    void try_release_spare_segments() {
+        state_.epochs.collect();
+        if (std::unique_lock lock(state_.writer, std::try_to_lock); lock) release_spare_segments(std::move(lock));
+    }
+
+    // Drops unfinished jobs and the files that they have written.
+    void abandon() noexcept {
+        flush_.reset();
+        job_.reset();
+    }
+
+    const auto& current() const { return *state_.tables->current(); }
+
+    // Whether to freeze the active memtable, because its range tombstones would free more space than a flush takes.
+    bool flush_frees_space() { return erased_ranges_.flush_frees_space(); }
+
+private:
+    static constexpr std::size_t spare_bytes_least = 1 << 20;
+
+    using Tables = typename TablesOf<P>::type;
+
+    bool compaction_overdue() const {
+        return most_runs_in_a_level(state_.disk.manifest->state().tables) > 12; // where LevelDB stops writes
+    }
+
+    // An unreadable sector stops compaction just as a bad checksum does, but its error may also be transient. So it
+    // counts as damage only once the runs have piled up. A full device stops writes by itself.
+    [[gnu::cold]] std::unexpected<Error> compaction_failed(Error error) {
+        constexpr std::uint64_t debt_memtables_max = 16;
+        const std::uint64_t debt = state_.tables->debt_bytes(current()) / state_.options.memtable.bytes_max;
+        if (error != Errc::full && debt >= debt_memtables_max) state_.health.note_damage(error);
+        return state_.health.note_if_damage(std::move(error));
+    }
+
+    // The runs have changed: reads of the former ones no longer count.
+    void restart_read_count() noexcept {
+        if constexpr (counts_reads<P>) reads_at_last_change_ = state_.epochs.reads();
+    }
+
+    void release_spare_segments(std::unique_lock<typename P::Threads::Mutex> lock) {
+        if (state_.log->active() != 0) return;
+        state_.free_ready();
+        state_.log->limit_spare_bytes(std::max<std::size_t>(spare_bytes_least, table_bytes() / 8));
+        lock.unlock();
+        if constexpr (P::durable) state_.log->remove_freed();
+    }
+
+    // Removes the files of which range tombstones hide every record, and the tombstones that hide nothing any more.
+    Result<void> drop_erased_files() {
+        const RangeTombstonesPtr hiding = erased_ranges_.hiding();
+        if (hiding == nullptr) return {};
+        auto found = state_.tables->find_erased(current(), *hiding);
+        if (found.files.empty() && found.hiding_nothing.empty()) return {};
+        return commit_edit({.tables = {.added = {}, .removed = std::move(found.files)},
+                            .hiding_nothing = std::move(found.hiding_nothing)},
+                           nullptr);
+    }
+
+    Result<void> compact_and_flush(bool everything) {
+        KVILT_TRY(compact_slice(slice_bytes, everything));
+        return flush_all();
+    }
+
+    std::size_t table_bytes() const {
+        const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
+        return static_cast<std::size_t>(state_.tables->stats(*state_.current_view().tables).bytes);
+    }
+
+    std::size_t frozen_count() const {
+        const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
+        return state_.current_view().frozen;
+    }
+
+    MemTableInstance<P>* oldest_frozen() const {
+        const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
+        const View<P>& view = state_.current_view();
+        return view.frozen == 0 ? nullptr : view.oldest;
+    }
+
+    static std::vector<SegmentNumber> freed_by(const MemTableInstance<P>& memtable) {
+        if constexpr (P::durable)
+            return memtable.segments;
+        else
+            return {};
+    }
+
+    // Stores the edit in the manifest, then applies it in memory. Allocates before the first step what the second one
+    // needs. `flushed` is the memtable that was written to tables, or null.
+    Result<void> commit_edit(ManifestEdit edit, MemTableInstance<P>* flushed) {
+        auto prepared = state_.tables->prepare(edit.tables);
+        auto next = std::make_unique<View<P>>();
+        state_.prepare_to_free(flushed == nullptr ? std::vector<SegmentNumber>() : flushed->segments, 3);
+        const std::vector<Sequence> hiding_nothing = edit.hiding_nothing;
+        auto recorded = state_.disk.manifest->append(std::move(edit));
+        if (!recorded) return state_.health.enter_read_only(std::move(recorded).error());
+        install(std::move(prepared), std::move(next), flushed, hiding_nothing);
+        state_.epochs.collect();
+        return {};
+    }
+
+    // Publishes a view with the edited tables and without the flushed memtable.
+    void install(typename Tables::Prepared prepared, std::unique_ptr<View<P>> next, MemTableInstance<P>* flushed,
+                 const std::vector<Sequence>& hiding_nothing) {
+        const auto* former = state_.tables->current();
+        ReclaimEpoch former_birth_epoch = 0;
+        {
+            const std::lock_guard lock(state_.writer);
+            *next = state_.current_view();
+            former_birth_epoch = next->tables_birth_epoch;
+            next->tables = state_.tables->install(std::move(prepared));
+            next->tables_birth_epoch = state_.epochs.now();
+            if (!hiding_nothing.empty()) ErasedRanges<P>::remove(next->range_tombstones, hiding_nothing);
+            if (flushed != nullptr) {
+                for (next->oldest = next->active; next->oldest->older != flushed;) next->oldest = next->oldest->older;
+                --next->frozen;
+            }
+            state_.publish_view(std::move(next));
+        }
+        state_.epochs.retire_delete(former_birth_epoch, const_cast<typename Tables::Version*>(former));
+        if (flushed == nullptr) return;
+        for (const SegmentNumber number : flushed->segments) state_.retire_segment(number, flushed->birth_epoch);
+        state_.epochs.retire_delete(flushed->birth_epoch, flushed);
+    }
+
+    State<P>& state_;
+    ErasedRanges<P> erased_ranges_{state_};
+    std::unique_ptr<typename Tables::template Flush<FlushSource<P>>> flush_{};
+    MemTableInstance<P>* flushing_ = nullptr; // the memtable that flush_ writes
+    std::unique_ptr<typename Tables::Job> job_{};
+    std::uint64_t reads_at_last_change_ = 0;
+    std::uint64_t reads_before_ = 0; // for compact_for_reads(), as the next one
+    Sequence written_before_ = 0;
+};
+
+} // namespace kvilt::engine

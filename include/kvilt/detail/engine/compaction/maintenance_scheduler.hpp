@@ -1,0 +1,404 @@
+// Decides when maintenance runs: in bounded slices inside the writers' calls (threads::One), or in a worker thread
+// (threads::Many).
+#pragma once
+
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/engine/compaction/maintainer.hpp>
+#include <kvilt/detail/engine/gc/cleaner.hpp>
+#include <kvilt/detail/engine/read/scan.hpp>
+#include <kvilt/detail/engine/write/writer.hpp>
+
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <sched.h>
+
+namespace kvilt::engine {
+
+// Without tables there is nothing to flush or compact.
+template <class P>
+struct MaintainerOf {
+    struct type {
+        explicit type(State<P>&) {}
+    };
+};
+template <class P>
+    requires P::tables
+struct MaintainerOf<P> {
+    using type = Maintainer<P>;
+};
+
+// Back-pressure depends only on present sizes. The further the tables are from their target shape, the more compaction
+// each appended byte pays for (threads::One), or the longer writers sleep (threads::Many).
+template <class P>
+class MaintenanceScheduler {
+public:
+    static constexpr bool has_worker = P::Threads::many && P::on_disk;
+
+    MaintenanceScheduler(State<P>& state, Writer<P>& writer) : state_(state), writer_(writer), maintainer_(state) {
+        if constexpr (counts_reads<P>) reads_between_checks_ = state.tables->merge_after_reads();
+    }
+    ~MaintenanceScheduler() { stop(); }
+
+    void start() {
+        catch_up();
+        if constexpr (has_worker) {
+            worker_ = state_.disk.environment.executor->start([this] {
+                work();
+                report_events();
+            });
+            if constexpr (P::durable)
+                if (state_.options.log.sync == Sync::interval) {
+                    timer_ = state_.disk.environment.executor->start([this] {
+                        sync_now();
+                        report_events();
+                    });
+                    timer_->tick_every(state_.options.log.sync_interval_us);
+                }
+        }
+    }
+    void stop() {
+        stopping_.store(true);
+        timer_.reset();
+        worker_.reset();
+        if constexpr (P::tables) {
+            const std::lock_guard lock(state_.maintainer);
+            maintainer_.abandon();
+        }
+    }
+
+    // Does the maintenance that earlier processes have left undone, while the store is being opened. Otherwise writes
+    // pay for it in slices, which a short-lived process never completes. An error is reported like an error in a slice.
+    // docs/decisions/0053-short-runs-continue-the-wal.md
+    [[gnu::cold]] void catch_up() {
+        if constexpr (P::on_disk) {
+            const std::lock_guard lock(state_.maintainer);
+            if (auto done = run_overdue_work(); !done) record_result(std::unexpected(std::move(done).error()));
+        }
+    }
+
+    // Wakes the worker when there may be work although nothing was appended.
+    void wake() const {
+        if (worker_ == nullptr) return;
+        wake_calls_.fetch_add(1);
+        worker_->wake();
+    }
+
+    auto& maintainer() noexcept { return maintainer_; }
+
+    // For a writer that found no room: returns when the oldest frozen memtable is flushed, by this thread or another
+    // one.
+    Result<void> wait_for_room()
+        requires P::tables
+    {
+        if (state_.gate.wait_if_turned_away()) return {};
+        note_stall();
+        [[maybe_unused]] const Stall<P> stall(state_, StallCause::memtables_full);
+        std::unique_lock lock(state_.maintainer, std::defer_lock);
+        {
+            const typename WaiterCountingMutex<typename P::Threads>::Waiting waiting(state_.maintainer);
+            while (!lock.try_lock()) {
+                if (!too_many_frozen()) return {};
+                state_.disk.environment.clock->sleep_us(50);
+            }
+        }
+        if (!too_many_frozen()) return {};
+        return maintainer_.flush_oldest();
+    }
+
+    // For a writer that found the device full: frees the segments that are cleaned, or else cleans all.
+    [[gnu::noinline, gnu::cold]] Result<void> wait_for_room()
+        requires(!P::tables)
+    {
+        if (state_.gate.wait_if_turned_away()) return {};
+        if constexpr (P::durable) {
+            note_stall();
+            [[maybe_unused]] const Stall<P> stall(state_, StallCause::device_full);
+            const std::lock_guard lock(state_.maintainer);
+            bool scanned = false;
+            {
+                const std::lock_guard writing(state_.writer);
+                scanned = writer_.cleaner().has_scanned();
+            }
+            return scanned ? release_cleaned() : clean_all();
+        }
+        return {};
+    }
+
+    // Cleans every segment. If the device gets full meanwhile, it frees what is cleaned so far and goes on. The caller
+    // holds the maintainer lock.
+    Result<void> clean_all()
+        requires(!P::tables)
+    {
+        SegmentNumber fresh = 0;
+        for (;;) {
+            Result<void> cleaned;
+            std::size_t retired_bytes = 0;
+            {
+                const std::lock_guard lock(state_.writer);
+                cleaned = writer_.cleaner().clean_all(fresh);
+                retired_bytes = state_.retired_bytes.load();
+            }
+            if (!cleaned && cleaned.error() != Errc::full) return cleaned;
+            if constexpr (P::durable) KVILT_TRY(release_cleaned(cleaned ? fresh : 0));
+            const std::lock_guard lock(state_.writer);
+            state_.free_ready();
+            if (cleaned || state_.retired_bytes.load() >= retired_bytes) return cleaned; // else there is new room
+        }
+    }
+
+    // Call it after each commit, without the writer lock.
+    void after_commit(std::size_t bytes) {
+        if constexpr (P::on_disk) {
+            if (!due(bytes)) [[likely]]
+                return;
+            if constexpr (has_worker) {
+                wake();
+                if (state_.freeing_lags.load(std::memory_order_relaxed)) {
+                    note_stall();
+                    [[maybe_unused]] const Stall<P> stall(state_, StallCause::cleaning_behind);
+                    record_result(slice(quantum_bytes));
+                }
+                wait_for_debt();
+            } else {
+                [[maybe_unused]] const Stall<P> stall(state_, StallCause::maintenance);
+                record_result(slice(slice_for_debt()));
+            }
+        }
+    }
+
+    // Call it after each read, inside its pin. After every so many reads it wakes the worker, which may then merge
+    // runs.
+    [[gnu::always_inline]] void after_read(const typename Epochs<typename P::Threads>::Pin& pin) const {
+        if constexpr (counts_reads<P>)
+            if (reads_between_checks_ != 0 && pin.once_every(reads_between_checks_)) [[unlikely]]
+                wake();
+    }
+
+    // The error of the last slice of maintenance, if it failed. The next slice tries again.
+    std::optional<Error> last_error() const {
+        const std::lock_guard lock(error_mutex_);
+        return last_error_;
+    }
+
+private:
+    static constexpr std::size_t quantum_bytes = 64 << 10;
+    static constexpr std::size_t worker_slice_bytes = 1 << 20;
+    static constexpr std::size_t check_slice_bytes = 256 << 10; // a tenth of a millisecond
+
+    using Count = typename P::Threads::template Atomic<std::size_t>;
+
+    // Whether maintenance is due: once for every `quantum_bytes` appended, and whenever something waits to be flushed
+    // or freed. If two threads add to the count at the same time, one addition may be lost. That does no harm, and an
+    // exact count would cost more.
+    [[gnu::always_inline]] bool due(std::size_t bytes) {
+        const std::size_t owed = owed_bytes_.load(std::memory_order_relaxed) + bytes;
+        if (owed < quantum_bytes) [[likely]] {
+            owed_bytes_.store(owed, std::memory_order_relaxed);
+            if (!state_.work_pending.load(std::memory_order_relaxed)) return false;
+            if (!state_.work_pending.exchange(false)) return false; // one thread is enough to handle it
+        }
+        owed_bytes_.store(0, std::memory_order_relaxed);
+        return true;
+    }
+
+    void note_stall() noexcept { state_.counters.stalls.fetch_add(1, std::memory_order_relaxed); }
+
+    bool too_many_frozen() const {
+        const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
+        return state_.current_view().frozen >= Writer<P>::frozen_max;
+    }
+
+    std::uint64_t debt_bytes() const {
+        if constexpr (P::tables) {
+            const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
+            return state_.tables->debt_bytes(*state_.current_view().tables);
+        } else
+            return 0;
+    }
+
+    // The compaction debt, measured in memtables.
+    std::uint64_t debt_in_memtables() const { return debt_bytes() / state_.options.memtable.bytes_max; }
+
+    std::size_t slice_for_debt() const { return quantum_bytes * (4 + static_cast<std::size_t>(debt_in_memtables())); }
+
+    void wait_for_debt() {
+        constexpr std::uint64_t free_of_charge = 8;
+        constexpr std::uint64_t us_least = 4'000; // short waits are added up: each wakeup costs time and may be late
+        constexpr std::uint64_t us_most = 20'000;
+        const std::uint64_t debt = debt_in_memtables();
+        if (debt <= free_of_charge) return;
+        const std::uint64_t us = owed_us_.load(std::memory_order_relaxed) + (debt - free_of_charge) * 100;
+        owed_us_.store(us < us_least ? us : 0, std::memory_order_relaxed);
+        if (us < us_least) return;
+        note_stall();
+        [[maybe_unused]] const Stall<P> stall(state_, StallCause::compaction_behind);
+        state_.disk.environment.clock->sleep_us(std::min(us, us_most));
+    }
+
+    Result<void> run_overdue_work()
+        requires P::tables
+    {
+        if (writer_.device_full()) return {}; // a flush would fail, and waste the rest of the active segment
+        if constexpr (P::durable) {
+            if (writer_.memtable_full() || state_.log->fragmented()) { // no other thread has the engine yet
+                KVILT_TRY(writer_.freeze());
+                KVILT_TRY(maintainer_.flush_all());
+                maintainer_.release_spare_segments();
+            }
+        }
+        KVILT_TRY(maintainer_.compact_overdue());
+        return maintainer_.merge_small_files();
+    }
+
+    Result<void> run_overdue_work()
+        requires(!P::tables)
+    {
+        std::unique_lock lock(state_.writer);
+        Cleaner<P>& cleaner = writer_.cleaner();
+        if (!cleaner.overdue()) return {};
+        const SegmentNumber fresh = state_.log->next_number();
+        for (bool more = true; more;) {
+            KVILT_TRY_ASSIGN(unfinished, cleaner.clean_overdue(fresh));
+            more = unfinished;
+            lock.unlock();
+            KVILT_TRY(release_cleaned());
+            lock.lock();
+            state_.free_ready();
+        }
+        return {};
+    }
+
+    // Does one bounded piece of the work that is due. Returns whether there is more.
+    Result<bool> slice(std::size_t bytes) {
+        const std::lock_guard lock(state_.maintainer);
+        state_.work_pending.store(false, std::memory_order_relaxed);
+        if constexpr (P::tables) {
+            if constexpr (P::ordered) find_empty_ranges();
+            if (maintainer_.flush_frees_space()) {
+                const std::lock_guard writing(state_.writer);
+                if (writer_.may_freeze()) KVILT_TRY(writer_.freeze());
+            }
+            if (maintainer_.flush_due()) {
+                KVILT_TRY_ASSIGN(flushed, maintainer_.flush_slice(bytes));
+                // Without a worker, a small memtable may be full again by every slice, and compaction would starve.
+                constexpr std::uint64_t debt_max = 8;
+                if (has_worker || !flushed || maintainer_.flush_due() || debt_in_memtables() < debt_max) return true;
+            }
+            if (stopping_.load()) return false; // closing does not wait for a compaction, which is planned again later
+            return maintainer_.compact_slice(bytes);
+        } else if constexpr (P::durable) {
+            if (P::erases_ranges && state_.range_tombstones() != nullptr && !stopping_.load()) {
+                const std::lock_guard writing(state_.writer);
+                if (writer_.cleaner().sweep_ranges(256)) return true; // writers wait some 50 us
+            }
+            // If nothing was cleaned, release() would only take the writer lock in vain.
+            if (state_.retired_bytes.load(std::memory_order_relaxed) != 0) KVILT_TRY(release_cleaned());
+        }
+        return false;
+    }
+
+    Result<void> release_cleaned(SegmentNumber copied_to = 0) {
+        [[maybe_unused]] TaskTimer<P> timer(state_, Task::cleaning);
+        KVILT_TRY(writer_.cleaner().release(copied_to));
+        timer.finish([] { return 0U; });
+        return {};
+    }
+
+    // After many erases in a row, finds out how far the erased keys reach, a piece at a time. The first scan that comes
+    // there then need not walk over all of them.
+    void find_empty_ranges() {
+        constexpr std::size_t keys_max = 4096; // takes a fraction of a millisecond
+        const auto key = state_.empty_ranges.take_erased_key();
+        if (!key) return;
+        KVILT_TRY_BLOCK {
+            Scan<P>::find_empty_range(state_, {*key, std::nullopt}, false, keys_max);
+            Scan<P>::find_empty_range(state_, {{}, state_.empty_ranges.after(*key)}, true, keys_max);
+        }
+        KVILT_CATCH(const std::bad_alloc&) { // then that scan walks over the keys
+        }
+    }
+
+    void record_result(const Result<bool>& result) {
+        if constexpr (Monitored<P>) state_.monitor.note_background(state_, result ? nullptr : &result.error());
+        const std::lock_guard lock(error_mutex_);
+        if (result)
+            last_error_.reset();
+        else
+            last_error_ = result.error();
+    }
+
+    // For background threads, which hold no lock then.
+    void report_events() {
+        if constexpr (Monitored<P>) {
+            state_.monitor.check_health(state_);
+            state_.monitor.shared().deliver();
+        }
+    }
+
+    // The worker's task. It lets other threads that wait for the maintainer lock go first.
+    void work() {
+        const std::size_t calls_before = wake_calls_.load();
+        for (;;) {
+            while (state_.maintainer.has_waiters()) ::sched_yield();
+            if constexpr (P::durable) {
+                state_.log->remove_freed();
+                state_.log->prepare_ahead(may_grow());
+            }
+            const auto more = slice(worker_slice_bytes);
+            record_result(more);
+            report_events();
+            if (!more || (!*more && !run_idle_work(calls_before))) return;
+        }
+    }
+
+    // Whether the log may get another file. A store that is cleaned gets none while cleaned segments wait to be freed,
+    // because it must stay within twice its live data.
+    bool may_grow() const { return P::tables || state_.retired_bytes.load(std::memory_order_relaxed) == 0; }
+
+    // When nothing is due: does work that would otherwise slow down readers, until there is a write or a call of
+    // wake(). Next to a writer it would take the processor away from it. Returns whether something is due now.
+    bool run_idle_work(std::size_t calls_before) {
+        if constexpr (P::tables) {
+            const std::size_t owed_before = owed_bytes_.load(std::memory_order_relaxed);
+            {
+                const std::lock_guard lock(state_.maintainer);
+                maintainer_.try_release_spare_segments();
+            }
+            for (Result<bool> more = true; more && *more;) {
+                while (state_.maintainer.has_waiters()) ::sched_yield();
+                if (stopping_.load() || wake_calls_.load() != calls_before) return false;
+                if (owed_bytes_.load(std::memory_order_relaxed) != owed_before) return false;
+                const std::lock_guard lock(state_.maintainer);
+                more = maintainer_.check_ahead(check_slice_bytes);
+                if (!more) record_result(more);
+            }
+            state_.epochs.collect(); // frees what was still being read when the last jobs replaced it
+            const std::lock_guard lock(state_.maintainer);
+            return reads_between_checks_ != 0 && maintainer_.compact_for_reads();
+        }
+        return false;
+    }
+
+    // The timer's task. The worker cannot do it, because a compaction may keep it busy for long.
+    void sync_now() {
+        const std::lock_guard lock(state_.syncer);
+        if (state_.log->synced() == state_.log->end() || !state_.health.check_no_failure()) return;
+        (void)state_.sync_log(); // a failure makes the store read-only, and each write reports it
+    }
+
+    State<P>& state_;
+    Writer<P>& writer_;
+    [[no_unique_address]] typename MaintainerOf<P>::type maintainer_;
+    std::uint64_t reads_between_checks_ = 0; // 0: reads are not counted
+    std::unique_ptr<Worker> worker_{};
+    std::unique_ptr<Worker> timer_{}; // with Sync::interval
+    Count owed_bytes_{0};
+    Count owed_us_{0};
+    mutable Count wake_calls_{0}; // of wake()
+    typename P::Threads::template Atomic<bool> stopping_{false};
+    [[no_unique_address]] mutable typename P::Threads::Mutex error_mutex_{};
+    std::optional<Error> last_error_{};
+};
+
+} // namespace kvilt::engine

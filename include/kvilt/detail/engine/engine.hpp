@@ -1,0 +1,634 @@
+// A storage engine for keys and values as bytes. It combines the parts in engine/ behind the calls that a Store makes.
+// docs/life_of_a_write.md, docs/life_of_a_read.md
+#pragma once
+
+#include <kvilt/detail/engine/checkpoint.hpp>
+#include <kvilt/detail/engine/compaction/maintenance_scheduler.hpp>
+#include <kvilt/detail/engine/opening.hpp>
+#include <kvilt/detail/engine/read/reader.hpp>
+#include <kvilt/detail/engine/read/scan.hpp>
+#include <kvilt/detail/engine/stats.hpp>
+#include <kvilt/detail/engine/write/expected_values.hpp>
+
+#include <algorithm>
+#include <concepts>
+#include <condition_variable> // has the durations, and takes less time to compile than <chrono>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::engine {
+
+// Selects whether a commit performs a requested WAL sync itself or leaves it to the caller. A caller that commits many
+// frames, or that holds a lock, syncs once afterwards.
+enum class SyncBy : std::uint8_t { commit, caller };
+
+// The check of an unconditional commit.
+struct Always {
+    Result<bool> operator()() const noexcept { return true; }
+};
+
+// The TTL part of an engine. It is empty unless records can expire; detail/expiry/expiry.hpp supplies it for that case,
+// so other stores do not compile it.
+template <class P>
+class Expiry {
+public:
+    static constexpr bool supplied = false;
+    using PutOptions = WriteOptions;
+
+    Expiry(State<P>&, Writer<P>&, MaintenanceScheduler<P>&) noexcept {}
+};
+
+// Thread-safe under threads::Many. Calls do not keep references to the bytes that they are given.
+template <class P>
+class Engine {
+public:
+    using Pin = typename Epochs<typename P::Threads>::Pin;
+    using SnapshotMark = typename SnapshotsOf<P>::type::Mark;
+    using ScanCursor = Scan<P>;
+    using PutOptions = typename Expiry<P>::PutOptions;
+    static constexpr bool expires = P::expires; // whether values can have a TTL
+
+    // `Made` may be a class that is derived from this one.
+    template <class Made = Engine>
+    static Result<std::unique_ptr<Made>> open(EngineOptions<P> options)
+        requires(!P::on_disk)
+    {
+        if constexpr (expires) Expiry<P>::add_clock(options);
+        KVILT_TRY_ASSIGN(state, open_in_memory<P>(std::move(options)));
+        return start<Made>(std::move(state));
+    }
+
+    template <class Made = Engine>
+    static Result<std::unique_ptr<Made>> open(EngineOptions<P> options, const std::string& directory,
+                                              const Environment& environment)
+        requires P::on_disk
+    {
+        if constexpr (expires) Expiry<P>::add_clock(options, environment);
+        KVILT_TRY_ASSIGN(opening, Opening<P>::begin(std::move(options), directory, environment));
+        KVILT_TRY_ASSIGN(state, opening.finish());
+        return start<Made>(std::move(state));
+    }
+
+    // For a shard, whose router calls expiry().start(). Others use open().
+    explicit Engine(std::unique_ptr<State<P>> state)
+        : state_(std::move(state)), writer_(*state_), maintenance_(*state_, writer_), reader_(*state_),
+          expiry_(*state_, writer_, maintenance_) {
+        if (!state_->options.read_only) maintenance_.start();
+    }
+    Engine(const Engine&) = delete;
+    Engine& operator=(const Engine&) = delete;
+
+    // ---- writing
+
+    // Maps and tables pass a fence. Errc::conflict: it does not hold.
+    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const Options& options, const Fences&... fences) {
+        if constexpr (TtlOptions<Options>) {
+            KVILT_TRY_ASSIGN(deadline, deadline_of(options));
+            const DeadlineStamp stamp(deadline);
+            return write({.key = key, .cell = {.stamp = stamp.bytes(), .value = value}}, {.sync = options.sync},
+                         fences...);
+        } else {
+            return write({.key = key, .cell = {.kind = Kind::put, .value = value}}, options, fences...);
+        }
+    }
+    Result<void> erase(Bytes key, const WriteOptions& options) {
+        return write({.key = key, .cell = {.kind = Kind::tombstone}}, options);
+    }
+
+    // Writes a record about the owner of the engine, a node of cluster/. Such records are few and small, and each
+    // replaces the one before, so they may exceed the memory budget, as erases may.
+    Result<void> put_metadata(Bytes key, Bytes value) {
+        const Record record{.key = key, .cell = {.kind = Kind::put, .value = value}};
+        const std::size_t bytes = LogRecord::bytes_for(record);
+        const auto write = [&] { return append(record); };
+        return or_in_reserve(commit_frame(bytes, false, Always(), write, {}), bytes, write);
+    }
+
+    // If the engine has refused metadata with `ended`, tries Writer::prepare_in_reserve() and appends it.
+    template <class Append>
+    Result<void> or_in_reserve(Result<void> ended, [[maybe_unused]] std::size_t body_bytes,
+                               [[maybe_unused]] Append append) {
+        if constexpr (P::tables && P::durable) {
+            if (ended || (ended.error() != Errc::full && ended.error() != Errc::read_only)) return ended;
+            std::unique_lock lock(state_->writer);
+            if (!writer_.prepare_in_reserve(body_bytes)) return ended;
+            KVILT_TRY_ASSIGN(end, append());
+            lock.unlock();
+            return syncs({}) ? sync_to(end) : Result<void>();
+        }
+        return ended;
+    }
+
+    Result<void> apply(const Batch& batch, const WriteOptions& options) {
+        KVILT_TRY(batch.check());
+        if (batch.empty()) return {};
+        KVILT_TRY(begin_range_tombstones_for(batch));
+        const auto write = [&] { return writer_.append(batch); };
+        return commit_frame(batch.bytes().size(), batch.grows(), Always(), write, options);
+    }
+
+    // Applies the batch if check() returns true, as a Result<bool>. Returns whether it did. See commit_frame().
+    template <class Check>
+    Result<bool> commit(const Batch& batch, Check&& check, const WriteOptions& options) {
+        KVILT_TRY(batch.check());
+        KVILT_TRY(check_sync(options));
+        KVILT_TRY(begin_range_tombstones_for(batch));
+        bool passed = false;
+        const auto has_work = [&]() -> Result<bool> {
+            KVILT_TRY_ASSIGN(verdict, check());
+            passed = verdict;
+            return passed && !batch.empty();
+        };
+        const auto write = [&] { return writer_.append(batch); };
+        KVILT_TRY(commit_frame(batch.bytes().size(), batch.grows(), has_work, write, options));
+        return passed;
+    }
+
+    // Applies the batch if the keys have the expected values, and the first key the deadline `first`. Returns whether
+    // it did. So a caller can read a row and commit changes that depend on it, unless the row has changed meanwhile.
+    Result<bool> apply_if(std::span<const ExpectedValue> expected, Deadline first, const Batch& batch,
+                          const WriteOptions& options) {
+        return commit(batch, [&] { return all_present(*this, expected, first); }, options);
+    }
+
+    // Writes `desired` if the current value is `expected`. An empty optional stands for an absent key, so this can also
+    // erase. The value keeps its TTL unless `options` sets one. Returns whether it wrote.
+    template <class Options = PutOptions>
+    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
+                                 const Options& options) {
+        std::optional<Deadline> deadline;
+        if constexpr (TtlOptions<Options>)
+            if (options.has_deadline()) {
+                KVILT_TRY_ASSIGN(chosen, deadline_of(options));
+                deadline = chosen;
+            }
+        const Bytes value = desired.value_or(Bytes());
+        KVILT_TRY(check_sizes(key.size(), value.size()));
+        bool equal = false;
+        Deadline current = no_deadline;
+        const auto compare = [&]() -> Result<bool> {
+            equal = !expected;
+            current = no_deadline;
+            KVILT_TRY(view_record(key, std::nullopt, [&](const Record& record) {
+                equal = expected && *expected == record.cell.value;
+                if constexpr (expires) current = DeadlineStamp::read(record.cell);
+            }));
+            return equal;
+        };
+        const auto write = [&] {
+            const DeadlineStamp stamp(expires && desired ? deadline.value_or(current) : no_deadline);
+            const Kind kind = desired ? Kind::put : Kind::tombstone;
+            return append({.key = key, .cell = {.kind = kind, .stamp = stamp.bytes(), .value = value}});
+        };
+        const std::size_t bytes =
+            LogRecord::bytes_for(expires ? DeadlineStamp::bytes_max : 0, key.size(), value.size());
+        KVILT_TRY(commit_frame(bytes, desired.has_value(), compare, write, {.sync = options.sync}));
+        return equal;
+    }
+
+    // ---- reading
+
+    // Calls `use(Bytes value)` if the key is present. The bytes are valid until `use` returns, which may write.
+    template <class Use>
+    Result<bool> view(Bytes key, std::optional<SnapshotMark> at, Use&& use) const {
+        if constexpr (expires) {
+            return view_record(key, at, [&](const Record& record) { use(record.cell.value); });
+        } else { // spelled out, because one more closure adds up to 80 instructions to a get
+            const Pin pin(state_->epochs);
+            bool live = false;
+            const auto use_record = [&](const Record& record) {
+                live = record.cell.kind == Kind::put;
+                if (live) use(record.cell.value);
+            };
+            auto found = at ? reader_.find(pin, key, *at, use_record) : reader_.find_newest(pin, key, use_record);
+            maintenance_.after_read(pin);
+            if (!found) return found;
+            return live;
+        }
+    }
+
+    // Like view(), but calls `use(const Record&)`, for callers that need the stamp.
+    template <class Use>
+    Result<bool> view_record(Bytes key, const std::optional<SnapshotMark>& at, Use use) const {
+        const Pin pin(state_->epochs);
+        bool live = false;
+        const auto use_record = [&](const Record& record) {
+            live = state_->snapshots.shows(record.cell, at);
+            if (live) use(record);
+        };
+        auto found = at ? reader_.find(pin, key, *at, use_record) : reader_.find_newest(pin, key, use_record);
+        maintenance_.after_read(pin);
+        if (!found) return found;
+        return live;
+    }
+
+    // Calls use(n, Bytes value) with the newest value of each key that is present, in order, as view() does.
+    template <class Use>
+    Result<void> view_many(std::span<const Bytes> keys, Use&& use) const {
+        for (std::size_t done = 0; done < keys.size(); done += interleaved_lookups_max) {
+            const auto some = keys.subspan(done, std::min(interleaved_lookups_max, keys.size() - done));
+            const Pin pin(state_->epochs);
+            KVILT_TRY(reader_.find_newest_of(pin, some, [&](std::size_t n, const Record& record) {
+                if (state_->snapshots.shows(record.cell)) use(done + n, record.cell.value);
+            }));
+            maintenance_.after_read(pin);
+        }
+        return {};
+    }
+
+    // For the nodes of a ring, which take no snapshots and check deadlines themselves: reads the newest record.
+    template <class Use>
+    [[gnu::always_inline]] Result<bool> view_record(Bytes key, Use&& use) const
+        requires(!expires)
+    {
+        const Pin pin(state_->epochs);
+        bool live = false;
+        KVILT_TRY(reader_.find_newest(pin, key, [&](const Record& record) {
+            live = record.cell.kind == Kind::put;
+            if (live) use(record);
+        }));
+        maintenance_.after_read(pin);
+        return live;
+    }
+
+    Scan<P> scan(Range range, std::optional<SnapshotMark> at, MapRows rows = MapRows::shown) const {
+        if constexpr (counts_reads<P>) maintenance_.after_read(Pin(state_->epochs)); // counts the scans before this one
+        return Scan<P>(*state_, std::move(range), at, rows);
+    }
+
+    SnapshotMark take_snapshot() const { return state_->snapshots.take(state_->published); }
+    void release_snapshot(const SnapshotMark& at) const noexcept {
+        state_->snapshots.release(at);
+        state_->epochs.collect();
+    }
+
+    // ---- TTL
+
+    // The time against which deadlines are compared.
+    Deadline now() const
+        requires expires
+    {
+        return state_->snapshots.now();
+    }
+
+    // The deadline of a value that is written now. The first deadline changes the format of a store on disk.
+    Result<Deadline> deadline_of(const PutOptions& options)
+        requires expires
+    {
+        if (!options.has_deadline()) return no_deadline;
+        if (!expiry_.enabled()) [[unlikely]]
+            KVILT_TRY(expiry_.enable());
+        return options.deadline(now());
+    }
+
+    // Adds a put to a batch that this engine will apply. Its TTL counts from this call.
+    Result<void> add_to(Batch& batch, Bytes key, Bytes value, const PutOptions& options)
+        requires expires
+    {
+        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
+        batch.add_row({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, this);
+        return {};
+    }
+
+    // The remaining TTL of `key`, or an empty optional if the key is absent.
+    Result<std::optional<std::chrono::microseconds>> time_left(Bytes key) const
+        requires expires
+    {
+        std::optional<std::chrono::microseconds> left;
+        KVILT_TRY(view_record(key, std::nullopt,
+                              [&](const Record& record) { left = time_until(DeadlineStamp::read(record.cell)); }));
+        return left;
+    }
+    std::chrono::microseconds time_until(Deadline deadline) const
+        requires expires
+    {
+        return P::Conflict::time_left(deadline, now());
+    }
+
+    // ---- maintenance
+
+    // When it returns, everything committed before the call survives power loss.
+    Result<void> sync()
+        requires P::durable
+    {
+        KVILT_TRY(sync_to(state_->log->end()));
+        return state_->check_present();
+    }
+
+    // When it returns, everything committed before the call is in tables.
+    Result<void> flush()
+        requires P::tables
+    {
+        KVILT_TRY(state_->health.check_no_failure());
+        {
+            const std::lock_guard lock(state_->maintainer);
+            KVILT_TRY(flush_under_lock());
+            maintenance_.maintainer().release_spare_segments();
+        }
+        maintenance_.wake(); // a compaction may be due
+        return {};
+    }
+
+    // Compacts all tables into one run. Without tables: cleans every segment. Drops what has expired before the call.
+    Result<void> compact() {
+        if constexpr (expires) {
+            const auto held = expiry_.hold_time();
+            return compact_all();
+        } else {
+            return compact_all();
+        }
+    }
+
+    Result<void> checkpoint(const std::string& directory)
+        requires P::on_disk
+    {
+        KVILT_TRY(checkpoint_data(directory));
+        if constexpr (expires)
+            if (!is_shard()) return expiry_.copy_clock(directory);
+        return {};
+    }
+
+    // Reads and checks every byte on disk. Returns their number.
+    Result<std::uint64_t> verify() const
+        requires P::on_disk
+    {
+        std::uint64_t bytes = 0;
+        {
+            const std::lock_guard lock(state_->maintainer); // its holder may replace the manifest file
+            KVILT_TRY_ASSIGN(manifest, Manifest::read(state_->disk.environment, state_->disk.directory));
+            bytes += manifest.bytes();
+        }
+        if constexpr (P::durable) {
+            const typename State<P>::SegmentPin reader(*state_);
+            KVILT_TRY_ASSIGN(in_log, state_->log->verify());
+            bytes += in_log;
+        }
+        if constexpr (P::tables) {
+            const Pin pin(state_->epochs);
+            KVILT_TRY_ASSIGN(in_tables, state_->tables->verify(*state_->current_view().tables));
+            bytes += in_tables;
+        }
+        return bytes;
+    }
+
+    Stats stats() const { return stats_of(*state_, maintenance_.last_error()); }
+    bool opened_read_only() const noexcept { return state_->options.read_only; }
+    std::shared_ptr<void>& collections_in_use() noexcept { return state_->collections_in_use; }
+
+    // After a failed write or sync: writes to new files what may not be durable. Then the store accepts writes again.
+    // After damage it does so only if verify() finds none any more.
+    Result<void> resume()
+        requires P::on_disk
+    {
+        if (state_->options.read_only) return state_->health.check_writable();
+        if (const std::lock_guard lock(state_->maintainer); !state_->health.check_no_failure()) {
+            KVILT_TRY(state_->check_present());
+            KVILT_TRY(rewrite_log());
+            state_->health.clear_failure(); // last, because nothing may be appended to the old log
+        }
+        if (state_->health.check_no_damage()) return {};
+        KVILT_TRY(verify());
+        state_->health.clear_damage();
+        return {};
+    }
+
+    // If it succeeds, everything acknowledged is durable. No member may be called afterwards.
+    Result<void> close() {
+        if constexpr (expires) expiry_.stop();
+        auto closed = close_files();
+        if constexpr (expires)
+            if (!is_shard()) expiry_.settle_clock();
+        return closed;
+    }
+
+    // ---- for cluster/, which locks several engines at once
+
+    State<P>& state() noexcept { return *state_; }
+    Writer<P>& writer() noexcept { return writer_; }
+    MaintenanceScheduler<P>& maintenance() noexcept { return maintenance_; }
+    Expiry<P>& expiry() noexcept { return expiry_; }
+
+    Result<void> sync_to(LogPosition end)
+        requires P::durable
+    {
+        const auto done = [&] { return state_->log->synced() >= end; };
+        if (done()) return {};
+        [[maybe_unused]] const Stall<P> stall(*state_, StallCause::sync);
+        if (!state_->syncer.lock_unless(done)) return {};
+        const std::lock_guard lock(state_->syncer, std::adopt_lock);
+        return state_->sync_log();
+    }
+
+    // Does what follows a commit that ends at `end`. The caller has released the writer lock.
+    [[gnu::always_inline]] Result<void> after_commit(LogPosition end, std::size_t bytes, const WriteOptions& options) {
+        maintenance_.after_commit(bytes);
+        if constexpr (P::durable)
+            if (syncs(options)) return sync_to(end);
+        return {};
+    }
+
+    // Whether a write with these options must survive power loss when it returns.
+    bool syncs(const WriteOptions& options) const noexcept {
+        if constexpr (P::durable)
+            return options.sync || state_->options.log.sync == Sync::every_write;
+        else
+            return options.sync;
+    }
+
+    [[gnu::always_inline]] static Result<void> check_sync(const WriteOptions& options) {
+        if (!P::durable && options.sync) return cannot_sync();
+        return {};
+    }
+
+    // ---- committing
+
+    template <std::same_as<Fence>... Fences>
+    Result<void> write(const Record& record, const WriteOptions& options, const Fences&... fences) {
+        KVILT_TRY(check_sizes(record.key.size(), record.cell.value.size()));
+        const auto append_fenced = [&]() -> Result<LogPosition> {
+            if (!(fences.holds() && ...)) [[unlikely]]
+                return Fence::stale();
+            return append(record);
+        };
+        const bool grows = record.cell.kind == Kind::put;
+        return commit_frame(LogRecord::bytes_for(record), grows, Always(), append_fenced, options);
+    }
+
+    [[gnu::always_inline]] Result<LogPosition> append(const Record& record) {
+        return writer_.append(FrameKind::records, LogRecord::bytes_for(record), 1, [&](char* at, Sequence first) {
+            Record numbered = record;
+            numbered.sequence = first;
+            LogRecord::write(at, numbered);
+        });
+    }
+
+    // Commits a frame whose size is known in advance: at most `body_bytes`. For `grows` see Writer::prepare(), and for
+    // check() and append() see commit_loop(). If the store is full, expired records make room.
+    template <SyncBy sync_by = SyncBy::commit, class Check, class Append>
+    Result<void> commit_frame(std::size_t body_bytes, bool grows, Check check, Append append,
+                              const WriteOptions& options) {
+        const auto prepare = [&]() __attribute__((always_inline)) { return writer_.prepare(body_bytes, grows); };
+        if constexpr (expires)
+            return expiry_.write(body_bytes,
+                                 [&] { return commit_loop(body_bytes, prepare, check, append, options, sync_by); });
+        else
+            return commit_loop(body_bytes, prepare, check, append, options, sync_by);
+    }
+
+    // The commit protocol of one engine. Every write takes this path, except a batch that spans shards
+    // (detail/shards/batch_writer.hpp) and metadata that is written into the reserve of a full device.
+    //   prepare() -> Result<bool>         whether there is room for the frame; it may set `body_bytes`
+    //   check() -> Result<bool>           whether to commit
+    //   append() -> Result<LogPosition>   appends the frame and returns its end
+    //
+    // 1. All three run in one hold of the writer lock, so no other commit comes between a check and its append.
+    // 2. Without room, the writer waits without the writer lock, because making room takes the maintainer lock, which
+    //    precedes it in the lock order. Then it starts over.
+    // 3. check() runs only once there is room. So after it has returned true the commit never starts over, and check()
+    //    may release what the caller has held until then, such as a snapshot.
+    // 4. Readers see the frame as soon as it is appended. Back-pressure and the sync follow after the lock is released,
+    //    so that concurrent writers share one sync (group commit). A commit that check() declines causes neither.
+    // 5. An error from the sync comes after the frame has become visible. The store is then read-only.
+    template <class Prepare, class Check, class Append>
+    [[gnu::always_inline]] Result<void> commit_loop(const std::size_t& body_bytes, const Prepare& prepare,
+                                                    [[maybe_unused]] const Check& check, const Append& append,
+                                                    const WriteOptions& options, SyncBy sync_by) {
+        KVILT_TRY(check_sync(options));
+        for (;;) {
+            {
+                std::unique_lock lock(state_->writer);
+                KVILT_TRY_ASSIGN(ready, prepare());
+                if (ready) {
+                    if constexpr (!std::same_as<Check, Always>) { // keeps a put small enough to be inlined
+                        KVILT_TRY_ASSIGN(passed, check());
+                        if (!passed) return {};
+                    }
+                    KVILT_TRY_ASSIGN(end, append());
+                    lock.unlock();
+                    if (sync_by == SyncBy::commit) return after_commit(end, body_bytes + Frame::header_bytes, options);
+                    maintenance_.after_commit(body_bytes + Frame::header_bytes);
+                    return {};
+                }
+            }
+            KVILT_TRY(maintenance_.wait_for_room());
+        }
+    }
+
+private:
+    [[gnu::cold, gnu::noinline]] static std::unexpected<Error> cannot_sync() {
+        return failure(Errc::invalid_option, "write",
+                       "{.sync = true} needs a log that can sync; choose log::Mapped instead of " +
+                           std::string(P::LogKind::name));
+    }
+
+    template <class Made>
+    static std::unique_ptr<Made> start(std::unique_ptr<State<P>> state) {
+        auto engine = std::make_unique<Made>(std::move(state));
+        if constexpr (expires) engine->expiry().start();
+        return engine;
+    }
+
+    // Shards share one clock, which their router copies and settles.
+    bool is_shard() const noexcept { return state_->shard_group != nullptr; }
+
+    Result<void> begin_range_tombstones_for([[maybe_unused]] const Batch& batch) {
+        if constexpr (P::erases_ranges && P::on_disk)
+            if (batch.erases_ranges()) return begin_range_tombstones(*state_);
+        return {};
+    }
+
+    Result<void> compact_all() {
+        KVILT_TRY(state_->health.check_writable());
+        if constexpr (P::tables) {
+            {
+                const std::lock_guard lock(state_->maintainer);
+                KVILT_TRY(flush_under_lock());
+                KVILT_TRY(maintenance_.maintainer().compact_all());
+                maintenance_.maintainer().release_spare_segments();
+            }
+            maintenance_.wake(); // the worker checks the new tables
+            return {};
+        } else {
+            const std::lock_guard lock(state_->maintainer);
+            return maintenance_.clean_all();
+        }
+    }
+
+    Result<void> checkpoint_data(const std::string& directory)
+        requires P::on_disk
+    {
+        if constexpr (P::tables) {
+            const std::lock_guard lock(state_->maintainer);
+            if (!state_->options.read_only) KVILT_TRY(flush_under_lock());
+            return checkpoint_tables(*state_, state_->disk.resolve_user_path(directory));
+        } else
+            return checkpoint_log(*state_, state_->disk.resolve_user_path(directory));
+    }
+
+    Result<void> close_files() {
+        maintenance_.stop();
+        if (state_->options.read_only) return {};
+        KVILT_TRY(state_->health.check_no_failure());
+        KVILT_TRY(seal_on_close());
+        KVILT_TRY(state_->health.check_no_damage());
+        return state_->check_present();
+    }
+
+    Result<void> flush_under_lock()
+        requires P::tables
+    {
+        KVILT_TRY(maintenance_.maintainer().flush_all()); // first: only a few memtables may be frozen at a time
+        {
+            const std::lock_guard lock(state_->writer);
+            KVILT_TRY(writer_.freeze());
+        }
+        return maintenance_.maintainer().flush_all();
+    }
+
+    Result<void> rewrite_log() {
+        KVILT_TRY(state_->disk.manifest->rewrite(state_->disk.manifest->state()));
+        if constexpr (P::durable) {
+            const std::lock_guard syncing(state_->syncer);
+            const std::lock_guard writing(state_->writer);
+            KVILT_TRY(state_->log->rewrite_to_new_file());
+            return writer_.begin_segment();
+        } else {
+            return flush_under_lock();
+        }
+    }
+
+    // Seals the log and lists its segments in the manifest: if one is missing later it was lost, not torn by a crash.
+    Result<void> seal_on_close() {
+        if constexpr (P::durable) {
+            const std::lock_guard lock(state_->writer);
+            state_->epochs.collect();
+            state_->free_ready(); // a freed segment must not be listed
+            auto& log = *state_->log;
+            state_->ballast.shrink(0, state_->disk, log); // a closed store needs none, nor spare files
+            auto sealed = log.seal();
+            if (!sealed) return state_->health.enter_read_only(std::move(sealed).error());
+            ManifestEdit edit{.unlisted_from = log.next_number()};
+            for (const SegmentNumber number : log.segments())
+                edit.sealed.push_back({number, static_cast<std::uint32_t>(log.used_bytes(number))});
+            return state_->disk.manifest->append(edit);
+        } else if constexpr (P::tables) {
+            return flush();
+        } else {
+            return {};
+        }
+    }
+
+    std::unique_ptr<State<P>> state_;
+    Writer<P> writer_;
+    MaintenanceScheduler<P> maintenance_;
+    Reader<P> reader_;
+    [[no_unique_address]] Expiry<P> expiry_; // destroyed first: its timer uses the other members
+};
+
+} // namespace kvilt::engine

@@ -1,0 +1,455 @@
+// Garbage collection of the log in stores without tables. It keeps log and index below twice the size of the live data:
+// it copies the live records of the oldest segment to the active one and frees the segment. It always takes the oldest
+// segment first, so that a tombstone is freed later than every version that it hides.
+#pragma once
+
+#include <kvilt/detail/engine/gc/cleaning_order.hpp>
+#include <kvilt/detail/engine/gc/cleaning_sizes.hpp>
+#include <kvilt/detail/engine/gc/range_sweeper.hpp>
+#include <kvilt/detail/engine/read/interleaved_lookup.hpp>
+#include <kvilt/detail/engine/state.hpp>
+#include <kvilt/detail/engine/write/version_chains.hpp>
+
+#include <algorithm>
+#include <array>
+#include <new>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace kvilt::engine {
+
+// Stores with tables need no cleaner: a flush frees their segments.
+template <class P>
+class Cleaner {
+public:
+    Cleaner(State<P>&, VersionChains<P>&) {}
+};
+
+// The caller holds the writer lock, unless a member says otherwise.
+template <class P>
+    requires(!P::tables)
+class Cleaner<P> {
+public:
+    Cleaner(State<P>& state, VersionChains<P>& chains) : state_(state), chains_(chains) {}
+
+    // Makes room for a frame of `body_bytes`, and first does the cleaning that is due. If the frame `grows` the data,
+    // it must fit the memory budget.
+    [[gnu::always_inline]] Result<void> make_room(std::size_t body_bytes, bool grows) {
+        appended_bytes_ += body_bytes;
+        if (appended_bytes_ < check_bytes && fits(body_bytes)) [[likely]]
+            return {};
+        return clean_and_make_room(body_bytes, grows);
+    }
+
+    // Scans at least `bytes` of the oldest segments, but never the active one. A copy gets a new checksum, and a record
+    // that seems dead may be a live one with a damaged key, so every frame is verified first. A check holds for this
+    // call only, because the next call may come days later. The call therefore scans all that it has verified.
+    Result<void> step(std::size_t bytes) {
+        std::size_t scanned = 0;
+        for (std::uint32_t verified_end = 0; scanned < bytes || cursor_.offset < verified_end;) {
+            if (cursor_.number == 0 && !choose_victim()) return {};
+            if constexpr (P::durable) {
+                if (cursor_.offset >= verified_end) {
+                    KVILT_TRY_ASSIGN(end, verify_ahead(bytes - scanned));
+                    verified_end = end;
+                }
+            }
+            // Many small frames fill a segment better than a few large ones.
+            const std::size_t wanted = device_full_ || scanned >= bytes ? 1 : bytes - scanned;
+            KVILT_TRY_ASSIGN(count, scan_slice(wanted, verified_end));
+            scanned += count;
+            if (count != 0) continue;
+            if constexpr (P::durable) // a walk also ends at a length that has changed since the check
+                if (cursor_.offset < verified_end) KVILT_TRY(verify_ahead(verified_end - cursor_.offset));
+            finish_victim();
+            verified_end = 0;
+        }
+        return {};
+    }
+
+    // Frees the segments that were scanned, in three steps: makes the copies of their live records durable, records in
+    // the manifest that the segments are free, and frees each one when its last reader has left. If a step fails, all
+    // of them wait for the next call: recovery must not bring back an older segment without the tombstones of a later
+    // one, or erased keys would reappear. The caller holds the maintainer lock but not the writer lock. `copied_to`:
+    // the copies are in this segment and later ones.
+    Result<void> release(SegmentNumber copied_to = 0)
+        requires P::durable
+    {
+        std::vector<SegmentNumber> numbers;
+        std::vector<SealedSegment> sealed;
+        {
+            const std::lock_guard lock(state_.writer);
+            if (scanned_.empty()) return {};
+            numbers = scanned_;
+            // Scanned segments need no sync. All others need it: recovery cuts the log at the first gap, and would lose
+            // the copies that follow it.
+            const std::vector<SegmentNumber> kept = order_.requeued();
+            const bool older_stay = !kept.empty() || (cursor_.number != 0 && cursor_.number <= order_.cleaned_up_to());
+            copied_to = older_stay ? 0 : std::max(copied_to, order_.cleaned_up_to() + 1);
+            sealed = unlisted_segments(state_, kept);
+        }
+        if constexpr (!P::Threads::many) state_.counters.stalls.fetch_add(1); // the writer itself waits for the device
+        // After the sync no commit up to this one can be lost, even if its records are no longer in the log.
+        const Sequence settled = state_.published.load();
+        KVILT_TRY(state_.sync_log(copied_to));
+        if (state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
+        state_.prepare_to_free(numbers);
+        auto edited = state_.disk.manifest->append({.sequence = settled, .sealed = sealed, .freed = numbers});
+        if (!edited) {
+            if (!state_.disk.manifest->broken()) return edited; // there was no room, and nothing has changed
+            return state_.health.enter_read_only(std::move(edited).error());
+        }
+        {
+            const std::lock_guard lock(state_.writer); // meanwhile the writer has only appended
+            scanned_.erase(scanned_.begin(), scanned_.begin() + static_cast<std::ptrdiff_t>(numbers.size()));
+        }
+        for (const SegmentNumber number : numbers) state_.retire_segment(number);
+        state_.epochs.collect();
+        return {};
+    }
+
+    // Removes a published tombstone from the index, where it means the same as no record. In the log it stays until all
+    // older segments are free.
+    [[gnu::noinline]] void drop_tombstone(LogRecord& tombstone) noexcept {
+        if (is_newest(tombstone)) // else the same batch has put the key again
+            state_.active->index.erase(&tombstone);
+    }
+
+    // Does the same with an expired record. Returns false if it hides a version that a snapshot still sees.
+    bool drop_expired(LogRecord& record) noexcept {
+        if (!is_newest(record)) return true;
+        if (record.older() != nullptr) chains_.prune(record);
+        if (record.older() != nullptr) return false;
+        state_.live_bytes -= State<P>::weight(record);
+        state_.active->index.erase(&record);
+        return true;
+    }
+
+    bool is_newest(const LogRecord& record) const { return peek(record.key()) == &record; }
+
+    // Cleans every segment before `fresh`. The live records are then in `fresh` and later segments. If `fresh` is 0, it
+    // begins a segment and sets `fresh` to its number. After Errc::full and release(), call it again.
+    Result<void> clean_all(SegmentNumber& fresh) {
+        if (fresh == 0) {
+            sweep_ranges(~std::size_t{0});
+            KVILT_TRY(rotate(1));
+            fresh = state_.log->active();
+        }
+        while ((cursor_.number != 0 || choose_victim()) && cursor_.number < fresh) KVILT_TRY(step(1));
+        return {};
+    }
+
+    // Whether a log that was just recovered is mostly garbage. The slack is far smaller than in a running store,
+    // because every opening reads the whole log.
+    bool overdue() {
+        sweep_ranges(~std::size_t{0});
+        return sizes_.log_bytes() > 2 * state_.live_bytes + 4 * sizes_.first_segment_bytes();
+    }
+
+    // Cleans segments before `fresh` until the log is well below that limit. Returns true if it has paused, so that the
+    // caller can release() the cleaned segments before the copies take more space.
+    Result<bool> clean_overdue(SegmentNumber fresh) {
+        while (cursor_.number != 0 || sizes_.log_bytes() > state_.live_bytes + state_.live_bytes / 2) {
+            if ((cursor_.number == 0 && !choose_victim()) || cursor_.number >= fresh) break;
+            KVILT_TRY(step(1));
+            if (has_scanned() && state_.retired_bytes.load() >= sizes_.segment_bytes()) return true;
+        }
+        return false;
+    }
+
+    // See RangeSweeper::sweep().
+    bool sweep_ranges(std::size_t records) { return sweeper_.sweep(records); }
+
+    bool has_scanned() const noexcept { return !scanned_.empty(); }
+
+    // For a write that failed with `error`: returns false if it may find room after release(), or an erase after
+    // clean_all(), or else the error.
+    [[gnu::noinline, gnu::cold]] Result<bool> without_room(Error error, bool grows) {
+        if (P::durable && error == Errc::full && (has_scanned() || (!grows && can_gain()))) return false;
+        return std::unexpected(std::move(error));
+    }
+
+private:
+    bool can_gain() noexcept { return order_.can_gain(state_.published.load(), *state_.log); }
+
+    [[gnu::noinline]] Result<void> clean_and_make_room(std::size_t body_bytes, bool grows) {
+        if (appended_bytes_ >= check_bytes) {
+            sweep_ranges(512);
+            const std::size_t bytes = std::exchange(appended_bytes_, 0);
+            if (sizes_.over(sizes_.limit()) || (device_full_ && can_gain())) {
+                auto cleaned = step(sizes_.bytes_to_scan(bytes));
+                // An erase may go on without the cleaning, as long as there is room for its tombstone.
+                if (!cleaned && (grows || cleaned.error() != Errc::full)) return cleaned;
+            }
+            sizes_.update_freeing_lags();
+        }
+        if (fits(body_bytes, grows)) return {};
+        if (grows && !sizes_.check_budget()) sweep_ranges(~std::size_t{0});
+        if constexpr (P::evicting)
+            KVILT_TRY(evict(body_bytes));
+        else if (grows)
+            KVILT_TRY(sizes_.check_budget());
+        if constexpr (P::durable)
+            if (last_begun_ == 0 && continue_reopened(body_bytes)) return {};
+        return rotate(body_bytes, grows ? BallastUse::puts : BallastUse::erases);
+    }
+
+    // Lets the first write continue the segment that recovery has reopened. Like a new one it needs the whole ballast.
+    bool continue_reopened(std::size_t body_bytes) {
+        if (state_.log->room() < body_bytes || body_bytes > sizes_.small_bytes_max()) return false;
+        const std::size_t whole = sizes_.ballast_bytes();
+        if (!state_.ballast.reserve(whole, state_.disk, *state_.log)) return false;
+        ballast_bytes_ = whole;
+        frame_bytes_max_ = sizes_.small_bytes_max();
+        last_begun_ = state_.log->active();
+        return true;
+    }
+
+    static constexpr std::size_t slice_records = 64;
+    static constexpr std::size_t check_bytes = 4096;
+
+    // Evicts records until there is room for another segment. It scans each segment at most twice: the first time every
+    // record may have been used recently, the second time not. Segments that readers still see are freed later.
+    Result<void> evict(std::size_t body_bytes) {
+        state_.free_ready();
+        const std::size_t budget = state_.options.memtable.bytes_max;
+        const std::size_t wanted =
+            std::max(body_bytes, sizes_.segment_bytes()) + FileHeader::bytes + Frame::header_bytes;
+        if (wanted > budget)
+            return failure(Errc::full, "write",
+                           "a record of " + std::to_string(body_bytes) + " bytes does not fit into a cache of " +
+                               std::to_string(budget) + " bytes; raise .memtable.bytes_max");
+        for (std::size_t left = 2 * state_.log->segments().size(); left > 0 && sizes_.over(budget - wanted); --left)
+            KVILT_TRY(step(sizes_.segment_bytes()));
+        return {};
+    }
+
+    // A frame that is large for the store gets its own segment, which the cleaner can then leave in place: see
+    // stays_in_place(). On a full device, only frames that do not grow the data go into the active segment.
+    bool fits(std::size_t body_bytes, bool grows = true) const noexcept {
+        return (body_bytes <= frame_bytes_max_ || (device_full_ && !grows)) && state_.log->room() >= body_bytes;
+    }
+
+public:
+    // Begins a segment with room for `body_bytes`. If the segment before it got no frame, the cleaner would never take
+    // it, so it is freed here.
+    Result<void> rotate(std::size_t body_bytes, BallastUse use = BallastUse::copies) {
+        state_.epochs.collect(); // until then, memory that the index has freed counts as used
+        state_.free_ready();     // also if the cleaner rotates: writers may then never need to
+        const auto used = state_.log->segments();
+        reserve_for_free();
+        if constexpr (P::durable)
+            KVILT_TRY(begin_beside_ballast(body_bytes, use));
+        else
+            KVILT_TRY(begin_segment(body_bytes, sizes_.segment_bytes()));
+        const bool alone = body_bytes > sizes_.small_bytes_max();
+        frame_bytes_max_ = alone || device_full_ ? 0 : sizes_.small_bytes_max();
+        const SegmentNumber left = std::exchange(last_begun_, state_.log->active());
+        if (left > order_.cleaned_up_to() && (used.empty() || used.back() != left)) schedule_free(left);
+        return {};
+    }
+
+private:
+    Result<void> begin_segment(std::size_t body_bytes, std::size_t segment_bytes) {
+        state_.log->limit_segment_bytes(body_bytes > sizes_.small_bytes_max() ? body_bytes : segment_bytes);
+        return state_.log->rotate(body_bytes);
+    }
+
+    // Only what frees space may take space from the ballast.
+    Result<void> begin_beside_ballast(std::size_t body_bytes, BallastUse use) {
+        if (use == BallastUse::puts || ballast_bytes_ == 0) {
+            const std::size_t whole = sizes_.ballast_bytes();
+            if (auto kept = state_.ballast.reserve(whole, state_.disk, *state_.log))
+                ballast_bytes_ = whole;
+            else if (use == BallastUse::puts)
+                return kept;
+        }
+        if (use == BallastUse::puts) {
+            KVILT_TRY(begin_segment(body_bytes, sizes_.segment_bytes()));
+            device_full_ = false;
+            return {};
+        }
+        const std::size_t left = use == BallastUse::erases ? ballast_bytes_ / 4 * 3 : 0;
+        KVILT_TRY(state_.ballast.reserve(left, state_.disk, *state_.log));
+        auto begun = begin_segment(body_bytes, sizes_.segment_bytes());
+        if (begun || begun.error() != Errc::full) return begun;
+        device_full_ = true;
+        state_.ballast.shrink(left, state_.disk, *state_.log);
+        begun = begin_segment(body_bytes, sizes_.segment_bytes());
+        if (begun || begun.error() != Errc::full) return begun;
+        return begin_segment(body_bytes, sizes_.ballast_bytes() / 8);
+    }
+
+    bool choose_victim() {
+        while (const SegmentNumber number = order_.next(*state_.log)) {
+            cursor_ = {.number = number};
+            if (!stays_in_place()) return true;
+            order_.requeue(number, *state_.log);
+            cursor_ = {};
+        }
+        return false;
+    }
+
+    // Whether the victim has only a few large records, all of them live. It then stays in place, because copying it
+    // would take as long as writing it did. Only segments without hidden records may stay: the order of cleaning relies
+    // on it.
+    bool stays_in_place() {
+        const std::size_t records_max =
+            P::evicting ? 1 : state_.log->used_bytes(cursor_.number) / sizes_.large_bytes_min();
+        std::size_t records = 0;
+        for (LogCursor ahead = cursor_; state_.log->next(ahead) != nullptr;)
+            if (++records > records_max) return false;
+        for (LogCursor ahead = cursor_; LogRecord* const record = state_.log->next(ahead);)
+            if (record->bytes() < sizes_.large_bytes_min() / 64 || !check_live(record)) return false;
+        return records != 0;
+    }
+
+    void finish_victim() {
+        reserve_for_free();
+        const SegmentNumber number = std::exchange(cursor_, {}).number;
+        order_.mark_cleaned(number);
+        state_.counters.cleaned_segments.fetch_add(1, std::memory_order_relaxed);
+        schedule_free(number);
+    }
+
+    // Allocates what schedule_free() needs, so that it cannot fail. A segment that was not freed would come back at
+    // recovery without the tombstones of later segments.
+    void reserve_for_free() {
+        if constexpr (P::durable)
+            scanned_.reserve(scanned_.size() + 1);
+        else
+            state_.reserve_to_retire(1);
+    }
+
+    // Frees the segment as soon as that is safe. Its live records have been copied.
+    void schedule_free(SegmentNumber number) {
+        state_.retired_bytes.fetch_add(state_.log->capacity_bytes(number));
+        if constexpr (P::durable) {
+            scanned_.push_back(number);
+            state_.work_pending.store(true, std::memory_order_relaxed);
+        } else {
+            state_.retire_segment(number);
+            state_.epochs.collect();
+            state_.free_ready();
+        }
+    }
+
+    // Verifies the frames with the next `bytes` of the victim, and returns where they end. After an error the cursor
+    // may be inside a frame; then this starts where the previous check did.
+    Result<std::uint32_t> verify_ahead(std::size_t bytes) {
+        constexpr std::size_t bytes_max = 64_KiB; // stays in the processor's cache until it is scanned
+        if (cursor_.offset == cursor_.frame_end) verified_from_ = cursor_.offset;
+        auto end =
+            state_.log->verify_frames({cursor_.number, verified_from_}, cursor_.offset + std::min(bytes, bytes_max));
+        if (!end) return state_.health.note_if_damage(std::move(end).error());
+        return end;
+    }
+
+    // Scans `bytes` of the victim, or less if a slice is full, and copies the live records. Returns the bytes scanned,
+    // 0 at the end of the segment. If copying fails, the next call scans the same records again, so that none is lost.
+    Result<std::size_t> scan_slice(std::size_t bytes, std::uint32_t verified_end) {
+        LogCursor cursor = cursor_;
+        std::array<LogRecord*, slice_records> moves;
+        std::size_t move_count = 0;
+        std::size_t move_bytes = 0;
+        std::size_t seen = 0;
+        std::size_t fetched = 0;
+        while (seen < bytes && move_count < slice_records && (!P::durable || cursor.offset < verified_end)) {
+            if (fetched == 0) fetched = prefetch_next(cursor);
+            --fetched;
+            LogRecord* record = state_.log->next(cursor);
+            if (record == nullptr) break;
+            seen += record->bytes();
+            if (!check_live(record)) continue;
+            moves[move_count++] = record;
+            move_bytes += record->bytes();
+        }
+        KVILT_TRY(copy_live({moves.data(), move_count}, move_bytes));
+        cursor_ = cursor;
+        return seen;
+    }
+
+    // Prefetches what check_live() will read for the next records. Returns their number, at least 1.
+    std::size_t prefetch_next(LogCursor ahead) const {
+        std::array<Bytes, interleaved_lookups_max> keys;
+        std::size_t count = 0;
+        for (const LogRecord* record; count < keys.size() && (record = state_.log->next(ahead)) != nullptr;)
+            keys[count++] = record->key();
+        prefetch(state_.active->index, std::span<const Bytes>(keys.data(), count));
+        return std::max<std::size_t>(count, 1);
+    }
+
+    // Whether `record` must be copied, which is so if it is the newest version of a live key. Makes sure that older
+    // versions for snapshots are outside of the log. Throws std::bad_alloc.
+    bool check_live(LogRecord* record) {
+        if (sweeper_.takes(*record)) return sweeper_.needs(*record, cursor_.number);
+        LogRecord* const head = peek(record->key());
+        if (head == record) return check_newest(head);
+        if (head != nullptr) chains_.detach(*head, *record);
+        return false;
+    }
+
+    bool check_newest(LogRecord* head) {
+        if (sweeper_.drop_hidden(*head)) return false;
+        if (head->older() != nullptr) chains_.prune(*head);
+        if (state_.snapshots.hides(*head)) {
+            // All older versions of the key were in older segments, which are free now.
+            if (head->older() != nullptr || cursor_.number <= state_.stale_until) return true;
+            state_.live_bytes -= State<P>::weight(*head);
+            state_.active->index.erase(head);
+            return false;
+        }
+        if constexpr (P::evicting) {
+            if (!state_.active->index.second_chance(head)) {
+                state_.live_bytes -= State<P>::weight(*head);
+                state_.active->index.erase(head);
+                return false;
+            }
+        }
+        return true;
+    }
+
+    LogRecord* peek(Bytes key) const {
+        if constexpr (P::evicting)
+            return state_.active->index.peek(key);
+        else
+            return state_.active->index.find(key);
+    }
+
+    Result<void> copy_live(std::span<LogRecord* const> moves, std::size_t body_bytes) {
+        if (moves.empty()) return {};
+        if (!fits(body_bytes, false)) KVILT_TRY(rotate(body_bytes));
+        char* const body = state_.log->begin(body_bytes);
+        char* at = body;
+        for (const LogRecord* from : moves) {
+            std::memcpy(at, static_cast<const void*>(from), from->bytes());
+            at += from->bytes();
+        }
+        auto end = state_.log->commit(FrameKind::copy, body_bytes);
+        if (!end) return state_.health.enter_read_only(std::move(end).error());
+        at = body;
+        for (LogRecord* from : moves) {
+            auto* const copy = reinterpret_cast<LogRecord*>(at);
+            if (copy->kind() != Kind::range_tombstone) state_.active->index.replace(from, copy);
+            at += copy->bytes();
+        }
+        return {};
+    }
+
+    State<P>& state_;
+    VersionChains<P>& chains_;
+    CleaningSizes<P> sizes_{state_};
+    [[no_unique_address]] RangeSweeper<P> sweeper_{state_, chains_};
+    std::size_t appended_bytes_ = 0;  // since the last comparison with sizes_.limit()
+    LogCursor cursor_{};              // in the victim; number 0: no victim
+    std::uint32_t verified_from_ = 0; // the start of a frame at or before cursor_
+    CleaningOrder order_{};
+    SegmentNumber last_begun_ = 0; // the segment that the last rotate() began
+    std::vector<SegmentNumber> scanned_{};
+    std::size_t frame_bytes_max_ = 0; // largest frame that the active segment takes
+    bool device_full_ = false;        // until a put finds room for a segment again
+    std::size_t ballast_bytes_ = 0;   // what puts must leave; 0: the device was full since the store was opened
+};
+
+} // namespace kvilt::engine

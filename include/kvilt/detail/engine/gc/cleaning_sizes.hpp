@@ -1,0 +1,118 @@
+// How much space a store without tables may use, and how large its segments are.
+#pragma once
+
+#include <kvilt/detail/engine/state.hpp>
+
+#include <algorithm>
+#include <string>
+
+namespace kvilt::engine {
+
+// The caller holds the writer lock.
+template <class P>
+class CleaningSizes {
+public:
+    explicit CleaningSizes(State<P>& state) noexcept : state_(state) {}
+
+    std::size_t first_segment_bytes() const noexcept {
+        if constexpr (requires { state_.options.log.segment_bytes_min; })
+            return state_.options.log.segment_bytes_min;
+        else
+            return 64 << 10;
+    }
+    std::size_t large_bytes_min() const noexcept { return 16 * first_segment_bytes(); }
+    // The size that segments of a small store have. On disk it is larger, because freeing a segment costs two device
+    // syncs, whatever its size.
+    std::size_t least_segment_bytes() const noexcept { return P::durable ? large_bytes_min() : first_segment_bytes(); }
+    // How much a store may use in addition to 1.75 times its live data before cleaning starts.
+    std::size_t slack_bytes() const noexcept { return least_segment_bytes() * (P::durable ? 2 : 4); }
+
+    // Leaves out segments that are cleaned and will be freed soon: more cleaning would only move the same records
+    // again.
+    std::size_t used_bytes() const {
+        const std::size_t bytes = state_.log->memory_bytes() + state_.active->index.bytes_used();
+        return P::evicting ? bytes : bytes - state_.retired_bytes.load(std::memory_order_relaxed);
+    }
+    // The size of the log, without the room in the active segment and without segments that will be freed soon.
+    std::size_t log_bytes() const {
+        return state_.log->memory_bytes() - state_.log->room() - state_.retired_bytes.load(std::memory_order_relaxed);
+    }
+    bool over(std::size_t bytes) const { return used_bytes() > bytes; }
+
+    // Cleaning starts above this size. It is below twice the live bytes, to leave room for the segments that are in
+    // use.
+    std::size_t limit() const noexcept {
+        if constexpr (P::evicting)
+            return state_.options.memtable.bytes_max / 16 * 14;
+        else {
+            const std::size_t live = state_.live_bytes;
+            return live + live * 3 / 4 + slack_bytes();
+        }
+    }
+
+    // If the device is slower than the writers, cleaned segments are freed too late. Then this tells the writers to
+    // help, before the log has grown to twice the live bytes.
+    void update_freeing_lags() {
+        if constexpr (P::durable) {
+            const std::size_t live = state_.live_bytes;
+            const std::size_t leaving = state_.retired_bytes.load(std::memory_order_relaxed);
+            const std::size_t bytes = used_bytes() + leaving + state_.ballast.bytes();
+            state_.freeing_lags.store(leaving != 0 && bytes > live + live / 8 * 7 + 3 * slack_bytes(),
+                                      std::memory_order_relaxed);
+        }
+    }
+
+    // Scanning four times what is appended is enough as long as at most three quarters of the log are live.
+    std::size_t bytes_to_scan(std::size_t appended) const { return appended * (over(limit() + limit() / 8) ? 16 : 4); }
+
+    // Live data may use half of the budget, because cleaning needs as much again.
+    Result<void> check_budget() const {
+        const std::size_t budget = state_.options.memory_bytes_max;
+        const std::size_t used = 2 * state_.live_bytes + state_.active->index.bytes_used() + state_.copies.bytes();
+        if (budget == 0 || used <= budget) return {};
+        return failure(Errc::full, "write",
+                       "the memory budget of " + std::to_string(budget) +
+                           " bytes is used up; erase keys, release snapshots, or raise .memory_bytes_max");
+    }
+
+    // A sixteenth of the live data, because up to one segment may be empty space.
+    std::size_t segment_bytes() const noexcept {
+        if constexpr (P::evicting)
+            return state_.options.memtable.bytes_max / 16;
+        else
+            return std::max(least_segment_bytes(), state_.live_bytes / 16);
+    }
+
+    std::size_t small_bytes_max() const noexcept { return std::max(large_bytes_min() - 1, state_.live_bytes / 64); }
+
+    // Twice the size of a segment: enough to copy one, also if erases have used a quarter. In a young store segments
+    // are smaller; the next one is at most twice as large as any before.
+    std::size_t ballast_bytes() const {
+        if constexpr (P::durable) {
+            if (state_.options.log.spare_bytes_max == 0) return 0;
+            std::size_t largest = first_segment_bytes() / 2;
+            for (const SegmentNumber number : state_.log->segments())
+                largest = std::max(largest, state_.log->capacity_bytes(number));
+            return 2 * std::min({2 * largest, segment_bytes(), state_.options.log.segment_bytes_max});
+        } else {
+            return 0;
+        }
+    }
+
+private:
+    State<P>& state_;
+};
+
+// The segments that stay in place and that the manifest does not list yet. When they are listed, the manifest need
+// not remember the numbers of the freed segments after them.
+template <class P>
+std::vector<SealedSegment> unlisted_segments(const State<P>& state, const std::vector<SegmentNumber>& kept) {
+    std::vector<SealedSegment> found;
+    const auto& listed = state.disk.manifest->state().log.sealed;
+    for (const SegmentNumber number : kept)
+        if (std::none_of(listed.begin(), listed.end(), [&](const auto& one) { return one.number == number; }))
+            found.push_back({number, static_cast<std::uint32_t>(state.log->used_bytes(number))});
+    return found;
+}
+
+} // namespace kvilt::engine

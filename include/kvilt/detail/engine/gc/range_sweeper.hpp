@@ -1,0 +1,144 @@
+// Takes what range tombstones hide out of the index of a store without tables. The cleaner then frees the space.
+// docs/decisions/0034-a-range-is-erased-by-one-record.md
+#pragma once
+
+#include <kvilt/detail/core/erase.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/engine/write/version_chains.hpp>
+
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <new>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::engine {
+
+// Other stores need none.
+template <class P>
+class RangeSweeper {
+public:
+    RangeSweeper(State<P>&, VersionChains<P>&) noexcept {}
+    static constexpr bool sweep(std::size_t) noexcept { return false; }
+    static constexpr bool drop_hidden(const LogRecord&) noexcept { return false; }
+    static constexpr bool takes(const LogRecord&) noexcept { return false; }
+    static constexpr bool needs(const LogRecord&, SegmentNumber) noexcept { return false; }
+};
+
+// Begins with the oldest tombstone, when no snapshot is older than it. The caller holds the writer lock.
+template <class P>
+    requires(P::erases_ranges && !P::tables)
+class RangeSweeper<P> {
+public:
+    RangeSweeper(State<P>& state, VersionChains<P>& chains) noexcept : state_(state), chains_(chains) {}
+
+    // Looks at about so many records that may be hidden. Returns whether there is more to do now. Throws
+    // std::bad_alloc.
+    bool sweep(std::size_t records) {
+        for (; due(); records -= std::min(records, look())) // look() returns at least 1
+            if (records == 0) return true;
+        return false;
+    }
+
+    // For the cleaner: takes the newest record of a key out of the index if it is hidden from all readers.
+    bool drop_hidden(LogRecord& head) noexcept {
+        const RangeTombstonesPtr* const erased = state_.range_tombstones();
+        if (erased == nullptr || !(*erased)->hides(head.key(), head.sequence(), state_.snapshots.oldest()))
+            return false;
+        if (head.older() != nullptr) chains_.prune(head);
+        if (head.older() != nullptr) return false;
+        drop(head);
+        return true;
+    }
+
+    static bool takes(const LogRecord& record) noexcept { return record.kind() == Kind::range_tombstone; }
+
+    // For the cleaner: whether to copy a range tombstone that it finds in this segment. Recovery needs it as long as a
+    // record that it hides may be anywhere in the log. The cleaner may have copied such records behind it until they
+    // left the index, but not later; and it always takes the oldest segment.
+    bool needs(const LogRecord& tombstone, SegmentNumber segment) noexcept {
+        if (!P::durable) return false;
+        if (const RangeTombstonesPtr* const erased = state_.range_tombstones())
+            for (const RangeTombstone& one : (*erased)->elements())
+                if (one.sequence == tombstone.sequence()) return true;
+        const auto cleaned = [&](const Swept& one) {
+            return one.sequence == tombstone.sequence() && one.until < segment;
+        };
+        erase_where(swept_, cleaned);
+        for (const Swept& one : swept_)
+            if (one.sequence == tombstone.sequence()) return true;
+        return false;
+    }
+
+private:
+    struct Swept {
+        Sequence sequence;
+        SegmentNumber until; // the newest segment when the last hidden record left the index
+    };
+
+    const RangeTombstone& oldest() const noexcept { return (*state_.range_tombstones())->elements().front(); }
+
+    bool due() const {
+        if (state_.range_tombstones() == nullptr) return false;
+        const Sequence first_reader = state_.snapshots.oldest();
+        return first_reader >= oldest().sequence && first_reader > blocked_until_;
+    }
+
+    // Looks at some of the keys in the range, and returns how many.
+    std::size_t look() {
+        const RangeTombstone& tombstone = oldest();
+        std::array<LogRecord*, 64> heads;
+        std::size_t count = 0;
+        {
+            typename P::Index::Cursor cursor(state_.active->index);
+            cursor.seek(begun_ ? Bytes(next_) : Bytes(tombstone.from));
+            for (; count < heads.size() && cursor.valid() && tombstone.ends_above(cursor.record()->key());
+                 cursor.next())
+                heads[count++] = cursor.record();
+        }
+        const bool more = count == heads.size();
+        if (more) next_.assign(heads.back()->key()).push_back('\0'); // the least key behind it
+        begun_ = more;
+        for (std::size_t n = 0; n < count; ++n) visit(*heads[n], tombstone.sequence);
+        if (!more) finish(tombstone.sequence);
+        return count + 1;
+    }
+
+    // A snapshot that is newer than the tombstone may have stopped at a version behind the newest one.
+    void visit(LogRecord& head, Sequence erased) noexcept {
+        if (head.older() != nullptr) chains_.prune(head);
+        for (const LogRecord* older = head.older(); older != nullptr; older = older->older())
+            blocked_ = blocked_ || older->sequence() < erased;
+        if (head.sequence() < erased && head.older() == nullptr) drop(head);
+    }
+
+    void drop(LogRecord& head) noexcept {
+        state_.live_bytes -= State<P>::weight(head);
+        state_.active->index.erase(&head);
+    }
+
+    // If old versions are left, the sweeper comes back when the present snapshots have gone.
+    void finish(Sequence sequence) {
+        blocked_until_ = std::exchange(blocked_, false) ? state_.published.load() : 0;
+        if (blocked_until_ != 0) return;
+        const auto& all = (*state_.range_tombstones())->elements();
+        std::unique_ptr<RangeTombstonesPtr> left;
+        if (all.size() > 1) left = std::make_unique<RangeTombstonesPtr>(set_of({all.begin() + 1, all.end()}));
+        state_.reserve_to_retire(0, 1);
+        const SegmentNumber newest = state_.log->active() != 0 ? state_.log->active() : state_.log->next_number();
+        if (P::durable) swept_.push_back({sequence, newest});
+        state_.set_range_tombstones(std::move(left));
+    }
+
+    State<P>& state_;
+    VersionChains<P>& chains_;
+    std::string next_{}; // where to go on
+    bool begun_ = false;
+    bool blocked_ = false;
+    Sequence blocked_until_ = 0; // snapshots up to here may need old versions in the range
+    std::vector<Swept> swept_{}; // their tombstones may still be in the log
+};
+
+} // namespace kvilt::engine

@@ -1,0 +1,238 @@
+// Opens an engine from a directory, in two steps. The first locks the directory, reads the manifest and scans the log.
+// The second opens the tables, replays the log, makes it ready for writes and writes a new manifest. In between, the
+// shards of a store agree how much of each log counts.
+#pragma once
+
+#include <kvilt/detail/engine/read/interleaved_lookup.hpp>
+#include <kvilt/detail/engine/state.hpp>
+#include <kvilt/detail/engine/store_directory.hpp>
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::engine {
+
+// For a store that is only in memory.
+template <class P>
+    requires(!P::on_disk)
+Result<std::unique_ptr<State<P>>> open_in_memory(EngineOptions<P> options) {
+    KVILT_TRY(apply_budget<P>(options));
+    auto state = std::make_unique<State<P>>(std::move(options));
+    KVILT_TRY_ASSIGN(log, P::Log::open({}, state->options.log));
+    state->log = std::move(log);
+    state->publish_first_view();
+    return state;
+}
+
+// Nothing on disk changes before finish(), except that a new store gets its directory and first manifest.
+template <class P>
+    requires P::on_disk
+class Opening {
+public:
+    // Does the first step.
+    static Result<Opening> begin(EngineOptions<P> options, const std::string& directory,
+                                 const Environment& environment) {
+        KVILT_TRY(apply_budget<P>(options));
+        Opening opening(std::move(options), directory, environment);
+        KVILT_TRY(opening.lock_and_read());
+        KVILT_TRY(opening.open_log());
+        return opening;
+    }
+
+    const LogScan& scan() const noexcept { return scan_; }
+
+    // Ignores everything in the log from `position` on.
+    void truncate(LogPosition position) { scan_.truncate(position); }
+
+    // At or above the sequence of every record that was flushed to tables.
+    Sequence flushed() const noexcept { return state_->disk.manifest->state().sequence; }
+
+    // Calls Result<void> visit(const Frame&) for each frame that counts, in commit order.
+    template <class Visit>
+    Result<void> visit(Visit visit) {
+        return state_->log->replay(scan_, visit);
+    }
+
+    // Does the second step. The engine is ready when it returns.
+    Result<std::unique_ptr<State<P>>> finish() {
+        if constexpr (P::expires)
+            if (has_format(state_->options.formats, expiry_format))
+                KVILT_TRY(state_->snapshots.clock().open(*disk().environment.files, disk().directory,
+                                                         state_->options.read_only));
+        KVILT_TRY(open_tables());
+        state_->publish_first_view();
+        KVILT_TRY(replay());
+        if constexpr (P::tables) // version 0.1.0 named a table before the manifest listed it
+            if (disk().manifest->has_duplicate_frames())
+                KVILT_TRY(state_->tables->check_leftovers(state_->published.load()));
+        if (state_->options.read_only)
+            state_->health.refuse_writes(
+                {Errc::read_only, 0, "write", "the store was opened with {.read_only = true}"});
+        else
+            KVILT_TRY(finish_recovery());
+        return std::move(state_);
+    }
+
+private:
+    Opening(EngineOptions<P> options, std::string directory, const Environment& environment)
+        : state_(std::make_unique<State<P>>(std::move(options))) {
+        state_->disk.environment = environment;
+        state_->disk.directory = std::move(directory);
+    }
+
+    StoreDirectory& disk() noexcept { return state_->disk; }
+
+    Result<void> lock_and_read() {
+        Formats& formats = state_->options.formats;
+        const std::size_t always = formats.size(); // the other ones come with their first use
+        if constexpr (P::expires) formats.emplace_back(expiry_format, "1");
+        if constexpr (P::erases_ranges) formats.emplace_back(range_tombstone_format, "1");
+        KVILT_TRY_ASSIGN(known, open_store_directory(disk(), state_->options));
+        for (std::size_t at = formats.size(); at-- > always;)
+            if (!known || !has_format(disk().manifest->state().formats, formats[at].first.c_str()))
+                formats.erase(formats.begin() + static_cast<std::ptrdiff_t>(at));
+        if (known) return {};
+        auto made = Manifest::create(disk().environment, disk().directory, {.formats = state_->options.formats});
+        if (!made) return std::unexpected(std::move(made).error());
+        disk().manifest = std::move(*made);
+        return {};
+    }
+
+    Result<void> open_log() {
+        const LogContext context{.environment = disk().environment,
+                                 .directory = disk().directory,
+                                 .identity = disk().manifest->identity(),
+                                 .read_only = state_->options.read_only,
+                                 .segment_bytes_cap = segment_bytes_cap()};
+        KVILT_TRY_ASSIGN(log, P::Log::open(context, state_->options.log));
+        state_->log = std::move(log);
+        if constexpr (P::durable) {
+            KVILT_TRY_ASSIGN(found, state_->log->scan(disk().manifest->state().log));
+            scan_ = std::move(found);
+            state_->counters.bytes_cut.store(scan_.bytes_cut);
+        }
+        return {};
+    }
+
+    // Two segments fill a memtable, so that it is frozen close to its size limit.
+    std::size_t segment_bytes_cap() const noexcept {
+        if constexpr (P::tables)
+            return state_->options.memtable.bytes_max / 2;
+        else
+            return ~std::size_t{0};
+    }
+
+    Result<void> open_tables() {
+        if constexpr (P::tables) {
+            const TableContext context{.environment = disk().environment,
+                                       .directory = disk().directory,
+                                       .identity = disk().manifest->identity(),
+                                       .read_only = state_->options.read_only};
+            KVILT_TRY_ASSIGN(tables,
+                             TablesOf<P>::type::open(context, state_->options.table, disk().manifest->state().tables));
+            state_->tables = std::move(tables);
+        }
+        return {};
+    }
+
+    // There are no readers yet, so records may be indexed before they are published.
+    Result<void> replay() {
+        Sequence highest = flushed();
+        if constexpr (P::tables) range_tombstones_ = disk().manifest->state().range_tombstones;
+        if constexpr (P::durable) {
+            PrefetchQueue recovered(state_->active->index, [this](LogRecord& record) { index_recovered(&record); });
+            KVILT_TRY(state_->log->replay(scan_, [&](const Frame& frame) -> Result<void> {
+                bool descriptor = frame.kind == FrameKind::part;
+                state_->active->has_parts = state_->active->has_parts || descriptor;
+                frame.for_each([&](LogRecord& record) {
+                    if (std::exchange(descriptor, false)) return;
+                    highest = std::max(highest, record.sequence());
+                    if constexpr (P::erases_ranges)
+                        if (record.kind() == Kind::range_tombstone) return recover_range_tombstone(record);
+                    recovered.add(record);
+                });
+                state_->active->log_bytes += Frame::header_bytes + frame.records.size();
+                return {};
+            }));
+            recovered.flush();
+            state_->active->segments = state_->log->segments();
+        }
+        state_->active->highest = highest;
+        state_->published.store(highest);
+        state_->may_erase_ranges.store(has_format(state_->options.formats, range_tombstone_format));
+        if (!range_tombstones_.empty()) {
+            auto all = std::make_unique<RangeTombstonesPtr>(set_of(std::move(range_tombstones_)));
+            if constexpr (P::tables)
+                state_->view.load()->range_tombstones = std::move(*all);
+            else
+                state_->set_range_tombstones(std::move(all));
+        }
+        return {};
+    }
+
+    void recover_range_tombstone(const LogRecord& record) {
+        state_->active->has_range_tombstones = true;
+        // The cleaner may have copied it behind a newer one.
+        std::size_t at = range_tombstones_.size();
+        while (at > 0 && range_tombstones_[at - 1].sequence >= record.sequence()) --at;
+        if (at < range_tombstones_.size() && range_tombstones_[at].sequence == record.sequence()) return;
+        range_tombstones_.emplace(range_tombstones_.begin() + static_cast<std::ptrdiff_t>(at), record);
+    }
+
+    // With tables, commit order is sequence order. Without, the cleaner has copied records: the one with the highest
+    // sequence counts and, of a record and its copy, the copy, which is in the younger segment. Version 0.1.0 also
+    // copied old versions for snapshots. Such a version may be in a later segment than the tombstone that hides it, so
+    // that tombstone must not be freed first.
+    void index_recovered(LogRecord* record) {
+        auto& index = state_->active->index;
+        record->set_older(nullptr);
+        if constexpr (P::tables)
+            index.put(record);
+        else {
+            LogRecord* head = index.find(record->key());
+            if (head == nullptr || head->sequence() < record->sequence()) {
+                index.put(record);
+                state_->count_live_bytes(*record, head);
+                record->set_older(nullptr);
+            } else if (head->sequence() == record->sequence()) {
+                index.replace(head, record);
+            } else if (head->kind() == Kind::tombstone) {
+                state_->stale_until = state_->log->segment_of(record);
+            }
+        }
+    }
+
+    Result<void> finish_recovery() {
+        ManifestState next = disk().manifest->state();
+        next.formats = state_->options.formats;
+        next.log = {};
+        if constexpr (P::durable) {
+            KVILT_TRY_ASSIGN(sealed, state_->log->finish_recovery(scan_));
+            next.log.sealed = std::move(sealed);
+            next.log.unlisted_from = state_->log->next_number();
+            next.log.reopened = state_->log->reopen_last();
+            if (next.log.reopened.number != 0) {
+                next.log.sealed.pop_back();
+                next.log.unlisted_from = next.log.reopened.number;
+            }
+        }
+        auto written = disk().manifest->rewrite(next);
+        if constexpr (requires { state_->log->drop_history(); })
+            while (!written && written.error() == Errc::full && state_->log->drop_history())
+                written = disk().manifest->rewrite(next);
+        KVILT_TRY(written);
+        if constexpr (requires { state_->log->history(); })
+            KVILT_TRY(state_->log->begin_timeline(state_->published.load()));
+        if constexpr (P::durable) state_->log->remove_leftovers();
+        if constexpr (P::tables) state_->tables->remove_leftovers();
+        return {};
+    }
+
+    std::unique_ptr<State<P>> state_;
+    LogScan scan_{};
+    std::vector<RangeTombstone> range_tombstones_{};
+};
+
+} // namespace kvilt::engine

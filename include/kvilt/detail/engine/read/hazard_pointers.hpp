@@ -1,0 +1,72 @@
+// Hazard pointers: they protect records that a thread reads without an epoch pin. The segments of these records stay.
+// Maged Michael: Hazard Pointers: Safe Memory Reclamation for Lock-Free Objects. IEEE TPDS 15 (6), 2004.
+#pragma once
+
+#include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/record.hpp>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <utility>
+#include <vector>
+
+namespace kvilt::engine {
+
+// Thread-safe under threads::Many.
+template <ThreadsTag Threads>
+class HazardPointers {
+    using Slots = std::array<typename Threads::template Atomic<const LogRecord*>, 2>;
+
+public:
+    // Protects the last two records that were passed to protect(). A pin must have protected a record until then.
+    // Movable, for one thread at a time.
+    class HazardPointer {
+    public:
+        explicit HazardPointer(HazardPointers& owner) : owner_(&owner), slots_(std::make_unique<Slots>()) {
+            const std::lock_guard lock(owner.mutex_);
+            owner.all_.push_back(slots_.get());
+        }
+        HazardPointer(HazardPointer&& other) noexcept = default;
+        HazardPointer& operator=(HazardPointer&& other) noexcept {
+            std::swap(owner_, other.owner_);
+            std::swap(slots_, other.slots_);
+            std::swap(next_, other.next_);
+            return *this;
+        }
+        ~HazardPointer() {
+            if (slots_ == nullptr) return;
+            const std::lock_guard lock(owner_->mutex_);
+            std::erase(owner_->all_, slots_.get());
+        }
+
+        void protect(const LogRecord* record) noexcept {
+            (*slots_)[next_].store(record, std::memory_order_release);
+            next_ ^= 1;
+        }
+
+    private:
+        HazardPointers* owner_;
+        std::unique_ptr<Slots> slots_;
+        std::size_t next_ = 0;
+    };
+
+    // Whether holds(record) is true for any protected record.
+    template <class Holds>
+    bool any(Holds holds) const {
+        const std::lock_guard lock(mutex_);
+        for (const Slots* slots : all_)
+            for (const auto& slot : *slots)
+                if (const LogRecord* record = slot.load(std::memory_order_acquire); record != nullptr && holds(record))
+                    return true;
+        return false;
+    }
+
+private:
+    mutable typename Threads::Mutex mutex_;
+    std::vector<const Slots*> all_;
+};
+
+} // namespace kvilt::engine

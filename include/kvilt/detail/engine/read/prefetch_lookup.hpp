@@ -1,0 +1,48 @@
+// Prefetches what a request will read in an engine, so that look-ups in several engines overlap their cache misses.
+#pragma once
+
+#include <kvilt/detail/engine/read/interleaved_lookup.hpp>
+#include <kvilt/detail/engine/state.hpp>
+
+namespace kvilt::engine {
+
+enum class LookupPurpose : std::uint8_t { read, write };
+
+// One look-up in steps, which alternate with the steps of look-ups in other engines: see detail/core/interleave.hpp. It
+// changes nothing, and no later result depends on it. `key` and the engine must outlive it.
+template <class P>
+class PrefetchLookup {
+public:
+    PrefetchLookup(State<P>& state, Bytes key, LookupPurpose) : pin_(state.epochs), lookup_(state.active->index, key) {}
+    bool step() noexcept { return lookup_.step(); }
+
+private:
+    typename Epochs<typename P::Threads>::Pin pin_;
+    typename SteppedLookupOf<typename P::Index>::type lookup_;
+};
+
+// With tables, the key may be in the memtable or in a table. Only the likelier place is prefetched: to prefetch both
+// costs more than it saves.
+template <class P>
+    requires P::tables
+class PrefetchLookup<P> {
+public:
+    PrefetchLookup(State<P>& state, Bytes key, LookupPurpose purpose) : pin_(state.epochs) {
+        const View<P>& view = state.current_view();
+        if (purpose == LookupPurpose::read && view.active->index.count() == 0)
+            search_ = Search(*view.tables, key, state.published.load(std::memory_order_acquire));
+        else
+            lookup_ = SteppedLookup(view.active->index, key);
+    }
+    bool step() { return lookup_.step() || search_.step(); }
+
+private:
+    using SteppedLookup = typename SteppedLookupOf<typename P::Index>::type;
+    using Search = typename VersionOf<P>::type::Search;
+
+    typename Epochs<typename P::Threads>::Pin pin_;
+    SteppedLookup lookup_{};
+    Search search_{};
+};
+
+} // namespace kvilt::engine

@@ -1,0 +1,207 @@
+// Point reads search the active memtable, the frozen ones and the tables, newest first, and return the first hit.
+#pragma once
+
+#include <kvilt/detail/engine/read/interleaved_lookup.hpp>
+#include <kvilt/detail/engine/state.hpp>
+
+#include <array>
+#include <cassert>
+#include <optional>
+#include <span>
+
+namespace kvilt::engine {
+
+// For any thread. What is found stays valid as long as the pin.
+template <class P>
+class Reader {
+public:
+    using Pin = typename Epochs<typename P::Threads>::Pin;
+
+    explicit Reader(const State<P>& state) : state_(state) {}
+
+    // Calls `use(const Record&)` with the newest record of `key` at or below `at` and returns true, or returns false if
+    // there is none. A tombstone is a record, too.
+    template <class Use>
+    Result<bool> find(const Pin& pin, Bytes key, Sequence at, Use&& use) const {
+        if constexpr (!P::tables) {
+            const RangeTombstonesPtr* const erased = range_tombstones();
+            const LogRecord* head = state_.active->index.find(key);
+            const LogRecord* record = head == nullptr ? nullptr : head->visible(at);
+            if (record == nullptr || (erased != nullptr && hides(*erased, *record, at))) return false;
+            use(record->record());
+            return true;
+        } else {
+            return find_in(pin, state_.current_view(), key, at, std::forward<Use>(use));
+        }
+    }
+
+    // The same with the newest published record.
+    template <class Use>
+    Result<bool> find_newest(const Pin& pin, Bytes key, Use&& use) const {
+        if constexpr (!P::tables) {
+            const RangeTombstonesPtr* const erased = range_tombstones();
+            const LogRecord* record = newest_in(*state_.active, key);
+            if (record == nullptr || (erased != nullptr && hides(*erased, *record))) return false;
+            use(record->record());
+            return true;
+        } else {
+            return find_newest_in(pin, state_.current_view(), key, std::forward<Use>(use));
+        }
+    }
+
+    // The same for at most interleaved_lookups_max keys, whose cache misses overlap. Calls use(n, record) for each key
+    // that has a record, in order.
+    template <class Use>
+    Result<void> find_newest_of(const Pin& pin, std::span<const Bytes> keys, Use&& use) const {
+        assert(keys.size() <= interleaved_lookups_max);
+        Heads heads{};
+        if constexpr (!P::tables) {
+            const RangeTombstonesPtr* const erased = range_tombstones();
+            find_newest_of_each(*state_.active, keys, heads);
+            for (std::size_t n = 0; n < keys.size(); ++n)
+                if (heads[n] != nullptr && (erased == nullptr || !hides(*erased, *heads[n])))
+                    use(n, heads[n]->record());
+            return {};
+        } else {
+            const View<P>& view = state_.current_view();
+            for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
+                find_newest_of_each(*memtable, keys, heads);
+            using Search = typename VersionOf<P>::type::Search;
+            const Sequence at = state_.published.load(std::memory_order_acquire);
+            std::array<Search, interleaved_lookups_max> searches;
+            std::uint64_t searched = 0;
+            for (std::size_t n = 0; n < keys.size(); ++n) {
+                if (heads[n] != nullptr) continue;
+                searches[n] = Search(*view.tables, keys[n], at);
+                ++searched;
+            }
+            count(pin, view, searched);
+            interleave(std::span(searches).first(keys.size()));
+            for (std::size_t n = 0; n < keys.size(); ++n) {
+                if (heads[n] != nullptr) {
+                    if (!hides(view, *heads[n])) use(n, heads[n]->record());
+                    continue;
+                }
+                KVILT_TRY(use_found<typename TablesOf<P>::type::Found>(
+                    view, at, [&](auto& found) { return searches[n].find(found); },
+                    [&](const Record& record) { use(n, record); }));
+            }
+            return {};
+        }
+    }
+
+private:
+    using Heads = std::array<const LogRecord*, interleaved_lookups_max>;
+
+    // Those of a store without tables.
+    [[gnu::always_inline]] const RangeTombstonesPtr* range_tombstones() const noexcept {
+        if constexpr (P::erases_ranges)
+            return state_.range_tombstones();
+        else
+            return nullptr;
+    }
+    [[gnu::noinline, gnu::cold]] static bool hides(const RangeTombstonesPtr& erased, const LogRecord& record,
+                                                   Sequence at) noexcept {
+        return erased->hides(record.key(), record.sequence(), at);
+    }
+    bool hides(const RangeTombstonesPtr& erased, const LogRecord& record) const noexcept {
+        return hides(erased, record, state_.published.load(std::memory_order_acquire));
+    }
+
+    // Finds the newest published record of each key that has none in `heads` yet.
+    void find_newest_of_each(const MemTableInstance<P>& memtable, std::span<const Bytes> keys, Heads& heads) const {
+        using SteppedLookup = typename SteppedLookupOf<typename P::Index>::type;
+        std::array<SteppedLookup, interleaved_lookups_max> lookups;
+        for (std::size_t n = 0; n < keys.size(); ++n)
+            if (heads[n] == nullptr) lookups[n] = SteppedLookup(memtable.index, keys[n]);
+        interleave(std::span(lookups).first(keys.size()));
+        for (std::size_t n = 0; n < keys.size(); ++n) {
+            if (heads[n] != nullptr) continue;
+            heads[n] = lookups[n].record();
+            if (heads[n] != nullptr && heads[n]->sequence() > state_.published.load(std::memory_order_acquire))
+                heads[n] = newest_in(memtable, keys[n]);
+        }
+    }
+
+    template <class Use>
+    Result<bool> find_in(const Pin& pin, const View<P>& view, Bytes key, Sequence at, Use&& use) const {
+        for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable)) {
+            const LogRecord* head = memtable->index.find(key);
+            const LogRecord* record = head == nullptr ? nullptr : head->visible(at);
+            if (record == nullptr) continue;
+            if (view.range_tombstones != nullptr && view.hides(*record, at)) return false;
+            use(record->record());
+            return true;
+        }
+        return find_in_tables(pin, view, key, at, use);
+    }
+
+    // For a reader of the newest records. A range tombstone is in the view before it is published.
+    [[gnu::always_inline]] bool hides(const View<P>& view, const LogRecord& record) const noexcept {
+        if (view.range_tombstones == nullptr) [[likely]]
+            return false;
+        return view.hides(record, state_.published.load(std::memory_order_acquire));
+    }
+
+    // The newest published record is the head, if that is published, else the one behind it. The latter stays there
+    // until the head is published; after that the writer may unlink it. So we check afterwards that the head was still
+    // unpublished.
+    [[gnu::always_inline]] const LogRecord* newest_in(const MemTableInstance<P>& memtable, Bytes key) const {
+        for (;;) {
+            const LogRecord* head = memtable.index.find(key);
+            if (head == nullptr) return nullptr;
+            const Sequence at = state_.published.load(std::memory_order_acquire);
+            if (head->sequence() <= at) [[likely]]
+                return head;
+            const LogRecord* former = head->visible(at);
+            if (state_.published.load(std::memory_order_acquire) < head->sequence()) return former;
+        }
+    }
+
+    // The caller has loaded `view` before, so nothing in its tables is newer than what is published now.
+    template <class Use>
+    [[gnu::always_inline]] Result<bool> find_newest_in(const Pin& pin, const View<P>& view, Bytes key,
+                                                       Use&& use) const {
+        const LogRecord* record = newest_in(*view.active, key);
+        if (record == nullptr && view.frozen != 0) record = newest_frozen(view, key);
+        if (record == nullptr)
+            return find_in_tables(pin, view, key, state_.published.load(std::memory_order_acquire), use);
+        if (hides(view, *record)) return false;
+        use(record->record());
+        return true;
+    }
+
+    [[gnu::noinline]] const LogRecord* newest_frozen(const View<P>& view, Bytes key) const {
+        const LogRecord* record = nullptr;
+        const auto* memtable = view.active;
+        while (record == nullptr && (memtable = view.older(memtable)) != nullptr) record = newest_in(*memtable, key);
+        return record;
+    }
+
+    template <class Use>
+    Result<bool> find_in_tables(const Pin& pin, const View<P>& view, Bytes key, Sequence at, Use& use) const {
+        count(pin, view, 1);
+        return use_found<FoundOf<P>>(
+            view, at, [&](auto& found) { return state_.tables->find(*view.tables, key, at, found); }, use);
+    }
+
+    // Whether `find` finds a record in the tables. `found` holds its bytes until `use` returns.
+    template <class Found, class Find, class Use>
+    Result<bool> use_found(const View<P>& view, Sequence at, Find find, Use&& use) const {
+        Found found;
+        KVILT_TRY_ASSIGN(hit, find(found));
+        if constexpr (requires { found.report_to(state_); }) found.report_to(state_);
+        if (hit && view.hides(found.record, at)) return false;
+        if (hit) use(found.record);
+        return hit;
+    }
+
+    static void count(const Pin& pin, const View<P>& view, std::uint64_t reads) noexcept {
+        if constexpr (counts_reads<P>)
+            if (view.tables->runs() > 1) pin.count(reads);
+    }
+
+    const State<P>& state_;
+};
+
+} // namespace kvilt::engine

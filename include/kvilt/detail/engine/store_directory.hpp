@@ -1,0 +1,114 @@
+// The directory of a store: its lock, and its manifest, which must be of the same composition.
+#pragma once
+
+#include <kvilt/detail/engine/manifest.hpp>
+#include <kvilt/detail/env/os_error.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::engine {
+
+// What only a store with a directory has. open_store_directory() looks the path up once and keeps the directory open.
+// So the store stays in this directory even if somebody renames it.
+struct StoreDirectory {
+    std::unique_ptr<FileSystem> files{}; // keeps the directory open
+    Environment environment{};           // after opening, with `files` as its file system
+    std::string directory{};             // absolute
+    std::unique_ptr<DirectoryLock> lock{};
+    std::optional<Manifest> manifest{};
+
+    // Makes a path absolute that the user has passed now. `files` looks up paths that begin with `directory` inside the
+    // open directory, wherever that is by now. The user's path means what is there now, so we spell it differently.
+    std::string resolve_user_path(const std::string& path) const {
+        std::string whole = environment.files->absolute(path);
+        if (is_within(whole, directory)) whole.insert(0, whole.front() == '/' ? "/." : "./");
+        return whole;
+    }
+
+    // Returns an error if the files of the open store were deleted: they still work, but are gone when the store is
+    // closed.
+    Result<void> check_present() const {
+        const auto there = Manifest::exists(*environment.files, directory);
+        if (there && !*there) return detail::removed_while_open("sync", Manifest::current_path(directory));
+        return {}; // also if exists() failed, which proves nothing
+    }
+};
+
+// The format that holds a shard's number, if each shard has its own directory, so that no two are mixed up. Compared
+// only if both sides have it: a checkpoint puts all shards into one directory.
+inline constexpr const char* node_format = "node";
+
+// The error names each slot that differs, with its format on disk and in this program.
+inline Result<void> compare_formats(const StoreDirectory& disk, const Formats& wanted) {
+    const Formats& stored = disk.manifest->state().formats;
+    const auto format_in = [](const Formats& formats, const std::string& slot) -> std::string {
+        for (const auto& [name, format] : formats)
+            if (name == slot) return "\"" + format + "\"";
+        return "nothing";
+    };
+    std::string difference;
+    const auto compare = [&](const std::string& slot) {
+        const std::string was = format_in(stored, slot);
+        const std::string is = format_in(wanted, slot);
+        if (slot == node_format && (was == "nothing" || is == "nothing")) return;
+        if ((slot == expiry_format || slot == range_tombstone_format) && was == "nothing")
+            return; // this program may write the first deadline or range tombstone
+        if (was != is) difference += "; " + slot + " is " + was + " on disk and " + is + " in this program";
+    };
+    for (const auto& [slot, format] : stored) compare(slot);
+    for (const auto& [slot, format] : wanted)
+        if (format_in(stored, slot) == "nothing") compare(slot);
+    if (difference.empty()) return {};
+    return failure(Errc::incompatible, "open store",
+                   disk.directory + difference +
+                       "; open it with the composition that wrote it, or copy() it into a new store");
+}
+
+// Tries for up to `wait_us` while another store holds the lock. A killed process holds it until the system has ended
+// it.
+inline Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
+                                                             std::uint64_t wait_us) {
+    constexpr std::uint64_t pause_us = 1'000;
+    const std::uint64_t begin_us = disk.environment.clock->monotonic_us();
+    for (;;) {
+        auto lock = disk.files->lock(disk.directory, mode);
+        if (lock || lock.error() != Errc::locked) return lock;
+        const std::uint64_t waited_us = disk.environment.clock->monotonic_us() - begin_us;
+        if (waited_us >= wait_us) return lock;
+        disk.environment.clock->sleep_us(std::min(pause_us, wait_us - waited_us));
+    }
+}
+
+// Locks the directory, which it creates if `options.create` allows, and reads the manifest. Returns false if there is
+// no store yet; the caller may create one.
+template <class Options>
+Result<bool> open_store_directory(StoreDirectory& disk, const Options& options) {
+    FileSystem& files = *disk.environment.files;
+    disk.directory = files.absolute(disk.directory);
+    const bool creates = options.create && !options.read_only;
+    KVILT_TRY_ASSIGN(there, files.exists(disk.directory));
+    if (!there && !creates)
+        return failure(Errc::not_found, "open store",
+                       disk.directory +
+                           " does not exist; a store is created only with {.create = true, .read_only = false}");
+    if (!there) KVILT_TRY(files.create_directory(disk.directory));
+    KVILT_TRY_ASSIGN(held, files.open_directory(disk.directory));
+    disk.files = std::move(held);
+    disk.environment.files = disk.files.get();
+    KVILT_TRY_ASSIGN(
+        lock, lock_directory(disk, options.read_only ? LockMode::shared : LockMode::exclusive, options.lock_wait_us));
+    disk.lock = std::move(lock);
+    auto manifest = Manifest::read(disk.environment, disk.directory);
+    if (!manifest && manifest.error() == Errc::not_found && creates) return false;
+    if (!manifest) return std::unexpected(std::move(manifest).error());
+    disk.manifest = std::move(*manifest);
+    KVILT_TRY(compare_formats(disk, options.formats));
+    return true;
+}
+
+} // namespace kvilt::engine

@@ -1,0 +1,66 @@
+// Old versions that only snapshots see, in stores without tables: copies outside of the log.
+#pragma once
+
+#include <kvilt/detail/core/epoch.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/record.hpp>
+
+#include <cstring>
+#include <new>
+#include <utility>
+
+namespace kvilt::engine {
+
+// Like snapshots, they end with the process. So they are not written to a device, they do not move, and the cleaner
+// never sees them. For the writer only.
+template <ThreadsTag Threads>
+class VersionCopies {
+public:
+    explicit VersionCopies(Epochs<Threads>& epochs) noexcept : epochs_(epochs) {}
+    VersionCopies(const VersionCopies&) = delete;
+    VersionCopies& operator=(const VersionCopies&) = delete;
+    ~VersionCopies() {
+        while (first_ != nullptr) ::operator delete(std::exchange(first_, first_->next));
+    }
+
+    // Throws std::bad_alloc.
+    LogRecord* add(const LogRecord& record) {
+        const std::size_t record_bytes = record.bytes();
+        void* const place = ::operator new(sizeof(Copy) + record_bytes);
+        first_ = ::new (place) Copy{.next = first_, .previous = nullptr};
+        if (first_->next != nullptr) first_->next->previous = first_;
+        std::memcpy(static_cast<void*>(first_ + 1), static_cast<const void*>(&record), record_bytes);
+        bytes_ += sizeof(Copy) + record_bytes;
+        return reinterpret_cast<LogRecord*>(first_ + 1);
+    }
+
+    // Call it when new readers can no longer reach the record.
+    void drop(LogRecord& record) noexcept {
+        bytes_ -= sizeof(Copy) + record.bytes();
+        Copy* const copy = reinterpret_cast<Copy*>(&record) - 1;
+        (copy->previous != nullptr ? copy->previous->next : first_) = copy->next;
+        if (copy->next != nullptr) copy->next->previous = copy->previous;
+        if constexpr (!Threads::many) {
+            if (epochs_.idle()) return ::operator delete(copy);
+        }
+        KVILT_TRY_BLOCK {
+            epochs_.retire(0, nullptr, copy, [](void*, void* object) { ::operator delete(object); });
+        }
+        KVILT_CATCH(const std::bad_alloc&) { // leaked, because a reader may still see it
+        }
+    }
+
+    std::size_t bytes() const noexcept { return bytes_; }
+
+private:
+    struct Copy { // the record follows it
+        Copy* next;
+        Copy* previous;
+    };
+
+    Epochs<Threads>& epochs_;
+    Copy* first_ = nullptr;
+    std::size_t bytes_ = 0;
+};
+
+} // namespace kvilt::engine

@@ -1,0 +1,348 @@
+// Appends: writes frames to the log and pointers to the index, and gives each record its sequence.
+#pragma once
+
+#include <kvilt/core/batch.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/engine/gc/cleaner.hpp>
+#include <kvilt/detail/engine/read/interleaved_lookup.hpp>
+#include <kvilt/detail/engine/state.hpp>
+#include <kvilt/detail/engine/write/staged_ranges.hpp>
+
+#include <algorithm>
+#include <bit>
+#include <memory>
+#include <string>
+#include <utility>
+
+namespace kvilt::engine {
+
+// The caller holds the writer lock. The functions that each write calls are always inlined: in a file with several
+// stores the compiler would otherwise run out of its budget for inlining.
+template <class P>
+class Writer {
+public:
+    static constexpr std::size_t frozen_max = 2;
+
+    explicit Writer(State<P>& state) : state_(state), chains_(state), cleaner_(state, chains_) {
+        if constexpr (P::tables && P::durable)
+            if (keeps_reserve() && !fill_reserve()) {
+                device_full_.store(true);
+                state_.ballast.adopt(state_.disk);
+            }
+    }
+
+    Cleaner<P>& cleaner() noexcept { return cleaner_; }
+
+    // Makes room for a frame of `body_bytes`. If it holds a put it `grows` the data, and must fit the memory budget.
+    // Returns false if the caller must call MaintenanceScheduler::wait_for_room() first, without the writer lock, and
+    // then try again. That also happens while a transaction of another thread has closed the WriteGate.
+    [[gnu::always_inline]] Result<bool> prepare(std::size_t body_bytes, [[maybe_unused]] bool grows = true) {
+        if (!state_.gate.admits()) return false;
+        if constexpr (P::tables) {
+            if (state_.health.healthy() && state_.log->room() >= body_bytes && !too_many_entries() && !device_full())
+                [[likely]]
+                return true;
+            KVILT_TRY(state_.health.check_writable());
+            return freeze_or_rotate(body_bytes);
+        } else {
+            KVILT_TRY(state_.health.check_writable());
+            if (auto made = cleaner_.make_room(body_bytes, grows); !made) [[unlikely]]
+                return cleaner_.without_room(std::move(made).error(), grows);
+            return true;
+        }
+    }
+
+    // A frame that is not committed yet. Its records are already in the log's memory and in the index, but readers skip
+    // them, because they are not published.
+    struct Staged {
+        Frame frame{};       // without its synced position
+        Sequence before = 0; // published before
+        std::size_t count = 0;
+    };
+
+    // Appends one frame. `fill(char* at, Sequence first)` writes LogRecords of `body_bytes` in total, numbered from
+    // `first` on. They take `count` sequences; in a part frame, the first record is the descriptor and takes none. All
+    // memory is allocated before the frame is in the log, so a write that throws std::bad_alloc leaves no trace.
+    template <class Fill>
+    [[gnu::always_inline]] Result<LogPosition> append(FrameKind kind, std::size_t body_bytes, std::size_t count,
+                                                      Fill&& fill) {
+        const Staged staged = stage(kind, body_bytes, count, fill);
+        auto end = commit(staged);
+        if (!end) [[unlikely]]
+            return end;
+        publish(staged);
+        if constexpr (P::tables) freeze_when_full();
+        return end;
+    }
+
+    Result<LogPosition> append(const Batch& batch) {
+        KVILT_TRY(batch.check_fences());
+        const Bytes body = batch.bytes();
+        return append(FrameKind::records, body.size(), batch.count(),
+                      [&](char* at, Sequence first) { copy_numbered(at, body, first); });
+    }
+
+    // The three steps of append(), for writes to several engines at once. A staged frame must be published or withdrawn
+    // before anything else is written.
+    template <class Fill>
+    [[gnu::always_inline]] Staged stage(FrameKind kind, std::size_t body_bytes, std::size_t count, Fill&& fill) {
+        const Sequence before = state_.published.load(std::memory_order_relaxed);
+        char* const at = state_.log->begin(body_bytes);
+        fill(at, before + 1);
+        const Staged staged{.frame = {.position = state_.log->end(), .kind = kind, .records = {at, body_bytes}},
+                            .before = before,
+                            .count = count};
+        if (count == 1 && kind == FrameKind::records) [[likely]]
+            index(reinterpret_cast<LogRecord*>(at), before);
+        else
+            index_all(staged);
+        return staged;
+    }
+
+    // After an error the store is read-only and the frame is unstaged.
+    [[gnu::always_inline]] Result<LogPosition> commit(const Staged& staged) {
+        auto end = state_.log->commit(staged.frame.kind, staged.frame.records.size());
+        if (!end) [[unlikely]] {
+            unstage(staged);
+            state_.health.refuse_writes_after(end.error());
+        }
+        return end; // the only return: a second one would make each write move the Result
+    }
+
+    // Makes the frame visible to readers.
+    [[gnu::always_inline]] void publish(const Staged& staged) noexcept {
+        state_.active->log_bytes += Frame::header_bytes + staged.frame.records.size();
+        state_.active->highest = staged.before + staged.count;
+        if constexpr (P::erases_ranges)
+            if (staged_ranges_.any()) [[unlikely]]
+                staged_ranges_.publish();
+        state_.published.store(state_.active->highest, std::memory_order_seq_cst);
+        if constexpr (!P::tables) {
+            if (!state_.snapshots.any() && state_.copies.bytes() == 0) [[likely]]
+                unlink_former(staged.frame);
+            else
+                detach_former(staged.frame);
+        }
+    }
+
+    // Removes a staged frame that cannot be committed, because memory ran out or another engine failed. The store goes
+    // on without it. Readers may still see its records, so their memory is not used again.
+    void roll_back(const Staged& staged) noexcept {
+        unstage(staged);
+        if constexpr (P::Threads::many)
+            if (auto left = state_.log->end_segment(); !left)
+                (void)state_.health.enter_read_only(std::move(left).error());
+    }
+
+    // Removes the records of an unpublished frame from the index, and marks them for readers that have found one
+    // already.
+    [[gnu::noinline, gnu::cold]] void unstage(const Staged& staged) noexcept {
+        auto& index = state_.active->index;
+        staged_ranges_.drop();
+        for_each_indexed(staged.frame, [&](LogRecord& record) {
+            if (record.kind() == Kind::range_tombstone) return record.roll_back();
+            LogRecord* const head = index.find(record.key());
+            if (head != nullptr && head->sequence() > staged.before) {
+                LogRecord* const former = head->older();
+                if constexpr (!P::tables) state_.uncount_live_bytes(*head, former);
+                if (former == nullptr)
+                    index.erase(head);
+                else
+                    index.replace(head, former);
+            }
+            record.roll_back();
+        });
+    }
+
+    // Copies the records of a batch to `at` and numbers them from `first` on.
+    static void copy_numbered(char* at, Bytes records, Sequence first) noexcept {
+        std::memcpy(at, records.data(), records.size());
+        for (std::size_t done = 0; done < records.size();) {
+            auto* record = reinterpret_cast<LogRecord*>(at + done);
+            record->set_sequence(first++);
+            done += record->bytes();
+        }
+    }
+
+    void freeze_when_full()
+        requires P::tables
+    {
+        if (too_many_entries() && may_freeze()) (void)freeze(); // if it fails, the next prepare() returns the error
+    }
+
+    // Freezes the active memtable unless it is empty. It will be flushed as a whole, so it shares no segment with the
+    // next one. The next write begins a new segment, so a store that was flushed has no log.
+    Result<void> freeze()
+        requires P::tables
+    {
+        if (state_.active->index.count() == 0 && !state_.active->has_range_tombstones) return {};
+        auto next = std::make_unique<View<P>>(state_.current_view());
+        state_.reserve_to_retire(0, 1);
+        KVILT_TRY(state_.log->end_segment());
+        next->active = state_.new_memtable(); // the last step that may fail
+        next->active->older = state_.active;
+        state_.active = next->active;
+        ++next->frozen;
+        state_.publish_view(std::move(next));
+        state_.work_pending.store(true, std::memory_order_relaxed);
+        return {};
+    }
+
+    bool may_freeze() const { return state_.current_view().frozen < frozen_max; }
+
+    bool memtable_full() const {
+        const MemTableInstance<P>& active = *state_.active;
+        return active.log_bytes + active.index.bytes_used() >= state_.options.memtable.bytes_max || too_many_entries();
+    }
+
+    // Appends nothing more to the present segment.
+    Result<void> begin_segment() {
+        if constexpr (P::tables) {
+            return rotate(1);
+        } else {
+            return cleaner_.rotate(1);
+        }
+    }
+
+    // Whether the log of a ring node could not begin its last segment for lack of space. The rest of the active segment
+    // is then kept for metadata. For any thread.
+    bool device_full() const noexcept { return device_full_.load(std::memory_order_relaxed); }
+
+    // Makes room for a frame of metadata after prepare() has failed, so that a ring can still open and record a change
+    // of its nodes. The device may be full, or maintenance may have met damage. Returns false if the engine has no
+    // reserve, if nobody holds a ReserveAccess, if a write has failed, or if the reserve is used up.
+    bool prepare_in_reserve(std::size_t body_bytes)
+        requires(P::tables && P::durable)
+    {
+        if (!keeps_reserve() || *state_.options.reserve_users == 0 || !state_.health.check_no_failure()) return false;
+        if (state_.health.healthy()) device_full_.store(true);
+        if (state_.log->room() >= body_bytes) return true;
+        const std::size_t step = std::max(reserve_bytes_min() / 4, body_bytes + 4_KiB);
+        state_.log->limit_segment_bytes(step);
+        for (std::size_t left = state_.ballast.bytes(); !add_segment(body_bytes);) {
+            if (left == 0) return false;
+            left -= std::min(left, step); // in steps, because a flush would take whatever is free
+            state_.ballast.shrink(left, state_.disk, *state_.log);
+        }
+        return true;
+    }
+
+private:
+    bool keeps_reserve() const noexcept { return state_.options.reserve_users != nullptr; }
+    std::size_t reserve_bytes_min() const noexcept {
+        return std::max<std::size_t>(4 * state_.options.log.segment_bytes_min, 64_KiB);
+    }
+
+    bool too_many_entries() const {
+        const std::size_t max = state_.options.memtable.entries_max;
+        return max != 0 && state_.active->index.count() >= max;
+    }
+
+    Result<bool> freeze_or_rotate(std::size_t body_bytes) {
+        const bool full = memtable_full();
+        if (full && !may_freeze()) return false;
+        state_.free_ready();
+        if constexpr (P::durable) // freezing ends the active segment, which may be taken from the reserve
+            if (full && device_full()) KVILT_TRY(fill_reserve());
+        if (full) KVILT_TRY(freeze());
+        KVILT_TRY(rotate(body_bytes));
+        return true;
+    }
+
+    Result<void> rotate(std::size_t body_bytes) {
+        if constexpr (P::durable)
+            if (keeps_reserve()) {
+                state_.log->limit_segment_bytes(state_.options.memtable.bytes_max / 2); // after prepare_in_reserve()
+                auto begun = fill_reserve();
+                if (begun) begun = add_segment(body_bytes);
+                device_full_.store(!begun && begun.error() == Errc::full);
+                return begun;
+            }
+        return add_segment(body_bytes);
+    }
+
+    // A change of the nodes records a table of members for each 32 MiB that it moves, so the reserve grows with the
+    // data.
+    Result<void> fill_reserve() {
+        std::uint64_t bytes = state_.log->disk_bytes();
+        bytes += state_.tables->stats(*state_.current_view().tables).bytes;
+        const auto share = static_cast<std::size_t>(std::min<std::uint64_t>(std::bit_floor(bytes / 256), 64_MiB));
+        return state_.ballast.reserve(reserve_bytes_min() + share / 64_KiB * 64_KiB, state_.disk, *state_.log);
+    }
+
+    // Begins a segment, which belongs to the active memtable. Memory for its entry is allocated first: a segment that
+    // no memtable knows would never be freed, and recovery would bring back records that the tables have overwritten.
+    Result<void> add_segment(std::size_t body_bytes) {
+        [[maybe_unused]] const Stall<P> stall(state_, StallCause::log_file);
+        auto& segments = state_.active->segments;
+        segments.reserve(segments.size() + 1);
+        KVILT_TRY(state_.log->rotate(body_bytes));
+        segments.push_back(state_.log->active());
+        return {};
+    }
+
+    // Visits each record, but not the descriptor of a part frame.
+    template <class Visitor>
+    static void for_each_indexed(const Frame& frame, Visitor visit) {
+        bool descriptor = frame.kind == FrameKind::part;
+        frame.for_each([&](LogRecord& record) {
+            if (!std::exchange(descriptor, false)) visit(record);
+        });
+    }
+
+    [[gnu::noinline]] void index_all(const Staged& staged) {
+        PrefetchQueue records(state_.active->index, [&](LogRecord& record) { index(&record, staged.before); });
+        KVILT_TRY_BLOCK {
+            for_each_indexed(staged.frame, [&](LogRecord& record) { records.add(record); });
+            records.flush();
+        }
+        KVILT_CATCH(...) {
+            roll_back(staged);
+            detail::rethrow();
+        }
+    }
+
+    [[gnu::always_inline]] void index(LogRecord* record, Sequence published) {
+        if constexpr (P::ordered || P::tables) {
+            if (record->kind() != Kind::put) {
+                if constexpr (P::erases_ranges)
+                    if (record->kind() == Kind::range_tombstone) return staged_ranges_.stage(*record);
+                if constexpr (P::ordered) state_.empty_ranges.note_erase(record->key());
+            } else if (P::ordered && state_.empty_ranges.any()) [[unlikely]]
+                state_.empty_ranges.note_put(record->key());
+        }
+        LogRecord* old = state_.active->index.put(record);
+        if constexpr (!P::tables) state_.count_live_bytes(*record, old);
+        if (old == nullptr) return;
+        if (old->sequence() > published) return record->set_older(old->older()); // of the same batch
+        if constexpr (P::tables)
+            if (state_.snapshots.any()) chains_.prune(*old); // readers still need `old`
+    }
+
+    // No reader needs the versions before those that are published now, because later snapshots see these. We unlink
+    // the old versions now, while the records are in the cache: to do it with the next put would write to a page that
+    // has long been saved. A reader that was about to use one finds nothing and looks again: see Reader::newest_in.
+    void unlink_former(const Frame& frame) noexcept {
+        frame.for_each([this](LogRecord& record) {
+            record.set_older(nullptr);
+            if (record.kind() == Kind::tombstone) cleaner_.drop_tombstone(record);
+        });
+    }
+
+    // The same if snapshots see, or have seen, older versions. A tombstone that hides one of them stays in the index.
+    [[gnu::noinline]] void detach_former(const Frame& frame) noexcept {
+        for_each_indexed(frame, [this](LogRecord& record) {
+            if (!cleaner_.is_newest(record)) return; // a later record of the batch replaces it
+            chains_.detach_older(record);
+            if (record.kind() == Kind::tombstone && record.older() == nullptr) cleaner_.drop_tombstone(record);
+        });
+    }
+
+    State<P>& state_;
+    StagedRanges<P> staged_ranges_{state_};
+    VersionChains<P> chains_;
+    [[no_unique_address]] Cleaner<P> cleaner_;
+    typename P::Threads::template Atomic<bool> device_full_{false};
+};
+
+} // namespace kvilt::engine

@@ -1,0 +1,17 @@
+// Counts the forks of a process that locks no directory, so that fork_guard.hpp protects its connections too.
+#pragma once
+
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/env/fork_guard.hpp>
+
+#include <pthread.h>
+
+namespace kvilt::detail {
+
+// Counts every fork after the first call. Throws std::bad_alloc.
+inline void count_forks() {
+    static const int registered = ::pthread_atfork(nullptr, nullptr, [] { forks.fetch_add(1); });
+    if (registered != 0) throw_bad_alloc();
+}
+
+} // namespace kvilt::detail

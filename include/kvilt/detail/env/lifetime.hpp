@@ -1,0 +1,270 @@
+// Lets maps, scans, snapshots and other handles outlive their store safely.
+// docs/decisions/0052-handles-outlive-their-store.md
+//
+// A store owns its node through a NodeOwner. A handle refers to the node through a NodeRef, and keeps whatever must be
+// given back to the node (a cursor, a snapshot, unfinished files) in a Lease. All three share one Lifetime.
+//
+// Invariants:
+// 1. The lifetime ends before the node is closed or deleted. A NodeRef cannot be dereferenced afterwards.
+// 2. Ending the lifetime destroys the content of every lease, newest first, while the node still works. So close()
+//    releases all files and memory at once, whichever handles remain.
+// 3. Any thread may create and destroy leases. Ending the lifetime, like close(), needs exclusive access.
+// 4. A forked child never destroys a lease that it has inherited from its parent: see fork_guard.hpp.
+#pragma once
+
+#include <kvilt/core/result.hpp>
+#include <kvilt/detail/env/fork_guard.hpp>
+
+#include <atomic>
+#include <cstdlib>
+#include <memory>
+#include <mutex>
+#include <sched.h>
+#include <utility>
+
+namespace kvilt::detail {
+
+[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> handle_is_closed() {
+    return failure(Errc::closed, "use store",
+                   "this object was moved from, or its store was closed or its transaction has ended; get a new one "
+                   "from an open store");
+}
+
+[[noreturn, gnu::cold, gnu::noinline]] inline void throw_handle_is_closed() {
+    Result<void>(handle_is_closed()).value();
+    std::abort();
+}
+
+// Whether a node may still be used, and the list of its leases.
+class Lifetime {
+public:
+    struct Link {
+        void (*release)(Link&) noexcept = nullptr;
+        std::shared_ptr<Lifetime> lifetime{}; // null unless it is in the list
+        Link* newer = nullptr;
+        Link* older = nullptr;
+    };
+
+    bool is_open() const noexcept { return open_.load(std::memory_order_relaxed); }
+
+    static void add(const std::shared_ptr<Lifetime>& lifetime, Link& link) noexcept {
+        link.lifetime = lifetime;
+        const std::lock_guard lock(lifetime->list_lock_);
+        link.older = std::exchange(lifetime->newest_, &link);
+        if (link.older != nullptr) link.older->newer = &link;
+    }
+
+    // Takes the link out of its list and destroys its content, unless that has happened already.
+    static void release(Link& link) noexcept {
+        const std::shared_ptr<Lifetime> lifetime = std::move(link.lifetime);
+        if (lifetime == nullptr) return;
+        {
+            const std::lock_guard lock(lifetime->list_lock_);
+            (link.newer != nullptr ? link.newer->older : lifetime->newest_) = link.older;
+            if (link.older != nullptr) link.older->newer = link.newer;
+        }
+        link.release(link); // without the lock, because the content may own other leases
+    }
+
+    void end() noexcept {
+        abandon();
+        while (newest_ != nullptr) release(*newest_);
+    }
+
+    // Ends the lifetime of a node that is leaked, so that its leases can stay as they are.
+    void abandon() noexcept { open_.store(false, std::memory_order_relaxed); }
+
+private:
+    // Held for three stores at most. Not a std::mutex, which a store with threads::One must not depend on.
+    struct SpinLock {
+        void lock() noexcept {
+            while (held.exchange(true, std::memory_order_acquire)) ::sched_yield();
+        }
+        void unlock() noexcept { held.store(false, std::memory_order_release); }
+
+        std::atomic<bool> held{false};
+    };
+
+    std::atomic<bool> open_{true};
+    SpinLock list_lock_{};
+    Link* newest_ = nullptr;
+};
+
+// A copyable pointer to a node that knows whether the node is still open. Dereferencing it afterwards throws
+// kvilt::Exception, so a missing check() is never a use after free.
+template <class Node>
+class NodeRef {
+public:
+    NodeRef() = default;
+    NodeRef(Node* node, std::shared_ptr<Lifetime> lifetime) noexcept : node_(node), lifetime_(std::move(lifetime)) {}
+
+    // For a handle that lives only during one call of the node. Costs no reference count.
+    static NodeRef during_call(Node& node) noexcept {
+        static constinit Lifetime endless;
+        return {&node, std::shared_ptr<Lifetime>(std::shared_ptr<Lifetime>(), &endless)};
+    }
+
+    bool is_open() const noexcept { return lifetime_ != nullptr && lifetime_->is_open(); }
+
+    Result<void> check() const {
+        if (is_open()) [[likely]]
+            return {};
+        return handle_is_closed();
+    }
+
+    Node* get() const {
+        if (!is_open()) [[unlikely]]
+            throw_handle_is_closed();
+        return node_;
+    }
+    Node& operator*() const { return *get(); }
+    Node* operator->() const { return get(); }
+
+    const std::shared_ptr<Lifetime>& lifetime() const noexcept { return lifetime_; }
+
+private:
+    Node* node_ = nullptr;
+    std::shared_ptr<Lifetime> lifetime_{};
+};
+
+// Owns a T that must be destroyed before a node is closed. The T keeps its address when the lease is moved.
+// Dereferencing an empty lease throws kvilt::Exception.
+template <class T>
+class Lease {
+public:
+    Lease() = default;
+
+    // Holds the result of make(). If the lifetime is null or has ended, the lease is empty and `make` is not called.
+    template <class Make>
+    Lease(const std::shared_ptr<Lifetime>& lifetime, Make make) {
+        if (lifetime == nullptr || !lifetime->is_open()) return;
+        body_ = new Body(make);
+        Lifetime::add(lifetime, *body_);
+    }
+    Lease(Lease&& other) noexcept : body_(std::exchange(other.body_, nullptr)) {}
+    Lease& operator=(Lease other) noexcept {
+        std::swap(body_, other.body_);
+        return *this;
+    }
+    ~Lease() {
+        if (body_ == nullptr) return;
+        if (!body_->creator.is_current()) {
+            leak(body_);
+            return;
+        }
+        Lifetime::release(*body_);
+        delete body_;
+    }
+
+    bool is_open() const noexcept { return body_ != nullptr && body_->lifetime != nullptr; }
+
+    Result<void> check() const {
+        if (is_open()) [[likely]]
+            return {};
+        return handle_is_closed();
+    }
+
+    T& operator*() const {
+        if (!is_open()) [[unlikely]]
+            throw_handle_is_closed();
+        return body_->value;
+    }
+    T* operator->() const { return std::addressof(**this); }
+
+    // Calls step(T&) until it returns false, or until it has caused the end of the lifetime. Cheaper than is_open() and
+    // unchecked() in a loop, because the compiler can keep the address in a register.
+    template <class Step>
+    [[gnu::always_inline]] void repeat(Step step) const {
+        Body* const body = body_;
+        if (body == nullptr) return;
+        while (body->lifetime != nullptr && step(body->value)) {
+        }
+    }
+
+    // Requires is_open().
+    T& unchecked() const noexcept { return body_->value; }
+
+private:
+    struct Body : Lifetime::Link {
+        template <class Make>
+        explicit Body(Make& make) : Link{.release = &destroy_value}, value(make()) {}
+        ~Body() {} // NOLINT: destroy_value() has destroyed the member of the union
+
+        static void destroy_value(Link& link) noexcept { static_cast<Body&>(link).value.~T(); }
+
+        CreatorProcess creator{};
+        union {
+            T value;
+        };
+    };
+
+    Body* body_ = nullptr;
+};
+
+// The pointer from a store to its node. With `leaks_in_child`, a forked child leaks the node instead of deleting it.
+template <class Node, bool leaks_in_child = false>
+class NodeOwner {
+public:
+    explicit NodeOwner(std::unique_ptr<Node> node) : lifetime_(std::make_shared<Lifetime>()), node_(node.release()) {}
+
+    // Does not delete the node, which must outlive this object. Handles that come from here end with this object.
+    explicit NodeOwner(Node& borrowed) : lifetime_(std::make_shared<Lifetime>()), node_(&borrowed), owns_(false) {}
+
+    NodeOwner(NodeOwner&& other) noexcept
+        : lifetime_(std::move(other.lifetime_)), node_(std::exchange(other.node_, nullptr)), creator_(other.creator_),
+          owns_(other.owns_) {}
+    NodeOwner& operator=(NodeOwner&& other) noexcept {
+        if (this == &other) return *this;
+        reset();
+        lifetime_ = std::move(other.lifetime_);
+        node_ = std::exchange(other.node_, nullptr);
+        creator_ = other.creator_;
+        owns_ = other.owns_;
+        return *this;
+    }
+    ~NodeOwner() { reset(); }
+
+    // Null after close() and after a move.
+    Node* get() const noexcept { return node_; }
+    Node& operator*() const noexcept { return *node_; }
+    Node* operator->() const noexcept { return node_; }
+
+    NodeRef<Node> ref() const noexcept { return {node_, lifetime_}; }
+    const std::shared_ptr<Lifetime>& lifetime() const noexcept { return lifetime_; }
+    const CreatorProcess& creator() const noexcept { return creator_; }
+
+    // Closes and deletes the node. Leases go first: releasing one may free a WAL segment, which must not happen after
+    // the node has listed its segments in the manifest.
+    Result<void> close() {
+        end_lifetime();
+        const NodeOwner closing = std::move(*this);
+        return closing->close();
+    }
+
+private:
+    void end_lifetime() noexcept {
+        // Only a monitored node has a hook, which may be using handles in a background thread.
+        if constexpr (requires(Node& node) { node.stop_events(); })
+            if (owns_) node_->stop_events();
+        lifetime_->end();
+    }
+
+    void reset() noexcept {
+        if (node_ == nullptr) return;
+        if (leaks_in_child && !creator_.is_current()) {
+            lifetime_->abandon();
+            leak(std::exchange(node_, nullptr));
+            return;
+        }
+        end_lifetime();
+        Node* const node = std::exchange(node_, nullptr);
+        if (owns_) delete node;
+    }
+
+    std::shared_ptr<Lifetime> lifetime_;
+    Node* node_;
+    CreatorProcess creator_{};
+    bool owns_ = true;
+};
+
+} // namespace kvilt::detail

@@ -1,0 +1,216 @@
+// One open file of the operating system.
+#pragma once
+
+#include <kvilt/detail/env/os_error.hpp>
+#include <kvilt/detail/env/posix_calls.hpp>
+#include <kvilt/detail/env/posix_mapping.hpp>
+
+#include <fcntl.h>
+#include <limits>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+namespace kvilt {
+
+namespace detail {
+
+// Repeats a system call while signals interrupt it.
+template <class Call>
+auto retry_interrupted(Call call) {
+    auto returned = call();
+    while (returned == -1 && errno == EINTR) returned = call();
+    return returned;
+}
+
+// Whether a file may have this length under the process's size limit. We check it first, because the system kills a
+// process (SIGXFSZ) that starts a write behind the limit or extends a file past it.
+inline bool within_file_size_limit(std::uint64_t bytes) noexcept {
+    rlimit limit{};
+    return ::getrlimit(RLIMIT_FSIZE, &limit) == -1 || limit.rlim_cur == RLIM_INFINITY || bytes <= limit.rlim_cur;
+}
+
+// Owns a file descriptor; -1 means none. Never holds the number of a standard stream: if a program has closed those,
+// the system reuses their numbers for files, and printed text would end up in the file.
+class FileDescriptor {
+public:
+    FileDescriptor() = default;
+    explicit FileDescriptor(int number) noexcept : number_(number) {
+        if (number < 0 || number > STDERR_FILENO) return;
+        number_ = ::fcntl(number, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+        const int why = errno;
+        ::close(number);
+        errno = why;
+    }
+    FileDescriptor(FileDescriptor&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
+    FileDescriptor& operator=(FileDescriptor&& other) noexcept {
+        std::swap(number_, other.number_);
+        return *this;
+    }
+    ~FileDescriptor() {
+        if (number_ != -1) ::close(number_);
+    }
+
+    int number() const noexcept { return number_; }
+    explicit operator bool() const noexcept { return number_ != -1; }
+    // Not repeated after EINTR: the number is free by then, and another thread may already use it.
+    int close() noexcept { return ::close(release()); }
+    int release() noexcept { return std::exchange(number_, -1); } // the caller now owns the descriptor
+
+private:
+    int number_ = -1;
+};
+
+} // namespace detail
+
+// Thread-safe except for close(). Continues after short reads and writes and after interruptions by signals.
+class PosixFile final : public File {
+public:
+    // `path` is for error messages.
+    PosixFile(detail::FileDescriptor descriptor, std::string path)
+        : descriptor_(std::move(descriptor)), path_(std::move(path)) {}
+
+    Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const override {
+        std::size_t done = 0;
+        while (done < count) {
+            const ssize_t got = detail::retry_interrupted(
+                [&] { return ::pread(fd(), to + done, count - done, static_cast<off_t>(offset + done)); });
+            if (got == -1) return failed("read");
+            if (got == 0) break;
+            done += static_cast<std::size_t>(got);
+        }
+        return done;
+    }
+
+    Result<void> write_at(std::uint64_t offset, Bytes bytes) override {
+        while (!bytes.empty()) {
+            if (!detail::within_file_size_limit(offset + 1)) return failed("write", EFBIG);
+            const ssize_t put = detail::retry_interrupted(
+                [&] { return ::pwrite(fd(), bytes.data(), bytes.size(), static_cast<off_t>(offset)); });
+            if (put == -1) return failed("write");
+            offset += static_cast<std::uint64_t>(put);
+            bytes.remove_prefix(static_cast<std::size_t>(put));
+        }
+        return {};
+    }
+
+    // If the file system has no direct I/O, or refuses these bytes, they are written like any others.
+    Result<void> write_direct(std::uint64_t offset, Bytes bytes) override {
+#ifdef O_DIRECT
+        const int flags = ::fcntl(fd(), F_GETFL);
+        if (flags != -1 && detail::within_file_size_limit(offset + bytes.size()) &&
+            ::fcntl(fd(), F_SETFL, flags | O_DIRECT) != -1) {
+            const ssize_t put = detail::retry_interrupted(
+                [&] { return ::pwrite(fd(), bytes.data(), bytes.size(), static_cast<off_t>(offset)); });
+            if (::fcntl(fd(), F_SETFL, flags) == -1) return failed("write");
+            if (put > 0) {
+                offset += static_cast<std::uint64_t>(put);
+                bytes.remove_prefix(static_cast<std::size_t>(put));
+            }
+        }
+#endif
+        return write_at(offset, bytes);
+    }
+
+    // fdatasync also writes the length and the pages changed through shared mappings.
+    Result<void> sync() override {
+        if (detail::retry_interrupted([&] { return detail::sync_data(fd()); }) == -1) return failed("sync");
+        if (detail::link_count(fd()) == 0) return detail::removed_while_open("sync", path_);
+        return {};
+    }
+
+    void start_writeback([[maybe_unused]] std::uint64_t offset,
+                         [[maybe_unused]] std::uint64_t count) const noexcept override {
+#ifdef SYNC_FILE_RANGE_WRITE
+        (void)::sync_file_range(fd(), static_cast<off_t>(offset), static_cast<off_t>(count), SYNC_FILE_RANGE_WRITE);
+#endif
+    }
+
+    void drop_cache([[maybe_unused]] std::uint64_t offset) const noexcept override {
+#ifdef POSIX_FADV_DONTNEED
+        (void)::posix_fadvise(fd(), static_cast<off_t>(offset), 0, POSIX_FADV_DONTNEED);
+#endif
+    }
+
+    // Reserved space that was never written counts as a hole too. lseek is safe here, because no call uses the
+    // descriptor's own offset.
+    std::uint64_t seek_data([[maybe_unused]] std::uint64_t offset) const noexcept override {
+#ifdef SEEK_DATA
+        const off_t found = ::lseek(fd(), static_cast<off_t>(offset), SEEK_DATA);
+        if (found != -1) return static_cast<std::uint64_t>(found);
+        if (errno == ENXIO) return std::numeric_limits<std::uint64_t>::max();
+#endif
+        return offset;
+    }
+
+    bool has_other_links() const noexcept override { return detail::link_count(fd()) > 1; }
+
+    Result<std::uint64_t> size() const override {
+        struct stat status{};
+        if (::fstat(fd(), &status) == -1) return failed("size");
+        return static_cast<std::uint64_t>(status.st_size);
+    }
+
+    Result<void> resize(std::uint64_t bytes) override {
+        KVILT_TRY_ASSIGN(before, size());
+        if (bytes > before && !detail::within_file_size_limit(bytes)) return failed("resize", EFBIG);
+        if (detail::retry_interrupted([&] { return ::ftruncate(fd(), static_cast<off_t>(bytes)); }) == -1)
+            return failed("resize");
+        return {};
+    }
+
+    // Also allocates space for holes below the current length. After an error the length is unchanged. Some file
+    // systems undo everything when a signal interrupts the call, so the signals of a profiler could make it repeat for
+    // ever: we give up after a few attempts and write zeros.
+    Result<void> reserve(std::uint64_t bytes) override {
+        if (bytes == 0) return {};
+        KVILT_TRY_ASSIGN(before, size());
+        if (bytes > before && !detail::within_file_size_limit(bytes)) return failed("reserve", EFBIG);
+        int returned = -1;
+        int attempts = 0;
+        do returned = detail::allocate(fd(), static_cast<off_t>(bytes));
+        while (returned == -1 && errno == EINTR && ++attempts < 4);
+        if (returned == 0) return {};
+        auto outcome =
+            errno == EOPNOTSUPP || errno == EINTR ? write_zeros(before, bytes) : Result<void>(failed("reserve"));
+        // Releases the space that was allocated before the error.
+        if (!outcome && before < bytes) static_cast<void>(resize(before));
+        return outcome;
+    }
+
+    Result<std::unique_ptr<Mapping>> map(MapMode mode) override {
+        KVILT_TRY_ASSIGN(bytes, size());
+        if (bytes == 0) return std::unique_ptr<Mapping>(new PosixMapping(nullptr, 0, mode));
+        const int protection = mode == MapMode::read ? PROT_READ : PROT_READ | PROT_WRITE;
+        void* at = ::mmap(nullptr, bytes, protection, mode == MapMode::copy ? MAP_PRIVATE : MAP_SHARED, fd(), 0);
+        if (at == MAP_FAILED) return failed("map");
+        return std::unique_ptr<Mapping>(new PosixMapping(static_cast<char*>(at), bytes, mode));
+    }
+
+    Result<void> close() override {
+        if (descriptor_ && descriptor_.close() == -1 && errno != EINTR) return failed("close");
+        return {};
+    }
+
+private:
+    int fd() const noexcept { return descriptor_.number(); }
+    std::unexpected<Error> failed(const char* operation, int os_code) const {
+        return detail::os_failure(operation, path_, os_code);
+    }
+    std::unexpected<Error> failed(const char* operation) const { return failed(operation, errno); }
+
+    Result<void> write_zeros(std::uint64_t from, std::uint64_t to) {
+        const std::string zeros(256_KiB, '\0');
+        while (from < to) {
+            const Bytes some{zeros.data(), std::min<std::uint64_t>(zeros.size(), to - from)};
+            KVILT_TRY(write_at(from, some));
+            from += some.size();
+        }
+        return {};
+    }
+
+    detail::FileDescriptor descriptor_;
+    std::string path_;
+};
+
+} // namespace kvilt

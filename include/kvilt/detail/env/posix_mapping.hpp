@@ -1,0 +1,82 @@
+// A file mapped into memory by the operating system.
+#pragma once
+
+#include <kvilt/detail/env/posix_calls.hpp>
+#include <kvilt/env/file_system.hpp>
+
+#include <algorithm>
+#include <sys/mman.h>
+#include <unistd.h>
+
+namespace kvilt {
+
+// Thread-safe. An empty file has a mapping of zero bytes with a null address.
+class PosixMapping final : public Mapping {
+public:
+    // Takes ownership of an address returned by ::mmap.
+    PosixMapping(char* data, std::size_t bytes, MapMode mode) noexcept : data_(data), bytes_(bytes), mode_(mode) {}
+    ~PosixMapping() override {
+        if (bytes_ != 0) ::munmap(data_, bytes_);
+    }
+
+    char* data() const noexcept override { return data_; }
+    std::size_t bytes() const noexcept override { return bytes_; }
+
+    bool advise(Advice advice, std::size_t offset, std::size_t count) const noexcept override {
+        if (offset >= bytes_ || (advice == Advice::dont_need && mode_ == MapMode::copy))
+            return false; // private pages exist only here: dropping them would lose data
+        static const auto page_bytes = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+        const std::size_t end = offset + std::min(count, bytes_ - offset);
+        // Only pages that lie completely in the range are dropped.
+        const std::size_t first =
+            advice == Advice::dont_need ? round_up(offset, page_bytes) : offset & ~(page_bytes - 1);
+        const std::size_t last = advice == Advice::dont_need ? end & ~(page_bytes - 1) : end;
+        if (first >= last) return false;
+        if (advice == Advice::will_need && is_resident(first, last, page_bytes)) return false;
+        ::madvise(data_ + first, last - first, flag_of(advice));
+        return true;
+    }
+
+private:
+    // Checks the first pages of the range and, if it is long, its last one. `first` is aligned to a page. A needless
+    // check costs a tenth of a needless read-ahead.
+    bool is_resident(std::size_t first, std::size_t last, std::size_t page_bytes) const noexcept {
+        detail::PageStatus status[64];
+        const std::size_t pages = std::min((last - first + page_bytes - 1) / page_bytes, std::size(status));
+        const auto all = [&](std::size_t offset, std::size_t count) {
+            if (::mincore(data_ + offset, count * page_bytes, status) == -1) return false;
+            for (std::size_t page = 0; page < count; ++page)
+                if ((status[page] & 1) == 0) return false;
+            return true;
+        };
+        return all(first, pages) && (pages < std::size(status) || all((last - 1) & ~(page_bytes - 1), 1));
+    }
+
+    static int flag_of(Advice advice) noexcept {
+        switch (advice) {
+        case Advice::will_write:
+#ifdef MADV_POPULATE_WRITE
+            // Takes all write faults in one call. MAP_POPULATE takes only read faults, so that every store faults
+            // again: several times slower than no advice.
+            return MADV_POPULATE_WRITE;
+#else
+            return MADV_WILLNEED;
+#endif
+        case Advice::will_need:
+            return MADV_WILLNEED;
+        case Advice::random:
+            return MADV_RANDOM;
+        case Advice::sequential:
+            return MADV_SEQUENTIAL;
+        case Advice::dont_need:
+            return MADV_DONTNEED;
+        }
+        return MADV_NORMAL;
+    }
+
+    char* data_;
+    std::size_t bytes_;
+    MapMode mode_;
+};
+
+} // namespace kvilt

@@ -1,0 +1,27 @@
+// Random numbers from the operating system.
+#pragma once
+
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/env/random.hpp>
+
+#include <ctime>
+#include <sys/random.h>
+#include <unistd.h>
+
+namespace kvilt {
+
+class PosixRandom final : public Random {
+public:
+    std::uint64_t next() override {
+        std::uint64_t value = 0;
+        if (::getentropy(&value, sizeof value) == 0) return value;
+        // The kernel lacks the call, or a sandbox forbids it. The numbers must still differ between stores, but need
+        // not be secret.
+        timespec now{};
+        ::clock_gettime(CLOCK_MONOTONIC, &now);
+        return mix(mix(static_cast<std::uint64_t>(now.tv_sec), static_cast<std::uint64_t>(now.tv_nsec)),
+                   mix(static_cast<std::uint64_t>(::getpid()), reinterpret_cast<std::uint64_t>(&now)));
+    }
+};
+
+} // namespace kvilt

@@ -1,0 +1,191 @@
+// The TTL part of an engine: it starts and stores the clock, and reclaims the space of expired records as time passes,
+// even if nobody reads or writes. Include <kvilt/expiry.hpp> instead.
+// docs/decisions/0031-expired-records-are-tombstones.md
+#pragma once
+
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/engine/gc/cleaning_sizes.hpp>
+#include <kvilt/detail/expiry/expiring_snapshots.hpp>
+#include <kvilt/detail/expiry/expiry_sweeper.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <utility>
+
+namespace kvilt::engine {
+
+template <class P>
+    requires P::expires
+struct SnapshotsOf<P> {
+    using type = ExpiringSnapshots<typename P::Threads>;
+};
+
+// A record carries its deadline in its stamp. Once expired, it is a tombstone to all parts of the engine: it hides
+// older versions, and is dropped when a tombstone could be. Reads, flushes, compactions and the cleaner ask
+// ExpiringSnapshots what has expired.
+//
+// 1. All engines of a store share one clock. With shards, the first shard has the file CLOCK and the format `expiry`.
+// 2. Both are durable before the first record with a deadline is written: see enable().
+// 3. The clock is settled only after every engine has closed, because closing may still read the time.
+// 4. An engine with a worker thread has a timer that sweeps every second. In other engines the writers sweep, in
+//    proportion to what they write.
+template <class P>
+    requires P::expires
+class Expiry<P> {
+    using Clock = ExpiryClock<typename P::Threads>;
+    static constexpr bool has_timer = MaintenanceScheduler<P>::has_worker;
+
+public:
+    static constexpr bool supplied = true;
+    using PutOptions = typename P::Conflict::PutOptions;
+
+    // Gives all engines that are opened with `options` the same clock. A store in memory needs no enable().
+    static void add_clock(EngineOptions<P>& options) {
+        const auto* const chosen = options.expiry.chosen.clock;
+        options.expiry.clock = std::make_shared<Clock>(chosen == nullptr ? P::Conflict::system_clock() : *chosen);
+        options.expiry.clock->start();
+    }
+    static void add_clock(EngineOptions<P>& options, const Environment& environment) {
+        options.expiry.clock = std::make_shared<Clock>(*environment.clock);
+    }
+
+    Expiry(State<P>& state, Writer<P>& writer, MaintenanceScheduler<P>& maintenance)
+        : state_(state), writer_(writer), maintenance_(maintenance) {}
+
+    // Call it once all shards have joined their ShardGroup, because cleaning one shard syncs the others.
+    void start() {
+        if constexpr (P::on_disk) {
+            if (state_.options.read_only) return;
+            if (make_room()) maintenance_.catch_up(); // recovery has counted expired records as live
+        }
+        if constexpr (has_timer) {
+            timer_ = state_.disk.environment.executor->start([this] { tick(); });
+            timer_->tick_every(tick_us);
+        }
+    }
+    void stop() noexcept { timer_.reset(); }
+
+    // ---- the clock
+
+    // Whether the store may have records with a deadline.
+    bool enabled() const noexcept { return clock().started(); }
+
+    // Marks the manifest so that builds without TTL support refuse to open the store, and begins to store the time.
+    // Both are durable when the call returns.
+    Result<void> enable() {
+        if constexpr (P::on_disk) {
+            KVILT_TRY(state_.health.check_writable());
+            const std::lock_guard lock(state_.maintainer);
+            if (enabled()) return {};
+            KVILT_TRY(clock().create_file(*state_.disk.environment.files, state_.disk.directory));
+            ManifestState next = state_.disk.manifest->state();
+            next.formats.emplace_back(expiry_format, "1");
+            KVILT_TRY(state_.disk.manifest->rewrite(std::move(next)));
+            state_.options.formats.emplace_back(expiry_format, "1");
+            clock().start();
+        }
+        return {};
+    }
+
+    // Adds the time to a checkpoint of this engine.
+    Result<void> copy_clock(const std::string& directory) const {
+        if (!enabled()) return {};
+        return clock().copy_to(*state_.disk.environment.files, state_.disk.resolve_user_path(directory));
+    }
+
+    void settle_clock() { clock().settle(); }
+
+    // While the result exists, maintenance regards no further record as expired.
+    auto hold_time() { return typename ExpiringSnapshots<typename P::Threads>::TimeHold(state_.snapshots); }
+
+    // ---- reclaiming space
+
+    // Runs `write`, which writes about `bytes`. If the store is full, expired records make room.
+    template <class Write>
+    auto write(std::size_t bytes, Write write) -> decltype(write()) {
+        auto written = write();
+        if constexpr (!P::tables) {
+            if (!written && written.error() == Errc::full && make_room()) written = write();
+            after_write(bytes);
+        }
+        return written;
+    }
+
+    // The two parts of write(), for a batch over several engines. Returns whether anything had expired.
+    bool make_room() {
+        if constexpr (P::tables)
+            return false;
+        else
+            return sweep(~std::size_t{0});
+    }
+    void after_write([[maybe_unused]] std::size_t bytes) {
+        if constexpr (!P::tables && !has_timer)
+            if (owed_bytes_.fetch_add(bytes) + bytes >= quantum_bytes) sweep(8 * owed_bytes_.exchange(0));
+    }
+
+private:
+    static constexpr std::uint64_t tick_us = 1'000'000;
+    static constexpr std::size_t quantum_bytes = 64 << 10;
+    static constexpr std::size_t slice_bytes = 256 << 10; // how much is scanned while writers wait
+
+    Clock& clock() const noexcept { return state_.snapshots.clock(); }
+
+    void tick() {
+        if (!enabled() || !state_.health.healthy()) return;
+        if constexpr (!P::tables)
+            if (sweep(~std::size_t{0})) clean();
+        maintenance_.wake(); // to compact tables or to free segments
+    }
+
+    // Scans about `bytes` of what is due. Returns whether anything had expired.
+    bool sweep(std::size_t bytes)
+        requires(!P::tables)
+    {
+        if (!enabled()) return false;
+        std::size_t dropped = 0;
+        for (bool more = true; more && bytes > 0;) {
+            const std::size_t slice = std::min(bytes, slice_bytes);
+            const std::lock_guard lock(state_.writer);
+            more = sweeper_.sweep(slice);
+            dropped += sweeper_.take_dropped_bytes();
+            bytes -= slice;
+        }
+        return dropped != 0;
+    }
+
+    // Does what writers do otherwise: cleans the log until it is small enough, but scans each segment at most once.
+    void clean()
+        requires(!P::tables)
+    {
+        const CleaningSizes<P> sizes(state_);
+        for (std::size_t left = state_.log->memory_bytes(); left > 0; left -= std::min(left, slice_bytes)) {
+            const std::lock_guard lock(state_.writer);
+            if (!sizes.over(sizes.limit()) || !writer_.cleaner().step(slice_bytes)) return;
+        }
+    }
+
+    struct NoSweeper {
+        NoSweeper(State<P>&, Cleaner<P>&) noexcept {}
+    };
+    template <class Policies>
+    struct SweeperOf {
+        using type = ExpirySweeper<Policies>;
+    };
+    template <class Policies>
+        requires Policies::tables
+    struct SweeperOf<Policies> {
+        using type = NoSweeper;
+    };
+
+    State<P>& state_;
+    Writer<P>& writer_;
+    MaintenanceScheduler<P>& maintenance_;
+    [[no_unique_address]] typename SweeperOf<P>::type sweeper_{state_, writer_.cleaner()};
+    typename P::Threads::template Atomic<std::size_t> owed_bytes_{0};
+    std::unique_ptr<Worker> timer_{}; // destroyed first
+};
+
+} // namespace kvilt::engine

@@ -1,0 +1,198 @@
+// The time by which records expire. It never goes back, whatever the clock of the system does.
+// docs/decisions/0031-expired-records-are-tombstones.md, docs/formats/expiry.md
+#pragma once
+
+#include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/env/environment.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <mutex>
+#include <string>
+
+namespace kvilt::engine {
+
+// All engines of a store share one. A store on disk keeps a time in a file that no reader has reached yet. So a record
+// that has once been absent is also absent after a crash and with a clock that was set back. Thread-safe under
+// threads::Many.
+template <ThreadsTag Threads>
+class ExpiryClock {
+public:
+    static constexpr const char* file_name = "/CLOCK";
+    // How far the stored time is ahead. After a power loss, records may expire earlier by so much.
+    static constexpr Deadline ahead_us = 10'000'000;
+
+    explicit ExpiryClock(const Clock& clock) noexcept : clock_(&clock), ticks_(clock.monotonic_us()) {}
+
+    // Until then nothing has a deadline, and the time is 0.
+    bool started() const noexcept { return last_.load(std::memory_order_acquire) != 0; }
+    void start() noexcept { last_.store(std::max<Deadline>(round(exact_), 1), std::memory_order_release); }
+
+    // Starts from the stored time, if there is one.
+    Result<void> open(FileSystem& files, const std::string& directory, bool read_only) {
+        auto file = files.open(directory + file_name, read_only ? OpenMode::read : OpenMode::write);
+        if (!file && file.error() != Errc::not_found) return std::unexpected(std::move(file).error());
+        if (file) {
+            KVILT_TRY_ASSIGN(stored, read(**file, directory));
+            exact_ = stored_.time = stored.time;
+            boot_id_ = clock_->boot_id();
+            if (stored.boot_id != 0 && stored.boot_id == boot_id_) go_on(stored);
+            if (!read_only && (*file)->has_other_links())
+                KVILT_TRY(create_file(files, directory)); // a hard-linked copy of the store keeps its own time
+            else if (!read_only)
+                file_ = std::move(*file);
+        } else if (!read_only) {
+            KVILT_TRY(create_file(files, directory)); // somebody has removed it
+        }
+        start();
+        return {};
+    }
+
+    // Creates the file, which is durable when the call returns.
+    Result<void> create_file(FileSystem& files, const std::string& directory) {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY_ASSIGN(file, write_new_file(files, directory, stored_.time));
+        file_ = std::move(file);
+        boot_id_ = clock_->boot_id();
+        return {};
+    }
+
+    // For a checkpoint, which has no file yet.
+    Result<void> copy_to(FileSystem& files, const std::string& directory) const {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY(write_new_file(files, directory, exact_));
+        return {};
+    }
+
+    // In whole milliseconds: within one, the result does not change, and threads share its memory without writing to
+    // it.
+    Deadline now() {
+        if (!started()) return 0;
+        const Deadline wall = round(clock_->wall_us());
+        const Deadline last = last_.load(std::memory_order_acquire);
+        return wall == last ? last : advance();
+    }
+
+    // Call it at a clean close: the next start then goes on from the present time.
+    void settle() {
+        const std::lock_guard lock(mutex_);
+        if (file_ != nullptr) (void)write(*file_, {.time = read_clocks()});
+    }
+
+private:
+    static constexpr Deadline tick_us = 1'000;
+    static constexpr std::uint64_t slower_by = 20; // a twentieth
+    static constexpr std::size_t copy_bytes = 512; // a sector: a device writes it completely or not at all
+    static constexpr std::size_t file_bytes = 2 * copy_bytes;
+
+    // No call has returned a later time than `time`, nor than `at_boot` and the present time of the monotonic clock.
+    // The second holds until the machine restarts, and is hardly ahead. So a process can go on where a killed one was.
+    struct Stored {
+        Deadline time = 0;
+        std::uint64_t boot_id = 0; // 0: there is no `at_boot`
+        Deadline at_boot = 0;
+    };
+
+    static Deadline round(Deadline time) noexcept { return time - time % tick_us; }
+
+    // While the clock of the system is behind, time goes on with the monotonic clock, but slower. So it never goes
+    // back, and the two meet again. The monotonic clock is read last: a pause between them must not look as if the
+    // other one had been set forwards.
+    Deadline read_clocks() noexcept {
+        const Deadline wall = clock_->wall_us();
+        const std::uint64_t ticks = clock_->monotonic_us();
+        const std::uint64_t passed = ticks - ticks_;
+        if (wall <= exact_ && passed < tick_us) return exact_; // a part of so short a time would be rounded to nothing
+        exact_ = std::max(wall, exact_ + passed - passed / slower_by);
+        ticks_ = ticks;
+        return exact_;
+    }
+
+    [[gnu::noinline]] Deadline advance() {
+        const std::lock_guard lock(mutex_);
+        read_clocks();
+        const Deadline bound = stored_.at_boot + ticks_;
+        const bool leaped = stored_.boot_id != 0 && exact_ > bound;
+        if (file_ != nullptr && (exact_ > stored_.time || leaped)) {
+            if (stored_.boot_id == 0 || leaped || exact_ + tick_us < bound) stored_.at_boot = exact_ + tick_us - ticks_;
+            stored_.boot_id = boot_id_;
+            stored_.time = exact_ + ahead_us;
+            // If it fails, the store goes on: then only a clock that is set back could bring back what has expired.
+            (void)write(*file_, stored_);
+        }
+        last_.store(round(exact_), std::memory_order_release);
+        return round(exact_);
+    }
+
+    // For a process after one that was killed. If the monotonic clock is another one after all, the time is wrong by at
+    // most `ahead_us`.
+    void go_on(const Stored& stored) noexcept {
+        stored_ = stored;
+        ticks_ = clock_->monotonic_us();
+        exact_ = std::clamp(stored.at_boot + ticks_, stored.time - std::min(stored.time, ahead_us), stored.time);
+    }
+
+    // Both copies are the same. If one is damaged, or was not written before a crash, the greater times count.
+    static Result<void> write(File& file, const Stored& stored) {
+        std::string text;
+        for (std::size_t copy = 0; copy < file_bytes; copy += copy_bytes) {
+            coding::append(text, stored.time);
+            coding::append(text, checksum64(Bytes(text).substr(copy), copy));
+            if (stored.boot_id != 0) {
+                coding::append(text, stored.boot_id);
+                coding::append(text, stored.at_boot);
+                coding::append(text, checksum64(Bytes(text).substr(copy), copy));
+            }
+            text.resize(copy + copy_bytes);
+        }
+        KVILT_TRY(file.write_at(0, text));
+        return file.sync();
+    }
+
+    static Result<Stored> read(const File& file, const std::string& directory) {
+        std::string text(file_bytes, '\0');
+        KVILT_TRY_ASSIGN(count, file.read_at(0, text.data(), text.size()));
+        Stored latest;
+        const auto valid = [&](std::size_t copy, std::size_t bytes) {
+            return coding::load<std::uint64_t>(&text[copy + bytes]) ==
+                   checksum64(Bytes(text).substr(copy, bytes), copy);
+        };
+        for (std::size_t copy = 0; copy + copy_bytes <= count; copy += copy_bytes) {
+            if (!valid(copy, 8)) continue;
+            latest.time = std::max(latest.time, coding::load<Deadline>(&text[copy]));
+            if (!valid(copy, 32)) continue;
+            latest.boot_id = coding::load<std::uint64_t>(&text[copy + 16]);
+            latest.at_boot = std::max(latest.at_boot, coding::load<Deadline>(&text[copy + 24]));
+        }
+        if (latest.time != 0) return latest;
+        return failure(Errc::corruption, "open store",
+                       directory + file_name + " is damaged; if the clock of the system is right, remove this file");
+    }
+
+    static Result<std::unique_ptr<File>> write_new_file(FileSystem& files, const std::string& directory,
+                                                        Deadline time) {
+        const std::string path = directory + file_name;
+        const std::string temporary = path + ".new";
+        (void)files.remove(temporary);
+        KVILT_TRY_ASSIGN(file, files.open(temporary, OpenMode::create));
+        KVILT_TRY(write(*file, {.time = std::max<Deadline>(time, 1)}));
+        KVILT_TRY(files.rename(temporary, path));
+        KVILT_TRY(files.sync_directory(directory));
+        return file;
+    }
+
+    const Clock* clock_;
+    typename Threads::template Atomic<Deadline> last_{0};
+    [[no_unique_address]] mutable typename Threads::Mutex mutex_{}; // guards all below
+    Deadline exact_ = 0;
+    std::uint64_t ticks_; // of the monotonic clock at `exact_`
+    Stored stored_{};
+    std::uint64_t boot_id_ = 0; // of now
+    std::unique_ptr<File> file_{};
+};
+
+} // namespace kvilt::engine

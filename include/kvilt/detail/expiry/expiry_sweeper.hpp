@@ -1,0 +1,107 @@
+// Takes expired records out of the index of a store without tables. The cleaner then frees their space.
+// docs/decisions/0031-expired-records-are-tombstones.md
+#pragma once
+
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/core/erase.hpp>
+#include <kvilt/detail/engine/write/writer.hpp>
+
+#include <algorithm>
+#include <vector>
+
+namespace kvilt::engine {
+
+// Knows when a quarter of each full segment of the log will have expired, and scans the segment then. So it scans each
+// record a few times, however different the deadlines are. The caller holds the writer lock.
+template <class P>
+    requires(!P::tables)
+class ExpirySweeper {
+public:
+    ExpirySweeper(State<P>& state, Cleaner<P>& cleaner) : state_(state), cleaner_(cleaner) {}
+
+    // Scans about `bytes` of the segments that are due. Returns whether there is more. Throws std::bad_alloc.
+    bool sweep(std::size_t bytes) {
+        for (std::size_t seen = 0; seen < bytes;) {
+            if (cursor_.number == 0 && !choose_segment()) return false;
+            if (LogRecord* const record = state_.log->next(cursor_)) {
+                seen += record->bytes();
+                visit(*record);
+            } else {
+                finish_segment();
+            }
+        }
+        return true;
+    }
+
+    // The size of the records that it has dropped since the last call.
+    std::size_t take_dropped_bytes() noexcept { return std::exchange(dropped_bytes_, 0); }
+
+private:
+    struct Segment {
+        SegmentNumber number;
+        Deadline due;         // when to scan it again
+        Deadline swept_until; // what had expired by then is no longer in the index
+    };
+
+    static constexpr Deadline retry_us = 60'000'000; // while a snapshot sees what an expired record hides
+
+    // The next segment that was never scanned or is due. Up to `stale_until`, an expired record may hide a version in a
+    // later segment, so the index keeps it. Both lists ascend.
+    bool choose_segment() {
+        const std::vector<SegmentNumber> numbers = state_.log->segments();
+        erase_where(known_, [&](const Segment& one) {
+            return !std::binary_search(numbers.begin(), numbers.end(), one.number);
+        });
+        known_.reserve(numbers.size() + 1); // for finish_segment()
+        now_ = state_.snapshots.expired_until();
+        auto known = known_.begin();
+        for (const SegmentNumber number : numbers) {
+            const bool scanned = known != known_.end() && known->number == number;
+            const Segment segment = scanned ? *known++ : Segment{number, 0, 0};
+            if (number == state_.log->active() || number <= state_.stale_until || segment.due > now_) continue;
+            cursor_ = {.number = number};
+            swept_until_ = segment.swept_until;
+            summary_.restart(now_);
+            blocked_ = false;
+            return true;
+        }
+        return false;
+    }
+
+    void visit(LogRecord& record) {
+        const Deadline deadline = DeadlineStamp::read(record.cell());
+        const bool expired = deadline <= now_;
+        summary_.add(expired ? no_deadline : deadline, record.bytes());
+        if (!expired || deadline <= swept_until_) return;
+        const std::size_t live_bytes = state_.live_bytes;
+        blocked_ |= !cleaner_.drop_expired(record);
+        dropped_bytes_ += live_bytes - state_.live_bytes;
+    }
+
+    void finish_segment() noexcept {
+        const Deadline quarter = summary_.deadlines().quarter;
+        const Deadline last = summary_.last();
+        Segment done{cursor_.number, quarter != 0 ? quarter : last != 0 ? last : no_deadline, now_};
+        if (blocked_) done = {done.number, std::min(done.due, now_ + retry_us), swept_until_};
+        const auto place =
+            std::lower_bound(known_.begin(), known_.end(), done.number,
+                             [](const Segment& one, SegmentNumber number) { return one.number < number; });
+        if (place != known_.end() && place->number == done.number)
+            *place = done;
+        else
+            known_.insert(place, done);
+        cursor_ = {};
+    }
+
+    State<P>& state_;
+    Cleaner<P>& cleaner_;
+    std::vector<Segment> known_{};
+    LogCursor cursor_{}; // in the segment that is scanned now; number 0: none
+    Deadline now_ = 0;   // when the scan of this segment began
+    Deadline swept_until_ = 0;
+    DeadlineSummary summary_{};
+    bool blocked_ = false;
+    std::size_t dropped_bytes_ = 0;
+};
+
+} // namespace kvilt::engine

@@ -1,0 +1,257 @@
+// A change feed: reads the commits of all shards of a store, each shard in its order, and joins the parts of batches.
+// docs/decisions/0036-followers-read-the-log.md
+#pragma once
+
+#include <kvilt/core/commit.hpp>
+#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/env/lifetime.hpp>
+#include <kvilt/detail/feed/commit_reader.hpp>
+#include <kvilt/detail/shards/batch_parts.hpp>
+
+#include <algorithm>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// The states of the engines behind a store.
+template <class P>
+std::vector<engine::State<P>*> states_of(engine::Engine<P>& engine) {
+    return {&engine.state()};
+}
+template <class Node>
+    requires requires(Node& node) { node.shards(); }
+auto states_of(Node& node) {
+    std::vector<decltype(&node.shards().front()->state())> states;
+    for (const auto& shard : node.shards()) states.push_back(&shard->state());
+    return states;
+}
+
+// A position as users keep it: a version, then for each shard u64 timeline | u64 last commit | u64 place in the log.
+inline constexpr char position_version = 1;
+
+inline std::string encode_positions(std::span<const engine::HistoryPosition> positions) {
+    std::string text(1, position_version);
+    for (const engine::HistoryPosition& one : positions)
+        for (const std::uint64_t number : {one.timeline, one.seen, one.log.packed()}) coding::append(text, number);
+    return text;
+}
+inline Result<std::vector<engine::HistoryPosition>> decode_positions(Bytes text, std::size_t shards) {
+    if (text.size() != 1 + shards * 24 || text.front() != position_version)
+        return failure(Errc::invalid_argument, "follow store",
+                       "these bytes are no position in the changes of a store with " + std::to_string(shards) +
+                           " shards");
+    std::vector<engine::HistoryPosition> positions;
+    for (const char* at = text.data() + 1; positions.size() < shards; at += 24)
+        positions.push_back({coding::load<std::uint64_t>(at), coding::load<std::uint64_t>(at + 8),
+                             LogPosition::unpack(coding::load<std::uint64_t>(at + 16))});
+    return positions;
+}
+
+// Returned by follow(). Movable, for one thread at a time. The store may be moved. Once it is closed or
+// destroyed, next() fails with Errc::closed, and position() still works.
+template <class Node>
+class ChangeFeed {
+    using States = decltype(states_of(std::declval<Node&>()));
+    template <class P>
+    static P policies(const std::vector<engine::State<P>*>&);
+    using P = decltype(policies(std::declval<States>()));
+
+public:
+    using Positions = std::vector<engine::HistoryPosition>;
+
+    static Result<ChangeFeed> open(kvilt::detail::NodeRef<Node> node, const Positions& positions) {
+        KVILT_TRY(node.check());
+        ChangeFeed feed(std::move(node));
+        for (std::size_t shard = 0; shard < feed.states_.size(); ++shard) {
+            KVILT_TRY_ASSIGN(reader, engine::CommitReader<P>::open(*feed.states_[shard], positions[shard]));
+            KVILT_TRY(reader.peek(feed.states_[shard]->published.load())); // finds a gap at once
+            feed.readers_->push_back(std::move(reader));
+            feed.durable_.push_back(positions[shard].seen);
+        }
+        feed.note_position();
+        return feed;
+    }
+
+    // Returns the next commit, or nothing if this feed has shown all that were made before the call. First makes
+    // durable what it shows: after a power loss the store could otherwise lack what a follower has.
+    // Errc::gap: the store no longer has the next changes.
+    [[nodiscard]] Result<std::optional<Commit>> next() {
+        KVILT_TRY(node_.check());
+        KVILT_TRY(creator_.check_is_current());
+        if (!has_more()) KVILT_TRY(make_durable());
+        for (std::size_t count = 0; count < states_.size(); ++count) {
+            next_shard_ = (next_shard_ + 1) % states_.size(); // so that no shard waits for the others
+            if ((*readers_)[next_shard_].seen() >= durable_[next_shard_]) continue;
+            KVILT_TRY_ASSIGN(records, take_from(next_shard_));
+            Commit commit(std::move(records));
+            note_position();
+            commit.set_position(position_);
+            return std::optional(std::move(commit));
+        }
+        return std::optional<Commit>();
+    }
+
+    // The same, but waits for the next commit, at most so long. The thread sleeps meanwhile.
+    [[nodiscard]] Result<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
+        static_assert(P::Threads::many, "kvilt: only one thread may use this store, so no change can come while it "
+                                        "waits. Call next() without a time, or use threads::Many.");
+        constexpr std::uint64_t pause_us_max = 2'000;
+        KVILT_TRY(node_.check());
+        Clock& clock = *states_.front()->disk.environment.clock;
+        const std::uint64_t begin_us = clock.monotonic_us();
+        for (std::uint64_t pause_us = 50;; pause_us = std::min(2 * pause_us, pause_us_max)) {
+            auto commit = next();
+            if (!commit || *commit) return commit;
+            const std::uint64_t waited_us = clock.monotonic_us() - begin_us;
+            const auto limit_us = static_cast<std::uint64_t>(std::max<std::int64_t>(0, wait_at_most.count()));
+            if (waited_us >= limit_us) return commit;
+            clock.sleep_us(std::min(pause_us, limit_us - waited_us));
+        }
+    }
+
+    // Whether next() has more to return without looking for what is new. A busy program always has something new.
+    [[nodiscard]] bool has_more() const noexcept {
+        if (!readers_.is_open()) return false;
+        for (std::size_t shard = 0; shard < states_.size(); ++shard)
+            if ((*readers_)[shard].seen() < durable_[shard]) return true;
+        return false;
+    }
+
+    // Where follow() goes on after the last commit that next() has returned: a few bytes, for any follower of this
+    // store.
+    [[nodiscard]] std::string position() const { return position_; }
+
+private:
+    using Readers = std::vector<engine::CommitReader<P>>;
+
+    explicit ChangeFeed(kvilt::detail::NodeRef<Node> node)
+        : node_(std::move(node)), states_(states_of(*node_)), readers_(node_.lifetime(), [] { return Readers(); }) {}
+
+    void note_position() {
+        Positions positions;
+        for (const auto& reader : *readers_) positions.push_back(reader.position());
+        position_ = encode_positions(positions);
+    }
+
+    // Notes what is published, at a moment when no batch is written to some shards only, and syncs it. Then no power
+    // loss takes away a part of it, nor anything before.
+    Result<void> make_durable() {
+        std::vector<Sequence> published;
+        {
+            std::vector<std::unique_lock<typename P::Threads::Mutex>> locks;
+            if (states_.size() > 1)
+                for (auto* state : states_) locks.emplace_back(state->writer);
+            for (const auto* state : states_) published.push_back(state->published.load());
+        }
+        if (published == durable_) return {};
+        KVILT_TRY(node_->sync());
+        durable_ = std::move(published);
+        return {};
+    }
+
+    // Returns the next commit of `shard`, or one that must come before it. Commits depend only on earlier commits, so
+    // the search visits each shard at most once, unless the history is damaged.
+    Result<Batch> take_from(std::size_t shard) {
+        for (std::size_t visited = 0; visited < states_.size(); ++visited) {
+            KVILT_TRY_ASSIGN(frame, (*readers_)[shard].peek(durable_[shard]));
+            if (frame->kind != FrameKind::part) return take({&shard, 1}, false);
+            const Bytes parts = descriptor_of(*frame);
+            KVILT_TRY_ASSIGN(before, find_shard_to_read_first(parts));
+            if (!before) return join(parts, shard);
+            shard = *before;
+        }
+        return damaged_batch();
+    }
+
+    static std::unexpected<Error> damaged_batch() {
+        return engine::history_gap("a batch over several shards is damaged");
+    }
+
+    static Bytes descriptor_of(const Frame& part) noexcept { return first(part.records).value(); }
+
+    // Each part names all parts with their first sequences, and the shards that a transaction has read with the last
+    // ones. Returns a shard that has not come there yet.
+    Result<std::optional<std::size_t>> find_shard_to_read_first(Bytes parts) {
+        std::optional<std::size_t> late;
+        std::optional<Error> error;
+        const auto descriptor = BatchParts::parse(parts);
+        if (!descriptor || !descriptor->shard_count_fits(states_.size())) return damaged_batch();
+        descriptor->all_of([&](std::size_t shard, Sequence needed) {
+            if ((*readers_)[shard].seen() >= needed) return true;
+            const auto frame = (*readers_)[shard].peek(needed);
+            if (!frame)
+                error = frame.error();
+            else if ((*frame)->kind != FrameKind::part || descriptor_of(**frame) != parts)
+                late = shard;
+            return !error && !late;
+        });
+        if (error) return std::unexpected(std::move(*error));
+        return late;
+    }
+
+    // All shards of the batch have come to their parts. The descriptor was read from `origin`.
+    Result<Batch> join(Bytes descriptor, std::size_t origin) {
+        const auto parts = BatchParts::parse(descriptor);
+        std::vector<std::size_t> shards;
+        parts->all_of([&](std::size_t shard, Sequence first) {
+            if ((*readers_)[shard].seen() < first) shards.push_back(shard);
+            return true;
+        });
+        // Otherwise the feed would never pass this part, or would pass one part twice.
+        const auto occurs_once = [&](std::size_t shard) { return std::ranges::count(shards, shard) == 1; };
+        if (!occurs_once(origin) || !std::ranges::all_of(shards, occurs_once)) return damaged_batch();
+        return take(shards, true);
+    }
+
+    // Copies the records of the frames that peek() has returned for these shards, and goes on behind them.
+    Result<Batch> take(std::span<const std::size_t> shards, bool has_descriptors) {
+        std::vector<Bytes> parts;
+        for (const std::size_t shard : shards) {
+            KVILT_TRY_ASSIGN(frame, (*readers_)[shard].peek(durable_[shard]));
+            parts.push_back(frame->records);
+            if (has_descriptors) pass(parts.back());
+        }
+        Batch records;
+        while (add_until_erased_range(parts, records)) {
+        }
+        for (const std::size_t shard : shards) (*readers_)[shard].advance();
+        return records;
+    }
+
+    // All parts of a batch have the ranges that it erases, and each stands for one change. What comes before it in one
+    // part comes before it in the batch. Returns whether there was a range.
+    static bool add_until_erased_range(std::span<Bytes> parts, Batch& to) {
+        const LogRecord* range = nullptr;
+        for (Bytes& part : parts) {
+            while (!part.empty() && first(part).kind() != Kind::range_tombstone) {
+                to.add(first(part).record());
+                pass(part);
+            }
+            if (part.empty()) continue;
+            range = &first(part);
+            pass(part);
+        }
+        if (range != nullptr) to.add(range->record());
+        return range != nullptr;
+    }
+    static const LogRecord& first(Bytes records) noexcept {
+        return *reinterpret_cast<const LogRecord*>(records.data());
+    }
+    static void pass(Bytes& records) noexcept { records.remove_prefix(first(records).bytes()); }
+
+    kvilt::detail::NodeRef<Node> node_;
+    States states_;
+    kvilt::detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
+    std::string position_{};
+    std::vector<Sequence> durable_{}; // of each shard: up to here its commits may be shown
+    std::size_t next_shard_ = 0;
+    kvilt::detail::CreatorProcess creator_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,95 @@
+// Chooses what a Store forwards its calls to: an engine, or a router over shards. <kvilt/ring.hpp> adds the cluster of
+// nodes.
+#pragma once
+
+#include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/shards/router.hpp>
+#include <kvilt/replication/concept.hpp>
+
+#include <optional>
+#include <string_view>
+#include <type_traits>
+
+namespace kvilt::detail {
+
+template <ReplicationKind kind>
+struct ReplicationNeedsRingHeader {
+    static_assert(kind == ReplicationKind::none,
+                  "kvilt: a replicated store needs one more header: #include <kvilt/ring.hpp>");
+};
+
+template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
+struct BackendOf : ReplicationNeedsRingHeader<Replication::kind> {
+    using EnginePolicies = engine::EnginePolicies<MemTable, Log, Table, Conflict>;
+    static_assert(!EnginePolicies::expires || Replication::kind != ReplicationKind::none ||
+                      engine::Expiry<EnginePolicies>::supplied,
+                  "kvilt: a store with values that expire needs one more header: #include <kvilt/expiry.hpp>");
+    using type = std::conditional_t<Partition::provides.has(Capability::sharded),
+                                    cluster::Router<EnginePolicies, Partition>, engine::Engine<EnginePolicies>>;
+    using Options = typename engine::Expiry<EnginePolicies>::PutOptions;
+    using Put = Result<void>;
+    using Scan = std::nullopt_t; // scans have no options
+    static constexpr Scan newest = std::nullopt;
+    static auto scan(const auto& node, Range range, Scan) {
+        return node.scan(std::move(range), std::nullopt, MapRows::hidden);
+    }
+};
+
+// `Node`, or what a store with a monitor has in its place: see <kvilt/monitoring.hpp>.
+template <class EnginePolicies, class Node>
+struct MonitoredNodeOf {
+    using type = Node;
+};
+
+// Whether this thread is inside a point read, whose callback or codec then runs under an epoch pin.
+template <class Node>
+bool is_inside_read(Node& node) noexcept {
+    if constexpr (requires { typename Node::Ring; }) {
+        return false; // a ring calls back after it has left its engines
+    } else if constexpr (requires { node.shards(); }) {
+        for (const auto& shard : node.shards())
+            if (is_inside_read(*shard)) return true;
+        return false;
+    } else {
+        return node.state().epochs.pinned_by_this_thread();
+    }
+}
+
+// Errc::invalid_argument: this thread runs code that the store has called.
+template <class Node>
+Result<void> check_may_close(Node& node) {
+    KVILT_TRY(RunningTransaction::check_none(&node, "close store", "close it later"));
+    if constexpr (requires { node.check_outside_hook(); }) KVILT_TRY(node.check_outside_hook());
+    if (RunningCallback::exists_for(&node) || is_inside_read(node)) return closed_by_callback();
+    return {};
+}
+
+// The options of each engine of a store with composition C.
+template <class C, class EnginePolicies>
+engine::EngineOptions<EnginePolicies> engine_options(const typename C::Options& options) {
+    engine::EngineOptions<EnginePolicies> chosen{.memtable = options.memtable,
+                                                 .log = options.log,
+                                                 .table = options.table,
+                                                 .memory_bytes_max = options.memory_bytes_max,
+                                                 .read_only = options.read_only,
+                                                 .create = options.create,
+                                                 .lock_wait_us = options.lock_wait_us};
+    if constexpr (EnginePolicies::on_disk) {
+        const auto add = [&](std::string_view slot, std::string_view format) {
+            if (!format.empty()) chosen.formats.emplace_back(slot, format);
+        };
+        add("memtable", C::MemTable::format);
+        add("log", C::Log::format);
+        add("table", C::Table::format);
+        add("partition", C::Partition::format);
+        add("partition layout", typename C::Partition::Map(options.partition, C::Replication::copies).layout());
+        add("replication", C::Replication::format);
+        add("conflict", EnginePolicies::Conflict::format);
+    }
+    if constexpr (engine::Monitored<EnginePolicies>)
+        chosen.monitor = engine::MonitorOf<EnginePolicies>::make(options.on_event);
+    if constexpr (EnginePolicies::expires) chosen.expiry.chosen = options.conflict;
+    return chosen;
+}
+
+} // namespace kvilt::detail

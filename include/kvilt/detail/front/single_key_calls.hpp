@@ -1,0 +1,80 @@
+// The calls for one key that stores have in common which forward them to a node without any more ado.
+#pragma once
+
+#include <kvilt/core/codec.hpp>
+#include <kvilt/core/policy.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/front/backend_access.hpp>
+#include <kvilt/front/snapshot.hpp>
+
+#include <optional>
+#include <string>
+
+namespace kvilt::detail {
+
+// A base of the store S. The calls do what those of kvilt::Store do. kvilt::Store has its own, because they are on the
+// hot path of a store in memory.
+template <class S>
+class SingleKeyCalls {
+public:
+    template <class Key, class Value, class S_ = S>
+    [[nodiscard]] typename S_::PutResult put(const Key& key, const Value& value,
+                                             const typename S_::PutOptions& options = {}) {
+        const KeyBytes<Key> bytes(key);
+        KVILT_TRY(check_key(bytes));
+        return node().put(bytes, ValueBytes<Value>(value), options);
+    }
+
+    // Erasing an absent key succeeds.
+    template <class Key, class S_ = S>
+    [[nodiscard]] typename S_::PutResult erase(const Key& key, const typename S_::EraseOptions& options = {}) {
+        const KeyBytes<Key> bytes(key);
+        KVILT_TRY(check_key(bytes));
+        return node().erase(bytes, options);
+    }
+
+    // Writes `value` if `key` is absent. Returns whether it wrote.
+    template <class Key, class Value, class S_ = S>
+    [[nodiscard]] Result<bool> put_if_absent(const Key& key, const Value& value,
+                                             const typename S_::PutOptions& options = {})
+        requires(!S_::template has<Capability::replicated>)
+    {
+        const KeyBytes<Key> bytes(key);
+        KVILT_TRY(check_key(bytes));
+        return node().compare_and_set(bytes, std::nullopt, Bytes(ValueBytes<Value>(value)), options);
+    }
+
+    // Writes `desired` if the present value has the same bytes as `expected`. Returns whether it wrote.
+    template <class Key, class Expected, class Value, class S_ = S>
+    [[nodiscard]] Result<bool> compare_and_set(const Key& key, const Expected& expected, const Value& desired,
+                                               const typename S_::PutOptions& options = {})
+        requires(!S_::template has<Capability::replicated>)
+    {
+        const KeyBytes<Key> bytes(key);
+        KVILT_TRY(check_key(bytes));
+        return compare_encodings(expected, [&](Bytes present) {
+            return node().compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
+        });
+    }
+
+    // Returns the value, or an empty optional if the key is absent. Errc::incompatible: it was put as another type.
+    template <class Value = std::string, class Key>
+    [[nodiscard]] Result<std::optional<Value>> get(const Key& key) const {
+        const KeyBytes<Key> bytes(key);
+        KVILT_TRY(check_key(bytes));
+        return read_value<Value>(node(), bytes, std::nullopt);
+    }
+
+protected:
+    // Errc: closed; invalid_argument: the key belongs to a map.
+    Result<void> check_key(Bytes key) const {
+        KVILT_TRY(NodeAccess::check(static_cast<const S&>(*this)));
+        return check_no_row_key(key);
+    }
+
+private:
+    auto& node() { return NodeAccess::node(static_cast<S&>(*this)); }
+    const auto& node() const { return NodeAccess::node(static_cast<const S&>(*this)); }
+};
+
+} // namespace kvilt::detail

@@ -1,0 +1,42 @@
+// Keeps the bytes of a segment in anonymous memory, and writes them to a file.
+#pragma once
+
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/log/segment_file.hpp>
+
+namespace kvilt::log::detail {
+
+// For log::Written and log::Buffered.
+class AnonymousMemory {
+public:
+    static constexpr bool appends = true;
+
+    Result<void> create(File&, std::size_t capacity) {
+        KVILT_TRY_BLOCK { pages_ = ZeroedPages(capacity); }
+        KVILT_CATCH(const std::bad_alloc&) { return failure(Errc::full, "open segment", "there is no memory for it"); }
+        return {};
+    }
+
+    Result<void> load(File& file, std::size_t bytes, bool) {
+        KVILT_TRY(create(file, bytes));
+        KVILT_TRY_ASSIGN(count, file.read_at(0, pages_.data(), bytes));
+        if (count != bytes) return failure(Errc::io, "open segment", "a log file became shorter while it was read");
+        return {};
+    }
+
+    void use_small_pages(File& file, std::size_t end) const noexcept { file.drop_cache(folio_begin(end)); }
+
+    char* data() const noexcept { return pages_.data(); }
+
+    Result<StoredBytes> stored(File& file, std::size_t end) const {
+        AnonymousMemory copy;
+        KVILT_TRY(copy.load(file, end, true));
+        const Bytes bytes{copy.data(), end};
+        return StoredBytes{.copy = std::move(copy.pages_), .bytes = bytes};
+    }
+
+private:
+    ZeroedPages pages_{};
+};
+
+} // namespace kvilt::log::detail

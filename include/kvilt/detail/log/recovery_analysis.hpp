@@ -1,0 +1,222 @@
+// Recovery, first part: finds out from the bytes of the log's files which frames count, and whether what is missing is
+// a torn tail or damage. It touches no files.
+// docs/formats/log.md
+#pragma once
+
+#include <kvilt/detail/log/segment_table.hpp>
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kvilt::log::detail {
+
+// What is known about several frames: where they end, and which position they say was synced.
+struct FrameRun {
+    std::uint32_t end = 0; // end of the last one
+    LogPosition synced{};
+    std::uint64_t bytes = 0;
+    bool sealed = false; // the last one is a seal
+
+    void add(const Frame& frame) noexcept {
+        end = static_cast<std::uint32_t>(frame.end());
+        synced = std::max(synced, frame.synced);
+        bytes += frame.end() - frame.position.offset;
+        sealed = frame.kind == FrameKind::seal;
+    }
+};
+
+// The valid frames at the start of the file that follow each other without a gap.
+inline FrameRun frames_from_start(Bytes file, std::uint64_t identity, SegmentNumber number) noexcept {
+    FrameRun run{.end = FileHeader::bytes};
+    while (const auto frame = frame_at(file, identity, {number, run.end})) run.add(*frame);
+    return run;
+}
+
+// All valid frames from `from` on, wherever they begin. `bytes` are those of `file`, from its first one on, and 8-byte
+// aligned. Takes linear time: to check a possible frame costs its length, and all checks together may cost a few times
+// the size of the file. Old bytes and zeros never use up this budget. Only bytes made for the purpose do, and then the
+// rest counts as no frames. Skips holes, of which a young segment mostly consists, because the system would allocate
+// memory for a hole that we read.
+inline FrameRun frames_anywhere(Bytes bytes, const File& file, std::uint64_t identity, SegmentNumber number,
+                                std::size_t from = FileHeader::bytes) {
+    constexpr std::size_t stretch_bytes = 64_KiB; // how much to read before looking for the next hole
+    FrameRun run{.end = static_cast<std::uint32_t>(from)};
+    std::size_t budget = 4 * bytes.size();
+    std::size_t look = from;
+    for (std::size_t at = from; at + Frame::header_bytes <= bytes.size();) {
+        if (at >= look) {
+            at = static_cast<std::size_t>(std::min<std::uint64_t>(file.seek_data(at), bytes.size())) & ~7uz;
+            look = at + stretch_bytes;
+            continue;
+        }
+        const std::size_t claimed = coding::load<std::uint32_t>(bytes.data() + at + 4);
+        const bool plausible = coding::load<std::uint32_t>(bytes.data() + at) != 0 && claimed % 8 == 0 &&
+                               claimed <= bytes.size() - at - Frame::header_bytes && claimed <= budget;
+        const LogPosition position{number, static_cast<std::uint32_t>(at)};
+        at += 8;
+        if (!plausible || coding::load<std::uint32_t>(bytes.data() + position.offset + 12) > number) continue;
+        budget -= claimed;
+        if (const auto frame = frame_at(bytes, identity, position)) {
+            run.add(*frame);
+            at = frame->end();
+        }
+    }
+    return run;
+}
+
+// Analyses the segments that count: those in `found`. Those in `headerless` are files without a valid header.
+template <class Segment>
+class RecoveryAnalysis {
+public:
+    RecoveryAnalysis(const LogContext& context, const LogState& state,
+                     const SegmentTable<std::shared_ptr<Segment>>& found,
+                     const std::vector<std::shared_ptr<Segment>>& headerless)
+        : context_(context), state_(state), found_(found), headerless_(headerless) {}
+
+    Result<LogScan> run() {
+        for (const SealedSegment& sealed : state_.sealed) KVILT_TRY(check_sealed(sealed));
+        if (const LogPosition at = state_.reopened; at.number >= state_.unlisted_from && state_.counts(at.number))
+            KVILT_TRY(check_sealed({at.number, at.offset}));
+        walk();
+        search_headerless();
+        for (const SealedSegment& segment : scan_.segments)
+            if (!bad_ && segment.number == synced_.number && segment.end < synced_.offset)
+                bad_ = {segment.number, segment.end};
+        if (bad_ && synced_ > *bad_) return damage();
+        scan_.clean = !bad_ && last_sealed_;
+        if (bad_) {
+            scan_.cut = *bad_;
+            scan_.bytes_cut = lost_bytes_;
+        }
+        return std::move(scan_);
+    }
+
+private:
+    // The first number at or above `number` of a segment that must exist although the manifest does not list it.
+    std::uint64_t due(std::uint64_t number) const noexcept {
+        while (state_.find_sealed(number) != nullptr || state_.is_freed(number)) ++number;
+        return number;
+    }
+
+    // The manifest says that all of the segment is durable, so nothing may be missing.
+    Result<void> check_sealed(const SealedSegment& sealed) {
+        const Segment* segment = found_.find(sealed.number);
+        if (segment == nullptr)
+            return failure(Errc::corruption, "scan log",
+                           context_.directory + ": segment " + std::to_string(sealed.number) +
+                               ", which the manifest lists, is in no file: it was removed or its header is damaged" +
+                               damage_cure);
+        const FrameRun run = frames_from_start(segment->span().substr(0, sealed.end), context_.identity, sealed.number);
+        if (run.end != sealed.end)
+            return failure(Errc::corruption, "scan log",
+                           segment->path + " at offset " + std::to_string(run.end) +
+                               ": no valid frame, but the manifest lists the segment as complete up to offset " +
+                               std::to_string(sealed.end) + damage_cure);
+        return {};
+    }
+
+    // Checks the unlisted segments in commit order, up to the first place where something is missing. Later frames do
+    // not count, but they show what had been synced.
+    void walk() {
+        std::uint64_t expected = due(state_.unlisted_from);
+        for (const auto& segment : found_) {
+            const SegmentNumber number = segment->number;
+            if (const SealedSegment* sealed = state_.find_sealed(number)) {
+                scan_.segments.push_back(*sealed);
+                continue;
+            }
+            if (number != expected) mark({static_cast<SegmentNumber>(expected), 0}, segment->header.previous_end);
+            const FrameRun run = check_unlisted(*segment, found_.find(number + 1));
+            synced_ = std::max(synced_, segment->header.synced);
+            if (bad_ && bad_->number != number)
+                lost_bytes_ += run.bytes;
+            else if (run.end > FileHeader::bytes)
+                scan_.segments.push_back({number, run.end});
+            last_sealed_ = run.sealed;
+            expected = due(std::uint64_t{number} + 1);
+        }
+        next_number_ = static_cast<SegmentNumber>(expected);
+    }
+
+    // If there is a next segment, its header says where this one ends. Otherwise it ends after the last frame, unless
+    // there are more frames after a gap. That includes a gap after a seal, because the segment may have been reopened.
+    FrameRun check_unlisted(const Segment& segment, const Segment* next) {
+        const SegmentNumber number = segment.number;
+        const bool bounded = next != nullptr;
+        const Bytes bytes = segment.span().substr(0, bounded ? next->header.previous_end : Bytes::npos);
+        const FrameRun run = frames_from_start(bytes, context_.identity, number);
+        synced_ = std::max(synced_, run.synced);
+        if (bounded && run.end == next->header.previous_end) return run;
+        const FrameRun later = frames_anywhere(bytes, *segment.file, context_.identity, number, run.end);
+        synced_ = std::max(synced_, later.synced);
+        if (bounded)
+            mark({number, run.end}, next->header.previous_end);
+        else if (later.bytes > 0)
+            mark({number, run.end}, later.end);
+        return run;
+    }
+
+    // Records that something is missing at `place`, and that the segment had bytes up to `end`.
+    void mark(LogPosition place, std::uint32_t end) noexcept {
+        const std::uint32_t begin = std::max<std::uint32_t>(place.offset, FileHeader::bytes);
+        if (end > begin) lost_bytes_ += end - begin;
+        if (!bad_) bad_ = place;
+    }
+
+    // A file without a valid header may still contain frames of a missing segment.
+    void search_headerless() {
+        for (const auto& file : headerless_) {
+            for (const SegmentNumber number : missing()) {
+                const FrameRun run = frames_of(*file, number);
+                if (run.bytes == 0) continue;
+                synced_ = std::max(synced_, run.synced);
+                lost_bytes_ += run.bytes;
+                if (!bad_) bad_ = {number, 0};
+            }
+        }
+    }
+    FrameRun frames_of(const Segment& headerless, SegmentNumber number) const {
+        return frames_anywhere(headerless.span(), *headerless.file, context_.identity, number);
+    }
+
+    // The lowest few numbers of segments that must exist but are in no file, and the number after the last segment.
+    std::vector<SegmentNumber> missing() const {
+        std::vector<SegmentNumber> numbers;
+        for (std::uint64_t number = due(state_.unlisted_from); number < next_number_ && numbers.size() < 4;
+             number = due(number + 1))
+            if (found_.find(static_cast<SegmentNumber>(number)) == nullptr)
+                numbers.push_back(static_cast<SegmentNumber>(number));
+        numbers.push_back(next_number_);
+        return numbers;
+    }
+
+    Result<LogScan> damage() const {
+        std::string where = context_.directory + ": segment " + std::to_string(bad_->number) + " is in no file";
+        if (const Segment* segment = found_.find(bad_->number))
+            where = segment->path + " at offset " + std::to_string(bad_->offset) + ": no valid frame";
+        else
+            for (const auto& file : headerless_)
+                if (frames_of(*file, bad_->number).bytes > 0)
+                    where = file->path + " at offset 0: the header is damaged";
+        return failure(Errc::corruption, "scan log",
+                       where + ", and everything up to offset " + std::to_string(synced_.offset) + " of segment " +
+                           std::to_string(synced_.number) + " had been synced: this is damage, not a torn tail" +
+                           damage_cure);
+    }
+
+    const LogContext& context_;
+    const LogState& state_;
+    const SegmentTable<std::shared_ptr<Segment>>& found_;
+    const std::vector<std::shared_ptr<Segment>>& headerless_;
+
+    LogScan scan_{};
+    LogPosition synced_{};             // the highest that any frame or header names
+    std::optional<LogPosition> bad_{}; // the first place in commit order where something is missing
+    std::uint64_t lost_bytes_ = 0;
+    bool last_sealed_ = true;       // if there are no unlisted segments, nothing is torn
+    SegmentNumber next_number_ = 0; // the first number after all segments
+};
+
+} // namespace kvilt::log::detail

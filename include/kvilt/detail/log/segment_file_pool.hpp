@@ -1,0 +1,338 @@
+// The files of a log: finds them at recovery, creates them, keeps free ones for reuse, and removes them.
+// docs/formats/log.md
+#pragma once
+
+#include <kvilt/detail/log/log_segment.hpp>
+#include <kvilt/detail/log/recovery_analysis.hpp>
+#include <kvilt/env/posix.hpp> // where a store opens by default
+#include <kvilt/log/options.hpp>
+
+namespace kvilt::log::detail {
+
+// For one thread at a time, the writer. Only idle_bytes(), prepare_spare() and remove_freed() may run beside it.
+template <ThreadsTag Threads, class Memory>
+class SegmentFilePool {
+public:
+    using Segment = LogSegment<Threads, Memory>;
+    using SegmentPtr = std::shared_ptr<Segment>;
+    using Mutex = typename Threads::Mutex;
+
+    SegmentFilePool(const LogContext& context, const Options& options)
+        : context_(context), spare_bytes_max_(options.spare_bytes_max),
+          sizes_(options.segment_bytes_min, options.segment_bytes_max, context.segment_bytes_cap) {}
+
+    const LogContext& context() const noexcept { return context_; }
+    void limit(std::size_t cap) noexcept {
+        const std::lock_guard lock(mutex_);
+        sizes_.limit(cap);
+    }
+    void grow(std::size_t used, std::size_t capacity) noexcept {
+        const std::lock_guard lock(mutex_);
+        sizes_.grow(used, capacity);
+    }
+    void continue_after(std::size_t bytes) noexcept {
+        const std::lock_guard lock(mutex_);
+        sizes_.continue_after(bytes);
+    }
+    bool too_many(std::size_t count, std::size_t bytes) const noexcept {
+        const std::lock_guard lock(mutex_);
+        return sizes_.too_many(count, bytes);
+    }
+    ~SegmentFilePool() { remove_freed(); }
+    SegmentFilePool(const SegmentFilePool&) = delete;
+    SegmentFilePool& operator=(const SegmentFilePool&) = delete;
+
+    // The size of the files without a segment: spare ones, and those that wait to be removed.
+    std::size_t idle_bytes() const noexcept {
+        return spare_bytes_.load(std::memory_order_relaxed) + freed_bytes_.load(std::memory_order_relaxed);
+    }
+
+    // Reads all files, adds to `segments` those with a segment that may count, and finds out what counts. The other
+    // files stay until remove_leftovers(). Sets `next` above every number that was ever used.
+    Result<LogScan> load(const LogState& state, SegmentTable<SegmentPtr>& segments, SegmentNumber& next) {
+        headerless_.clear();
+        next = state.unlisted_from;
+        for (const SealedSegment& sealed : state.sealed) next = std::max(next, sealed.number + 1);
+        for (const SegmentNumber number : state.freed) next = std::max(next, number + 1);
+        KVILT_TRY_ASSIGN(names, context_.environment.files->list(context_.directory));
+        for (const std::string& name : names) {
+            const auto number = segment_file_number(name);
+            if (!number) {
+                if (is_unfinished_new_file(name) || (!context_.keeps_history && is_history_file(name)))
+                    add_leftover(context_.directory + "/" + name);
+                continue;
+            }
+            next_file_ = std::max(next_file_, *number + 1);
+            KVILT_TRY(load_file(context_.directory + "/" + name, state, segments, next));
+        }
+        next += static_cast<SegmentNumber>(headerless_.size()); // each may have been any of the next segments
+        auto scan = RecoveryAnalysis<Segment>(context_, state, segments, headerless_).run();
+        if (scan)
+            for (const SegmentPtr& segment : headerless_) add_leftover(segment->path);
+        headerless_.clear();
+        return scan;
+    }
+
+    // The file contains nothing that counts.
+    void add_leftover(std::string path) { leftovers_.push_back(std::move(path)); }
+
+    // Call it when the manifest says what counts. A file that cannot be removed is found again at the next opening.
+    void remove_leftovers() {
+        for (const std::string& path : leftovers_) static_cast<void>(context_.environment.files->remove(path));
+        leftovers_.clear();
+    }
+
+    // Returns an object with a file of at least `needed` bytes for segment `number`, a used one if the size is right.
+    // The caller calls its begin().
+    Result<SegmentPtr> take(std::size_t needed, SegmentNumber number) {
+        if (auto spare = take_spare(needed, number)) return spare;
+        const std::lock_guard creating(creating_); // only one thread creates the next file, the other waits for it
+        if (auto spare = take_spare(needed, number)) return spare;
+        auto created = create(named(needed));
+        if (!created && remove_freed() != 0) created = create(named(needed)); // that has freed space on the device
+        if (!created) return created;
+        const std::lock_guard lock(mutex_);
+        last_ = number;
+        return created;
+    }
+
+    // Removes the file. If that fails, or if a power loss brings the name back, the next opening finds the file and
+    // ignores it.
+    void discard(const Segment& segment) noexcept { remove_if_possible(*context_.environment.files, segment.path); }
+
+    // Creates a file for the segment after `last`, if there is none yet, because a writer that creates it must wait for
+    // the device. May run beside the writer, one call at a time. If it fails, take() tries again and returns the error.
+    // It does not keep a file that is too small by now; otherwise the speed of the worker would decide how large
+    // segments get.
+    void prepare_spare(SegmentNumber last) {
+        const std::lock_guard creating(creating_);
+        SegmentPtr segment;
+        {
+            const std::lock_guard lock(mutex_);
+            const auto reusable = [this](const SegmentPtr& spare) { return sizes_.reusable(spare->capacity); };
+            if (last_ != last || std::any_of(spares_.begin(), spares_.end(), reusable) ||
+                !has_spare_room(sizes_.wanted()))
+                return;
+            segment = named(0, lock);
+        }
+        auto created = create(std::move(segment));
+        if (!created) return;
+        RemoveUnlessDone unfinished(*this, **created);
+        (*created)->memory.will_append(0, std::min((*created)->capacity, prefault_bytes));
+        const auto fits = [&](std::size_t capacity) { return last_ == last && capacity >= sizes_.wanted(); };
+        if (keep(*created, fits)) unfinished.done();
+    }
+
+    // Keeps up to two free files of the present size for take(), within the limit of the options. Others wait for
+    // remove_freed(), up to half of that limit, because they take memory. Beyond that, the file is removed at once.
+    void recycle(SegmentPtr segment) {
+        const auto reusable = [this](std::size_t capacity) { return sizes_.reusable(capacity); };
+        RemoveUnlessDone unfinished(*this, *segment);
+        if ((segment->written && segment->recyclable && keep(segment, reusable)) || defer_removal(segment))
+            unfinished.done();
+    }
+
+    // Keeps at most `keep_bytes` of free files; the others wait for remove_freed().
+    void drop_spares(std::size_t keep_bytes) {
+        const std::lock_guard lock(mutex_);
+        while (spare_bytes_.load(std::memory_order_relaxed) > keep_bytes) {
+            defer_removal(spares_.back(), lock);
+            spare_bytes_.fetch_sub(spares_.back()->capacity);
+            spares_.pop_back();
+        }
+    }
+
+    // Removes the files that wait for it, and returns how many. This is separate because it takes milliseconds: the
+    // system frees each page. Any thread may call it; best is one that nobody waits for.
+    std::size_t remove_freed() {
+        std::vector<SegmentPtr> freed;
+        {
+            const std::lock_guard lock(mutex_);
+            freed.swap(freed_);
+        }
+        for (SegmentPtr& segment : freed) {
+            discard(*segment);
+            freed_bytes_.fetch_sub(segment->capacity);
+            segment.reset();
+        }
+        return freed.size();
+    }
+
+private:
+    static constexpr std::size_t prefault_bytes = 512_KiB; // how much of a new spare file to prefault
+
+    static bool is_unfinished_new_file(std::string_view name) {
+        return name.ends_with(new_file_suffix) &&
+               segment_file_number(name.substr(0, name.size() - std::strlen(new_file_suffix)));
+    }
+
+    // Removes the file at the end of the scope unless done() was called, also after an exception.
+    class RemoveUnlessDone {
+    public:
+        RemoveUnlessDone(SegmentFilePool& store, Segment& file) noexcept : store_(store), file_(&file) {}
+        RemoveUnlessDone(const RemoveUnlessDone&) = delete;
+        RemoveUnlessDone& operator=(const RemoveUnlessDone&) = delete;
+        ~RemoveUnlessDone() {
+            if (file_ != nullptr) store_.discard(*file_);
+        }
+        void done() noexcept { file_ = nullptr; }
+
+    private:
+        SegmentFilePool& store_;
+        Segment* file_;
+    };
+
+    Result<void> load_file(std::string path, const LogState& state, SegmentTable<SegmentPtr>& segments,
+                           SegmentNumber& next) {
+        auto segment = std::make_shared<Segment>();
+        segment->path = std::move(path);
+        const OpenMode mode = context_.read_only ? OpenMode::read : OpenMode::write;
+        KVILT_TRY_ASSIGN(opened, context_.environment.files->open(segment->path, mode));
+        segment->file = std::move(opened);
+        KVILT_TRY_ASSIGN(size, segment->file->size());
+        segment->capacity = static_cast<std::size_t>(std::min<std::uint64_t>(size, 0xffff'fff8));
+        char first[FileHeader::bytes] = {};
+        KVILT_TRY_ASSIGN(count, segment->file->read_at(0, first, sizeof first));
+        const auto header = FileHeader::read({first, count}, "log");
+        if (!header) {
+            if (count == sizeof first)
+                KVILT_TRY(segment->memory.load(*segment->file, segment->capacity, true));
+            else
+                segment->capacity = 0;
+            headerless_.push_back(std::move(segment));
+            return {};
+        }
+        KVILT_TRY(check(segment->path, *header));
+        next = std::max(next, header->number + 1);
+        if (!state.counts(header->number)) {
+            add_leftover(segment->path);
+            return {};
+        }
+        segment->shared = segment->file->has_other_links();
+        KVILT_TRY(segment->memory.load(*segment->file, segment->capacity, context_.read_only || segment->shared));
+        segment->number = header->number;
+        segment->header = *header;
+        segment->listed = state.find_sealed(header->number) != nullptr;
+        segment->recyclable = !segment->listed && !segment->shared;
+        if (segment->listed) segment->file.reset();
+        if (header->number == state.reopened.number) segment->rewritten_end = state.reopened.offset;
+        add_newer(segments, std::move(segment));
+        return {};
+    }
+
+    Result<void> check(const std::string& path, const FileHeader& header) const {
+        if (header.version != segment_format_version)
+            return failure(Errc::incompatible, "scan log",
+                           path + " is of format version " + std::to_string(header.version) +
+                               ", and this program reads version " + std::to_string(segment_format_version));
+        if (header.identity != context_.identity)
+            return failure(Errc::incompatible, "scan log",
+                           path + ": this segment belongs to another store; move it out of the directory");
+        return {};
+    }
+
+    // If two files have the same number, one is from a rotate() that failed after it wrote the header and was tried
+    // again: it has no frames. Keeps the other one.
+    void add_newer(SegmentTable<SegmentPtr>& segments, SegmentPtr loaded) {
+        if (const Segment* present = segments.find(loaded->number)) {
+            if (!is_newer(*loaded, *present)) return add_leftover(loaded->path);
+            add_leftover(segments.take(loaded->number)->path);
+        }
+        segments.add(std::move(loaded));
+    }
+    bool is_newer(const Segment& one, const Segment& other) const noexcept {
+        const LogPosition first{one.number, FileHeader::bytes};
+        const bool used = frame_at(one.span(), context_.identity, first).has_value();
+        const bool other_used = frame_at(other.span(), context_.identity, first).has_value();
+        return used == other_used ? one.header.previous_end > other.header.previous_end : used;
+    }
+
+    // Returns a file that is to be created. No name is used twice, even if creating it fails.
+    SegmentPtr named(std::size_t needed) {
+        const std::lock_guard lock(mutex_);
+        return named(needed, lock);
+    }
+    SegmentPtr named(std::size_t needed, const std::lock_guard<Mutex>&) {
+        auto segment = std::make_shared<Segment>();
+        segment->path = context_.directory + "/" + segment_file_name(next_file_++);
+        segment->capacity = sizes_.capacity(needed);
+        return segment;
+    }
+
+    // Creates the file with a header that says that it has no segment yet. The header is written first, because
+    // recovery searches all of a file that has none.
+    Result<SegmentPtr> create(SegmentPtr segment) {
+        RemoveUnlessDone unfinished(*this, *segment);
+        auto opened = context_.environment.files->open(segment->path, OpenMode::create);
+        if (!opened) {
+            unfinished.done(); // no file was created
+            return std::unexpected(std::move(opened).error());
+        }
+        segment->file = std::move(*opened);
+        KVILT_TRY(prepare(*segment));
+        unfinished.done();
+        return segment;
+    }
+    Result<void> prepare(Segment& created) {
+        KVILT_TRY(created.file->reserve(created.capacity));
+        KVILT_TRY(created.memory.create(*created.file, created.capacity));
+        KVILT_TRY(created.begin({.number = 0, .identity = context_.identity}));
+        return context_.environment.files->sync_directory(context_.directory);
+    }
+
+    template <class Fits>
+    bool keep(const SegmentPtr& segment, Fits fits) {
+        const std::lock_guard lock(mutex_);
+        if (!has_spare_room(segment->capacity) || !fits(segment->capacity)) return false;
+        spares_.push_back(segment);
+        spare_bytes_.fetch_add(segment->capacity);
+        return true;
+    }
+
+    bool defer_removal(const SegmentPtr& segment) {
+        const std::lock_guard lock(mutex_);
+        if (freed_bytes_.load(std::memory_order_relaxed) + segment->capacity > spare_bytes_max_ / 2) return false;
+        defer_removal(segment, lock);
+        return true;
+    }
+    void defer_removal(const SegmentPtr& segment, const std::lock_guard<Mutex>&) {
+        freed_.push_back(segment);
+        freed_bytes_.fetch_add(segment->capacity);
+    }
+
+    // The caller holds mutex_.
+    bool has_spare_room(std::size_t capacity) const noexcept {
+        return spare_bytes_.load(std::memory_order_relaxed) + capacity <=
+               std::min(spare_bytes_max_, 2 * sizes_.wanted());
+    }
+
+    // Returns null if no spare file has the right size.
+    SegmentPtr take_spare(std::size_t needed, SegmentNumber number) {
+        const std::lock_guard lock(mutex_);
+        for (auto spare = spares_.begin(); spare != spares_.end(); ++spare) {
+            if ((*spare)->capacity < needed || !sizes_.reusable((*spare)->capacity)) continue;
+            SegmentPtr taken = std::move(*spare);
+            spares_.erase(spare);
+            spare_bytes_.fetch_sub(taken->capacity);
+            last_ = number;
+            return taken;
+        }
+        return nullptr;
+    }
+
+    const LogContext context_;
+    const std::size_t spare_bytes_max_;
+    Mutex creating_;      // held while a file is created; taken before the next one
+    mutable Mutex mutex_; // guards the next five
+    SegmentSizes sizes_;
+    SegmentNumber last_ = 0; // the last segment that got a file
+    std::uint32_t next_file_ = 1;
+    std::vector<SegmentPtr> spares_{};
+    std::vector<SegmentPtr> freed_{}; // they wait for remove_freed()
+    typename Threads::template Atomic<std::size_t> spare_bytes_{0};
+    typename Threads::template Atomic<std::size_t> freed_bytes_{0};
+    std::vector<std::string> leftovers_{};
+    std::vector<SegmentPtr> headerless_{}; // files without a valid header; only during load()
+};
+
+} // namespace kvilt::log::detail

@@ -1,0 +1,480 @@
+// The log of all policies with files. `Memory` defines how the bytes of a segment are kept and written.
+// docs/policies/log.md
+#pragma once
+
+#include <kvilt/detail/log/prefault.hpp>
+#include <kvilt/detail/log/segment_file_pool.hpp>
+#include <kvilt/detail/log/verify_frames.hpp>
+
+#include <cassert>
+#include <mutex>
+#include <utility>
+
+namespace kvilt::log::detail {
+
+// See LogPolicy for the members, LogSegment for what Memory must be.
+template <ThreadsTag Threads, class Memory>
+class SegmentLog {
+public:
+    static Result<std::unique_ptr<SegmentLog>> open(const LogContext& context, const Options& options) {
+        KVILT_TRY(options.validate(Memory::policy));
+        if (context.environment.files == nullptr)
+            return failure(Errc::invalid_option, "open log", "the environment has no file system");
+        return std::unique_ptr<SegmentLog>(new SegmentLog(context, options));
+    }
+
+    Result<LogScan> scan(const LogState& state) {
+        KVILT_TRY_ASSIGN(scan, store_.load(state, segments_, next_));
+        apply_scan(scan);
+        return scan;
+    }
+
+    template <class Visitor>
+    Result<void> replay(const LogScan& scan, Visitor&& visit) {
+        apply_scan(scan);
+        for (const auto& segment : segments_) {
+            const std::uint32_t end = segment->end.load(std::memory_order_relaxed);
+            for (std::uint32_t at = FileHeader::bytes; at < end;) {
+                const Frame frame = segment->known_frame(at);
+                KVILT_TRY(visit(frame));
+                at = static_cast<std::uint32_t>(frame.end());
+                if (!context().read_only) KVILT_TRY(segment->rewrite_in_steps(at));
+            }
+            if (!context().read_only) KVILT_TRY(segment->rewrite(end));
+        }
+        return {};
+    }
+
+    Result<std::vector<SealedSegment>> finish_recovery(const LogScan& scan) {
+        if (context().read_only) return read_only("settle log");
+        apply_scan(scan);
+        std::vector<SealedSegment> sealed;
+        for (const auto& segment : segments_) {
+            const std::uint32_t end = segment->end.load(std::memory_order_relaxed);
+            KVILT_TRY(segment->rewrite(end));
+            if (!segment->listed) KVILT_TRY(segment->sync());
+            segment->synced_end = end;
+            sealed.push_back({segment->number, end});
+        }
+        KVILT_TRY(context().environment.files->sync_directory(context().directory));
+        if (!sealed.empty()) {
+            end_.store(LogPosition{sealed.back().number, sealed.back().end}.packed());
+            synced_.store(end_.load());
+        }
+        store_.continue_after(used_bytes());
+        return sealed;
+    }
+
+    // Only the segment with the highest number ever used can continue: recovery expects the numbers of unlisted
+    // segments to be consecutive.
+    LogPosition reopen_last() {
+        Segment* const last = find(next_ - 1);
+        if (last == nullptr || !last->reopen(*context().environment.files)) return {};
+        const std::lock_guard lock(mutex_);
+        active_ = last;
+        return reopened_at_ = end();
+    }
+    void remove_leftovers() { store_.remove_leftovers(); }
+
+    bool fragmented() const noexcept {
+        const std::size_t bytes = used_bytes();
+        return store_.too_many(segments_.size(), bytes);
+    }
+
+    [[gnu::always_inline]] std::size_t room() const noexcept {
+        if (active_ == nullptr) return 0;
+        const std::size_t taken = active_->end.load(std::memory_order_relaxed) + overhead;
+        return taken < active_->capacity ? active_->capacity - taken : 0;
+    }
+
+    [[gnu::always_inline]] char* begin([[maybe_unused]] std::size_t body_bytes) noexcept {
+        assert(body_bytes <= room());
+        Segment& segment = *active_;
+        const std::size_t at = segment.end.load(std::memory_order_relaxed) + Frame::header_bytes;
+        return segment.memory.data() + at;
+    }
+
+    [[gnu::always_inline]] Result<LogPosition> commit(FrameKind kind, std::size_t body_bytes) {
+        Segment& segment = *active_;
+        const std::uint32_t at = segment.end.load(std::memory_order_relaxed);
+        const auto end = static_cast<std::uint32_t>(at + Frame::header_bytes + body_bytes);
+        char* const frame = segment.memory.data() + at;
+        seal_frame(frame, context().identity, {segment.number, at}, synced(), kind, body_bytes);
+        if constexpr (Memory::appends) {
+            auto written = without_throwing([&] { return segment.memory.append(*segment.file, at, end - at); });
+            if (!written) return fail(segment, std::move(written).error());
+        }
+        segment.end.store(end, std::memory_order_release);
+        const LogPosition position{segment.number, end};
+        end_.store(position.packed(), std::memory_order_release);
+        return position;
+    }
+
+    Result<void> rotate(std::size_t body_bytes) {
+        if (context().read_only) return read_only("rotate log");
+        if (body_bytes > body_bytes_max)
+            return failure(Errc::invalid_argument, "rotate log", "a batch is at most 2 GiB");
+        KVILT_TRY(flush_active());
+        store_.remove_leftovers();
+        {
+            const std::lock_guard lock(mutex_);
+            segments_.reserve_one();
+        }
+        KVILT_TRY_ASSIGN(segment, store_.take(FileHeader::bytes + overhead + body_bytes, next_));
+        // The header tells recovery where the previous segment ends. So that one ends now, even if this write fails.
+        close_active();
+        const FileHeader header{.number = next_,
+                                .identity = context().identity,
+                                .synced = synced(),
+                                .previous_end = end().number + 1 == next_ ? end().offset : 0};
+        if (auto begun = without_throwing([&] { return segment->begin(header); }); !begun) {
+            store_.discard(*segment);
+            return begun;
+        }
+        const std::lock_guard lock(mutex_);
+        ended_ = false;
+        active_ = &segments_.add(std::move(segment));
+        end_.store(LogPosition{next_, FileHeader::bytes}.packed(), std::memory_order_release);
+        ++next_;
+        return {};
+    }
+
+    void prepare_ahead(bool may_grow) {
+        std::shared_ptr<Segment> segment;
+        LogPosition end{};
+        {
+            const std::lock_guard lock(mutex_);
+            if (active_ == nullptr) return;
+            segment = segments_.last();
+            end = {active_->number, active_->end.load(std::memory_order_relaxed)};
+        }
+        const Prefault::ByteRange next = prefault_.advance(end, synced(), segment->capacity);
+        if (!next.empty()) segment->memory.will_append(next.begin, next.end);
+        if (may_grow && nearly_full(end.offset, segment->capacity)) store_.prepare_spare(end.number);
+    }
+
+    Result<void> end_segment() {
+        if (active_ == nullptr) return {};
+        KVILT_TRY(flush_active());
+        close_active();
+        return {};
+    }
+
+    // Only one sync runs at a time. The kernel reports lost pages to one caller only, and the next sync succeeds. A
+    // thread that has waited here finds the file marked as failed.
+    Result<void> sync(SegmentNumber from = 0, SegmentNumber to = ~SegmentNumber{0}) {
+        const std::lock_guard syncing(syncing_);
+        const SegmentNumber last = std::min(to, end().number); // later ones were begun after the call
+        for (std::size_t bytes = 0;;) {
+            const SegmentRange one = next_unsynced(from);
+            if (one.segment == nullptr || one.number > last) {
+                if (bytes != 0) note_sync(bytes);
+                return {};
+            }
+            bytes += one.end - one.begin;
+            from = one.number + 1;
+            Result<void> done = one.written;
+            if (done) {
+                one.segment->memory.will_sync(one.begin, one.end);
+                done = without_throwing([&] { return one.segment->sync(); });
+            }
+            const std::lock_guard lock(mutex_);
+            Segment* segment = segments_.find(one.number);
+            if (!done) one.segment->fail(done.error());
+            if (segment == nullptr) continue; // freed meanwhile: no longer needed
+            if (!done) return done;
+            segment->synced_end = std::min(one.end, segment->end.load(std::memory_order_relaxed)); // see roll_back()
+            advance_synced();
+        }
+    }
+
+    void mark_synced() {
+        std::shared_ptr<Segment> last;
+        {
+            const std::lock_guard lock(mutex_);
+            last = segments_.last();
+            if (last == nullptr || last->listed || !last->written) return;
+        }
+        if (last.get() == active_ && !adapt_to_syncs(*last)) return;
+        last->write_synced_mark(context().identity, synced());
+    }
+
+    void roll_back(LogPosition from, const Error& error) noexcept {
+        const std::lock_guard lock(mutex_);
+        active_->end.store(from.offset, std::memory_order_release);
+        active_->synced_end = std::min(active_->synced_end, from.offset);
+        active_->fail(error);
+        end_.store(from.packed(), std::memory_order_release);
+        synced_.store(std::min(synced(), from).packed(), std::memory_order_release);
+    }
+
+    Result<void> rewrite_to_new_file() {
+        FileSystem& files = *context().environment.files;
+        for (;;) {
+            const SegmentRange one = next_unsynced(0);
+            if (one.segment == nullptr) return {};
+            KVILT_TRY(one.segment->rewrite_to_new_file(files, one.end));
+            KVILT_TRY(files.sync_directory(context().directory));
+            const std::lock_guard lock(mutex_);
+            one.segment->written = {};
+            segments_.find(one.number)->synced_end = one.end;
+            advance_synced();
+        }
+    }
+
+    Result<void> seal() {
+        KVILT_TRY(sync());
+        if (active_ == nullptr || end() == reopened_at_) return {}; // a run without writes leaves the log as it was
+        if (!active_->written) return active_->written;
+        KVILT_TRY(commit(FrameKind::seal, 0));
+        return sync();
+    }
+
+    LogPosition end() const noexcept { return LogPosition::unpack(end_.load(std::memory_order_acquire)); }
+    LogPosition synced() const noexcept { return LogPosition::unpack(synced_.load(std::memory_order_acquire)); }
+
+    SegmentNumber active() const noexcept { return active_ == nullptr ? 0 : active_->number; }
+    SegmentNumber next_number() const noexcept { return next_; }
+
+    std::vector<SegmentNumber> segments() const {
+        const std::lock_guard lock(mutex_);
+        std::vector<SegmentNumber> numbers;
+        for (const auto& segment : segments_)
+            if (segment->end.load(std::memory_order_relaxed) > FileHeader::bytes) numbers.push_back(segment->number);
+        return numbers;
+    }
+
+    SegmentNumber segment_of(const LogRecord* record) const noexcept {
+        const std::lock_guard lock(mutex_);
+        const Segment* segment = segments_.find_address(record);
+        return segment == nullptr ? 0 : segment->number;
+    }
+
+    std::size_t used_bytes(SegmentNumber number) const noexcept {
+        const Segment* segment = find(number);
+        return segment == nullptr ? 0 : segment->end.load(std::memory_order_acquire);
+    }
+    std::size_t capacity_bytes(SegmentNumber number) const noexcept {
+        const Segment* segment = find(number);
+        return segment == nullptr ? 0 : segment->capacity;
+    }
+    void limit_segment_bytes(std::size_t cap) noexcept { store_.limit(cap); }
+
+    template <class Visitor>
+    void for_each(SegmentNumber number, Visitor&& visit) const {
+        LogCursor cursor{.number = number};
+        while (LogRecord* record = next(cursor)) visit(*record);
+    }
+
+    LogRecord* next(LogCursor& cursor) const noexcept {
+        const Segment* segment = find(cursor.number);
+        if (segment == nullptr) return nullptr;
+        const std::uint32_t end = segment->end.load(std::memory_order_acquire);
+        if (cursor.offset == 0) cursor.offset = cursor.frame_end = FileHeader::bytes;
+        while (cursor.offset == cursor.frame_end) {
+            if (cursor.offset + Frame::header_bytes > end) return nullptr;
+            const std::size_t frame_end = segment->known_frame(cursor.offset).end();
+            if (frame_end > end) return nullptr;
+            cursor.frame_end = static_cast<std::uint32_t>(frame_end);
+            cursor.offset += static_cast<std::uint32_t>(Frame::header_bytes);
+        }
+        auto* record = reinterpret_cast<LogRecord*>(segment->memory.data() + cursor.offset);
+        const std::size_t left = cursor.frame_end - cursor.offset;
+        if (left < LogRecord::header_bytes || left < record->bytes()) return nullptr;
+        cursor.offset += static_cast<std::uint32_t>(record->bytes());
+        return record;
+    }
+
+    void free(SegmentNumber number) {
+        std::shared_ptr<Segment> gone;
+        {
+            const std::lock_guard lock(mutex_);
+            gone = segments_.take(number);
+            if (gone == nullptr) return;
+            if (gone.get() == active_) active_ = nullptr;
+            advance_synced();
+        }
+        store_.recycle(std::move(gone));
+    }
+    void limit_spare_bytes(std::size_t bytes) { store_.drop_spares(bytes); }
+    void remove_freed() { store_.remove_freed(); }
+
+    std::size_t memory_bytes() const noexcept { return disk_bytes(); }
+    std::size_t disk_bytes() const noexcept {
+        const std::lock_guard lock(mutex_);
+        std::size_t bytes = store_.idle_bytes();
+        for (const auto& segment : segments_) bytes += segment->capacity;
+        return bytes;
+    }
+
+    // Checks the bytes in the files, and the copy in memory if there is one. Nothing may be freed meanwhile.
+    Result<std::uint64_t> verify() const {
+        std::uint64_t bytes = 0;
+        for (const Segment* segment = find_from(0); segment != nullptr; segment = find_from(segment->number + 1)) {
+            KVILT_TRY_ASSIGN(stored, segment->stored(*context().environment.files));
+            if (Memory::appends) KVILT_TRY(verify_frames({segment->number, 0}));
+            if (stored.bytes.empty()) continue; // nothing was written to it yet
+            const FrameRun run = frames_from_start(stored.bytes, context().identity, segment->number);
+            if (!FileHeader::read(stored.bytes, "log") || run.end != stored.bytes.size())
+                return damaged_frame(segment->path, run.end);
+            bytes += run.end;
+        }
+        return bytes;
+    }
+
+    Bytes contents(SegmentNumber number) const noexcept {
+        const Segment* segment = find(number);
+        return segment == nullptr ? Bytes() : segment->span().substr(0, segment->end.load(std::memory_order_acquire));
+    }
+
+    Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = ~std::size_t{0}) const {
+        const Segment* segment = find(from.number);
+        if (segment == nullptr) return from.offset;
+        const Bytes bytes(segment->span().data(), segment->end.load(std::memory_order_acquire));
+        return detail::verify_frames(bytes, context().identity, from, until, segment->path);
+    }
+
+    Result<Bytes> verify_at(const char* address) const {
+        const Segment* segment = nullptr;
+        {
+            const std::lock_guard lock(mutex_);
+            segment = segments_.find_address(address);
+        }
+        if (segment == nullptr) return Bytes();
+        const Bytes bytes = segment->span().substr(0, segment->end.load(std::memory_order_acquire));
+        const auto offset = static_cast<std::uint32_t>(address - bytes.data());
+        return verify_frame_around(bytes, context().identity, {segment->number, offset}, segment->path);
+    }
+
+protected: // for WithHistory
+    using Segment = LogSegment<Threads, Memory>;
+    // The bytes that a sync works on. Keeps the file open if the segment is freed meanwhile.
+    struct SegmentRange {
+        SegmentNumber number = 0;
+        std::uint32_t begin = 0; // what is before it is durable
+        std::uint32_t end = 0;
+        std::shared_ptr<Segment> segment{};
+        Result<void> written{};
+    };
+
+    // After each body there is always room for a frame header and a seal.
+    static constexpr std::size_t overhead = 2 * Frame::header_bytes;
+
+    SegmentLog(const LogContext& context, const Options& options) : store_(context, options) {}
+
+    const LogContext& context() const noexcept { return store_.context(); }
+
+    std::unexpected<Error> read_only(const char* operation) const {
+        return failure(Errc::read_only, operation, context().directory + " was opened read-only");
+    }
+
+    std::unexpected<Error> fail(Segment& segment, Error error) noexcept {
+        const std::lock_guard lock(mutex_);
+        segment.fail(error);
+        return std::unexpected(std::move(error));
+    }
+
+    // The caller holds syncing_.
+    void note_sync(std::size_t bytes) noexcept {
+        const unsigned before = large_syncs_.load(std::memory_order_relaxed);
+        large_syncs_.store(bytes < 256_KiB ? 0 : std::min(before + 1, 2U), std::memory_order_relaxed);
+    }
+
+    // The kernel caches a file that is accessed sequentially in folios of up to 2 MiB, and writes back a whole folio if
+    // one byte of it was changed through a mapping. Large folios make unsynced commits two to three times as fast, and
+    // make each small sync write hundreds of KiB. So a segment begins with them, and changes to small pages at its
+    // first sync, unless the last two syncs were large. Only clean pages can be evicted, so commits that arrived during
+    // that sync are synced too. Returns false if that fails. The caller holds the writer lock.
+    bool adapt_to_syncs(Segment& active) {
+        constexpr std::size_t small_file_bytes = 64_KiB; // readahead creates no large folios in such a file
+        if (active.small_pages || active.capacity <= small_file_bytes) return true;
+        if (large_syncs_.load(std::memory_order_relaxed) >= 2) return true;
+        if (!sync(active.number)) return false; // the segment keeps the error for the next sync
+        active.memory.use_small_pages(*active.file, active.end.load(std::memory_order_relaxed));
+        active.small_pages = true;
+        return true;
+    }
+
+    std::size_t used_bytes() const noexcept {
+        const std::lock_guard lock(mutex_);
+        std::size_t bytes = 0;
+        for (const auto& segment : segments_) bytes += segment->end.load(std::memory_order_relaxed);
+        return bytes;
+    }
+
+    Segment* find(SegmentNumber number) const noexcept {
+        const std::lock_guard lock(mutex_);
+        return segments_.find(number);
+    }
+    Segment* find_from(SegmentNumber number) const noexcept {
+        const std::lock_guard lock(mutex_);
+        return segments_.find_from(number);
+    }
+
+    // Keeps the segments in `scan`, with their ends; other segments become leftovers. `scan` may have been truncated.
+    void apply_scan(const LogScan& scan) {
+        std::vector<SegmentNumber> cut;
+        auto wanted = scan.segments.begin();
+        for (const auto& segment : segments_) {
+            if (wanted != scan.segments.end() && wanted->number == segment->number)
+                segment->end.store((wanted++)->end);
+            else
+                cut.push_back(segment->number);
+        }
+        for (const SegmentNumber number : cut) store_.add_leftover(segments_.take(number)->path);
+    }
+
+    void close_active() noexcept {
+        const std::lock_guard lock(mutex_);
+        if (!std::exchange(ended_, true))
+            store_.grow(active_ == nullptr ? 0 : active_->end.load(), active_ == nullptr ? 0 : active_->capacity);
+        active_ = nullptr;
+    }
+
+    // Writes buffered bytes to the file before the next segment begins. If that fails, they stay in the buffer.
+    Result<void> flush_active() {
+        if (active_ == nullptr || !Memory::appends || has_failed(*active_)) return {};
+        return without_throwing([this] { return active_->memory.flush(*active_->file); });
+    }
+
+    bool has_failed(const Segment& segment) const noexcept {
+        const std::lock_guard lock(mutex_);
+        return !segment.written;
+    }
+
+    // The first segment from `from` on with bytes that are not durable; without a segment if there is none.
+    SegmentRange next_unsynced(SegmentNumber from) const {
+        const std::lock_guard lock(mutex_);
+        for (const auto& segment : segments_) {
+            const std::uint32_t end = segment->end.load(std::memory_order_acquire);
+            if (segment->number >= from && segment->synced_end < end && !segment->listed)
+                return {segment->number, segment->synced_end, end, segment, segment->written};
+        }
+        return {};
+    }
+
+    // Moves synced_ to the first byte that may not be durable. Freed segments do not matter. The caller holds mutex_.
+    void advance_synced() noexcept {
+        LogPosition durable = LogPosition::unpack(synced_.load(std::memory_order_relaxed));
+        for (const auto& segment : segments_) {
+            durable = std::max(durable, LogPosition{segment->number, segment->synced_end});
+            if (segment->synced_end < segment->end.load(std::memory_order_relaxed)) break;
+        }
+        synced_.store(durable.packed(), std::memory_order_release);
+    }
+
+    SegmentFilePool<Threads, Memory> store_; // for the writer only, except where its members say otherwise
+    typename Threads::Mutex syncing_;        // held during a sync; taken before the next one
+    mutable typename Threads::Mutex mutex_;  // guards segments_, their synced_end and the failures of their files
+    SegmentTable<std::shared_ptr<Segment>> segments_; // only the writer changes it
+    Segment* active_ = nullptr;                       // for the writer only, as the next one
+    bool ended_ = false;                              // active_ was ended, and store_ already knows how full it was
+    SegmentNumber next_ = 1;
+    LogPosition reopened_at_{};
+    Prefault prefault_;                                          // for prepare_ahead()
+    typename Threads::template Atomic<unsigned> large_syncs_{0}; // in a row, up to two
+    typename Threads::template Atomic<std::uint64_t> end_{0};
+    typename Threads::template Atomic<std::uint64_t> synced_{0};
+};
+
+} // namespace kvilt::log::detail

@@ -1,0 +1,317 @@
+// An adaptive radix tree over arbitrary byte strings. docs/policies/memtable.md
+// Viktor Leis, Alfons Kemper, Thomas Neumann: The Adaptive Radix Tree. ICDE 2013.
+#pragma once
+
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/node_pool.hpp>
+#include <kvilt/detail/memtable/art_cursor.hpp>
+
+#include <cassert>
+
+namespace kvilt::memtable::detail {
+
+// One writer, and any number of readers without locks, each with an epoch pin. A step down the tree costs one or two
+// cache misses and reads no record; only the last step reads the record.
+template <ThreadsTag Threads>
+class ArtIndex {
+    using Node = ArtNode<Threads>;
+    using Ref = ArtRef<Threads>;
+    using Slot = typename Node::Slot;
+
+public:
+    class Cursor : public ArtCursor<Threads> {
+    public:
+        explicit Cursor(const ArtIndex& index) : ArtCursor<Threads>(index.root_) {}
+    };
+
+    class SteppedLookup {
+    public:
+        SteppedLookup() = default;
+        SteppedLookup(const ArtIndex& index, Bytes key) noexcept
+            : key_(key), at_(index.root_.load(std::memory_order_seq_cst)) {}
+
+        // Does one iteration of the loop in find(). find() does not use it, because that would take 14 more
+        // instructions.
+        bool step() noexcept {
+            if (!at_.is_node()) return false;
+            Node& node = *at_.node();
+            if (node.depth < key_.size())
+                at_ = child_of(node, byte_at(key_, node.depth));
+            else
+                at_ = node.depth == key_.size() ? node.terminator.load(std::memory_order_acquire) : Ref{};
+            if (at_.is_node())
+                Node::prefetch(at_.node());
+            else
+                LogRecord::prefetch(at_.record());
+            return true;
+        }
+        LogRecord* record() const noexcept {
+            LogRecord* const record = at_.record();
+            return record != nullptr && coding::equal(record->key(), key_) ? record : nullptr;
+        }
+
+    private:
+        Bytes key_{};
+        Ref at_{};
+    };
+
+    explicit ArtIndex(Epochs<Threads>& epochs) : pool_(epochs, art_node_bytes<Threads>) {}
+    ArtIndex(const ArtIndex&) = delete;
+    ArtIndex& operator=(const ArtIndex&) = delete;
+
+    LogRecord* put(LogRecord* record) {
+        const Bytes key = record->key();
+        Slot* slot = &root_;
+        Node* owner = nullptr; // the node that contains the slot
+        std::size_t from = 0;  // how many bytes of the key have led here
+        for (;;) {
+            const Ref at = slot->load(std::memory_order_relaxed);
+            if (!at.is_node()) return put_in_slot(*slot, owner, at.record(), record, from);
+            Node& node = *at.node();
+            const std::size_t depth = node.depth;
+            const std::size_t differs = depth - from <= Node::prefix_bytes
+                                            ? prefix_difference(node, key, from)
+                                            : path_cache_.first_difference(node, key, from);
+            if (differs < depth) {
+                split_path(*slot, differs, at, shared_byte(node, differs), record);
+                return nullptr;
+            }
+            owner = &node;
+            if (key.size() == depth) {
+                slot = &node.terminator;
+                from = depth;
+                continue;
+            }
+            Slot* const child = visit_node(node, [&](auto& known) { return known.find(byte_at(key, depth)); });
+            if (child == nullptr) {
+                add(*slot, node, record);
+                return nullptr;
+            }
+            slot = child;
+            from = depth + 1;
+        }
+    }
+
+    // Inlines all that it calls. Without the attribute, that depends on the rest of the program.
+    [[gnu::flatten]] LogRecord* find(Bytes key) const noexcept {
+        Ref at = root_.load(std::memory_order_seq_cst);
+        while (at.is_node()) {
+            Node& node = *at.node();
+            const std::size_t depth = node.depth;
+            if (depth < key.size()) [[likely]]
+                at = child_of(node, byte_at(key, depth));
+            else if (depth == key.size())
+                at = node.terminator.load(std::memory_order_acquire);
+            else
+                return nullptr;
+        }
+        LogRecord* const record = at.record();
+        return record != nullptr && coding::equal(record->key(), key) ? record : nullptr;
+    }
+
+    void replace(LogRecord* head, LogRecord* with) {
+        const SlotPath path = path_to(head);
+        assert(path.slot->load(std::memory_order_relaxed) == Ref(head));
+        path.slot->store(Ref(with), std::memory_order_release);
+    }
+
+    void erase(LogRecord* head) noexcept {
+        const SlotPath path = path_to(head);
+        assert(path.slot->load(std::memory_order_relaxed) == Ref(head));
+        path.slot->store(Ref{}, std::memory_order_release);
+        count_.store(count() - 1, std::memory_order_relaxed);
+        if (path.owner == nullptr) return;
+        --path.owner->live;
+        shrink(*path.owner_slot, *path.owner);
+        if (pool_.mostly_free()) pool_.compact([this] { move_nodes(); });
+    }
+
+    std::size_t count() const noexcept { return count_.load(std::memory_order_relaxed); }
+    std::size_t bytes_used() const noexcept { return pool_.bytes(); }
+
+private:
+    // The slot that holds a key, the node that contains this slot, and the slot that points to this node.
+    struct SlotPath {
+        Slot* slot;
+        Node* owner = nullptr;
+        Slot* owner_slot = nullptr;
+    };
+
+    SlotPath path_to(const LogRecord* head) noexcept {
+        const Bytes key = head->key();
+        SlotPath path{.slot = &root_};
+        for (Ref at = root_.load(std::memory_order_relaxed); at.is_node();
+             at = path.slot->load(std::memory_order_relaxed)) {
+            path.owner = at.node();
+            path.owner_slot = path.slot;
+            const std::size_t depth = path.owner->depth;
+            path.slot = key.size() == depth
+                            ? &path.owner->terminator
+                            : visit_node(*path.owner, [&](auto& known) { return known.find(byte_at(key, depth)); });
+        }
+        return path;
+    }
+
+    // Puts `record` into a slot that holds the record `present`, or nothing.
+    LogRecord* put_in_slot(Slot& slot, Node* owner, LogRecord* present, LogRecord* record, std::size_t from) {
+        const Bytes key = record->key();
+        if (present != nullptr) {
+            const Bytes other = present->key();
+            const std::size_t differs = first_difference(key, other, from);
+            if (differs < key.size() || differs < other.size()) {
+                split_path(slot, differs, Ref(present), differs < other.size() ? byte_at(other, differs) : -1, record);
+                return nullptr;
+            }
+        }
+        record->set_older(present);
+        slot.store(Ref(record), std::memory_order_release);
+        if (present == nullptr) {
+            if (owner != nullptr) ++owner->live;
+            count_.store(count() + 1, std::memory_order_relaxed);
+        }
+        return present;
+    }
+
+    // Inserts a node between `slot` and its present content, because the new key differs from it at `depth`. There the
+    // present keys have `other_byte`, or -1 if the present key ends.
+    void split_path(Slot& slot, std::size_t depth, Ref present, int other_byte, LogRecord* record) {
+        Node& node = make(ArtKind::four, static_cast<std::uint32_t>(depth), Node::tail(record->key().substr(0, depth)));
+        const auto enter = [&node](int byte, Ref entry) {
+            if (byte < 0)
+                node.terminator.store(entry, std::memory_order_relaxed);
+            else
+                static_cast<Art4<Threads>&>(node).add(static_cast<std::uint8_t>(byte), entry);
+        };
+        const Bytes key = record->key();
+        enter(other_byte, present);
+        enter(depth < key.size() ? byte_at(key, depth) : -1, Ref(record));
+        node.live = 2;
+        publish(slot, node, record);
+    }
+
+    // Adds a child to the node in `slot`; a full node is first copied to a larger one.
+    void add(Slot& slot, Node& node, LogRecord* record) {
+        const std::uint8_t byte = byte_at(record->key(), node.depth);
+        record->set_older(nullptr);
+        const bool done = visit_node(node, [byte, record](auto& known) { // by value: g++ 12 warns of references
+            if (known.full()) return false;
+            known.add(byte, Ref(record));
+            return true;
+        });
+        if (done) {
+            ++node.live;
+            count_.store(count() + 1, std::memory_order_relaxed);
+            return;
+        }
+        Node& larger = copy(node, kind_for(children(node) + 1));
+        add_child(larger, byte, Ref(record));
+        ++larger.live;
+        publish(slot, larger, record);
+        retire(node);
+    }
+
+    void publish(Slot& slot, Node& node, LogRecord* record) noexcept {
+        record->set_older(nullptr);
+        slot.store(Ref(&node), std::memory_order_release);
+        count_.store(count() + 1, std::memory_order_relaxed);
+    }
+
+    // Replaces a node that has only one entry by this entry, and a node with few entries by a smaller one.
+    void shrink(Slot& slot, Node& node) noexcept {
+        static constexpr std::size_t too_few[] = {0, 3, 8, 18, 40};
+        if (node.live == 1) {
+            slot.store(any_entry(node), std::memory_order_release);
+            retire(node);
+        } else if (children(node) <= too_few[static_cast<std::size_t>(node.kind)]) {
+            KVILT_TRY_BLOCK { slot.store(Ref(&copy(node, kind_for(children(node)))), std::memory_order_release); }
+            KVILT_CATCH(const std::bad_alloc&) { // the node stays as large as it was
+                return;
+            }
+            retire(node);
+        }
+    }
+
+    static std::size_t children(const Node& node) noexcept {
+        return node.live - (node.terminator.load(std::memory_order_relaxed).empty() ? 0U : 1U);
+    }
+
+    // The node must have room.
+    static void add_child(Node& node, std::uint8_t byte, Ref child) noexcept {
+        visit_node(node, [&](auto& known) { known.add(byte, child); });
+    }
+
+    // The smallest kind with room for so many children. Large kinds keep some spare room, because copying them costs
+    // most.
+    static ArtKind kind_for(std::size_t child_count) noexcept {
+        if (child_count <= 4) return ArtKind::four;
+        if (child_count <= 11) return ArtKind::eleven;
+        if (child_count <= 24) return ArtKind::twenty_four;
+        if (child_count <= ArtIndexed<Threads>::capacity - 5) return ArtKind::sixty_one;
+        return ArtKind::all;
+    }
+
+    Node& make(ArtKind kind, std::uint32_t depth, std::uint64_t prefix) {
+        void* const memory = pool_.allocate(static_cast<std::size_t>(kind));
+        switch (kind) {
+        case ArtKind::four:
+            return *::new (memory) Art4<Threads>(depth, prefix);
+        case ArtKind::eleven:
+            return *::new (memory) Art11<Threads>(depth, prefix);
+        case ArtKind::twenty_four:
+            return *::new (memory) Art24<Threads>(depth, prefix);
+        case ArtKind::sixty_one:
+            return *::new (memory) ArtIndexed<Threads>(depth, prefix);
+        case ArtKind::all:
+            break;
+        }
+        return *::new (memory) ArtFull<Threads>(depth, prefix);
+    }
+
+    Node& copy(Node& node, ArtKind kind) {
+        Node& fresh = make(kind, node.depth, node.prefix);
+        fresh.terminator.store(node.terminator.load(std::memory_order_relaxed), std::memory_order_relaxed);
+        visit_node(node, [&fresh](auto& from) {
+            from.any_child([&fresh](std::uint8_t byte, Ref child) {
+                if (!child.empty()) add_child(fresh, byte, child);
+                return false;
+            });
+        });
+        fresh.live = node.live;
+        return fresh;
+    }
+
+    void retire(Node& node) noexcept {
+        path_cache_.invalidate(node);
+        pool_.retire(&node, static_cast<std::size_t>(node.kind));
+    }
+
+    // Copies the whole tree to fresh memory, after it has shrunk much: about 100 ns a node. A reader sees either the
+    // old tree or the new one.
+    void move_nodes() {
+        const Ref top = root_.load(std::memory_order_relaxed);
+        if (!top.is_node()) return;
+        path_cache_.invalidate();
+        Node& root = copy(*top.node(), top.node()->kind);
+        std::vector<ArtFrame<Threads>> path; // copied nodes; the entries ahead are still the old ones
+        path.emplace_back(root, ArtFrame<Threads>::before);
+        while (!path.empty()) {
+            const Ref old = path.back().forward();
+            if (old.empty()) {
+                path.pop_back();
+            } else if (old.is_node()) {
+                Node& fresh = copy(*old.node(), old.node()->kind);
+                path.back().replace_child(Ref(&fresh));
+                path.emplace_back(fresh, ArtFrame<Threads>::before);
+            }
+        }
+        root_.store(Ref(&root), std::memory_order_release);
+    }
+
+    NodePool<Threads, art_kinds> pool_;
+    Slot root_{Ref{}};
+    ArtPathCache<Threads> path_cache_{}; // used by the writer only
+    typename Threads::template Atomic<std::size_t> count_{0};
+};
+
+} // namespace kvilt::memtable::detail

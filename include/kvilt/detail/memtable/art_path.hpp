@@ -1,0 +1,125 @@
+// Comparing keys with the bytes that the nodes of the radix tree leave out.
+#pragma once
+
+#include <kvilt/detail/memtable/art_node.hpp>
+
+#include <algorithm>
+#include <array>
+
+namespace kvilt::memtable::detail {
+
+// The first position at or behind `from` where two keys differ, given that they are equal before it. If one is a prefix
+// of the other it is the length of the shorter one.
+inline std::size_t first_difference(Bytes a, Bytes b, std::size_t from) noexcept {
+    const std::size_t end = std::min(a.size(), b.size());
+    for (; from + 8 <= end; from += 8) {
+        const auto differing =
+            coding::load<std::uint64_t>(a.data() + from) ^ coding::load<std::uint64_t>(b.data() + from);
+        if (differing != 0) return from + static_cast<std::size_t>(std::countr_zero(differing)) / 8;
+    }
+    while (from < end && a[from] == b[from]) ++from;
+    return from;
+}
+
+inline std::uint8_t byte_at(Bytes key, std::size_t position) noexcept {
+    return static_cast<std::uint8_t>(key[position]);
+}
+
+template <ThreadsTag Threads>
+ArtRef<Threads> child_of(ArtNode<Threads>& node, std::uint8_t byte) noexcept {
+    const auto* const slot = visit_node(node, [byte](auto& known) { return known.find(byte); });
+    return slot == nullptr ? ArtRef<Threads>{} : slot->load(std::memory_order_acquire);
+}
+
+// The first entry of the node that is not null. A reader may find none if the writer changes entries at the same time.
+template <ThreadsTag Threads>
+ArtRef<Threads> any_entry(ArtNode<Threads>& node) noexcept {
+    ArtRef<Threads> found = node.terminator.load(std::memory_order_acquire);
+    if (!found.empty()) return found;
+    visit_node(node, [&found](auto& known) {
+        return known.any_child([&found](std::uint8_t, ArtRef<Threads> child) {
+            found = child;
+            return !child.empty();
+        });
+    });
+    return found;
+}
+
+// Returns a record below `top`: mostly the same one each time, so that it stays in the cache. A node always has at
+// least one entry.
+template <ThreadsTag Threads>
+const LogRecord* any_record(ArtNode<Threads>& top) noexcept {
+    using Ref = ArtRef<Threads>;
+    Ref at(&top);
+    while (at.is_node()) {
+        ArtNode<Threads>& node = *at.node();
+        do at = any_entry(node);
+        while (at.empty());
+    }
+    return at.record();
+}
+
+// The byte that all keys below `node` have at `position`, which is less than the node's depth.
+template <ThreadsTag Threads>
+std::uint8_t shared_byte(ArtNode<Threads>& node, std::size_t position) noexcept {
+    if (node.depth - position <= node.prefix_bytes) return node.prefix_byte(position);
+    return byte_at(any_record(node)->key(), position);
+}
+
+// The first position where `key` differs from the keys below `node`, given that they are equal up to `from`. It is the
+// length of `key` if that is shorter, and the depth of the node if they do not differ before it. The node must store
+// the bytes from `from` on.
+template <ThreadsTag Threads>
+[[gnu::always_inline]] inline std::size_t prefix_difference(const ArtNode<Threads>& node, Bytes key,
+                                                            std::size_t from) noexcept {
+    const std::size_t depth = node.depth;
+    if (from == depth) return depth;
+    if (key.size() >= std::max(depth, node.prefix_bytes)) {
+        const auto known = depth >= node.prefix_bytes
+                               ? coding::load<std::uint64_t>(key.data() + depth - node.prefix_bytes)
+                               : coding::load<std::uint64_t>(key.data()) << (8 * (node.prefix_bytes - depth));
+        const std::uint64_t differing = (known ^ node.prefix) >> (64 - 8 * (depth - from));
+        return differing == 0 ? depth : from + static_cast<std::size_t>(std::countr_zero(differing)) / 8;
+    }
+    const std::size_t end = std::min(depth, key.size());
+    while (from < end && byte_at(key, from) == node.prefix_byte(from)) ++from;
+    return from;
+}
+
+// The same for any node; it may have to read a record.
+template <ThreadsTag Threads>
+std::size_t first_difference(ArtNode<Threads>& node, Bytes key, std::size_t from) noexcept {
+    if (node.depth - from <= node.prefix_bytes) return prefix_difference(node, key, from);
+    return first_difference(key, any_record(node)->key().substr(0, node.depth), from);
+}
+
+// Caches the path of one node, for the writer. If all keys share a long prefix, the node at the top does not store all
+// of it, and without the cache each put would have to find a record to compare with.
+template <ThreadsTag Threads>
+class ArtPathCache {
+public:
+    // first_difference() for a node that has more than `prefix_bytes` bytes behind `from`.
+    [[gnu::noinline]] std::size_t first_difference(ArtNode<Threads>& node, Bytes key, std::size_t from) noexcept {
+        const std::size_t depth = node.depth;
+        if (depth > bytes_max) [[unlikely]]
+            return detail::first_difference(node, key, from);
+        if (node_ != &node) [[unlikely]] {
+            std::memcpy(path_.data(), any_record(node)->key().data(), depth);
+            node_ = &node;
+        }
+        return detail::first_difference(key, {path_.data(), depth}, from);
+    }
+    // The tree must call it before it frees a node, because another node may get the same address.
+    void invalidate(const ArtNode<Threads>& node) noexcept {
+        if (node_ == &node) node_ = nullptr;
+    }
+    void invalidate() noexcept { node_ = nullptr; }
+
+private:
+    static constexpr std::size_t bytes_max = 64;
+
+    const ArtNode<Threads>* node_ = nullptr;
+    std::array<char, bytes_max> path_{};
+};
+
+} // namespace kvilt::memtable::detail

@@ -1,0 +1,324 @@
+// Extendible hashing: a directory of small buckets, each of which grows and splits by itself. So no put has to wait for
+// the copying of more than one bucket.
+#pragma once
+
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/node_pool.hpp>
+#include <kvilt/detail/core/prefetch.hpp>
+#include <kvilt/detail/env/posix_random.hpp>
+#include <kvilt/detail/memtable/hash_bucket.hpp>
+#include <kvilt/memtable/concept.hpp>
+
+#include <cassert>
+#include <limits>
+
+namespace kvilt::memtable::detail {
+
+// A random seed, the same as long as the process lives. An attacker who does not know it cannot choose keys that share
+// a bucket. Nothing on disk depends on it.
+inline std::uint64_t process_seed() {
+    static const std::uint64_t seed = PosixRandom().next();
+    return seed;
+}
+
+// One writer, and any number of readers without locks. A bucket never changes so that a reader could miss a key. To
+// grow, split or shrink a bucket the writer makes a copy and publishes it in the directory. With `Marks`, find() marks
+// the records that it returns.
+template <ThreadsTag Threads, bool Marks>
+class HashIndex {
+    using Bucket = HashBucket<Threads>;
+    using BucketRef = HashBucketRef<Threads>;
+    using Slot = typename BucketRef::Slot;
+    using DirectoryBits = typename BucketRef::DirectoryBits;
+
+public:
+    class SteppedLookup {
+    public:
+        SteppedLookup() = default;
+        SteppedLookup(const HashIndex& index, Bytes key) noexcept
+            : key_(key), hash_(index.hash_of(key)), bucket_(index.bucket_of(hash_)), waits_(true) {
+            bucket_.prefetch(hash_);
+        }
+
+        bool step() noexcept {
+            if (!waits_) return false;
+            waits_ = false;
+            LogRecord::prefetch(bucket_.first_tagged(hash_));
+            return true;
+        }
+        LogRecord* record() const noexcept { return find_in(bucket_, hash_, key_); }
+
+    private:
+        Bytes key_{};
+        std::uint64_t hash_ = 0;
+        BucketRef bucket_{};
+        bool waits_ = false;
+    };
+
+    explicit HashIndex(Epochs<Threads>& epochs, std::uint64_t seed = process_seed())
+        : seed_(seed), epochs_(epochs), birth_epoch_(epochs.now()), pool_(epochs, bucket_bytes()) {
+        auto directory = std::make_unique<Directory>(0);
+        directory->entries[0].store(make_bucket(0, slot_bits_min));
+        directory_.store(directory.release());
+    }
+    HashIndex(const HashIndex&) = delete;
+    HashIndex& operator=(const HashIndex&) = delete;
+    ~HashIndex() { delete directory_.load(std::memory_order_relaxed); }
+
+    LogRecord* put(LogRecord* record) {
+        const Bytes key = record->key();
+        const std::uint64_t hash = hash_of(key);
+        BucketRef bucket = bucket_of(hash);
+        if (const auto place = bucket.find(hash, key); place.slot != nullptr) {
+            LogRecord* const former = place.word.record();
+            record->set_older(former);
+            place.slot->store(place.word.with(record), std::memory_order_release);
+            return former;
+        }
+        while (bucket.bucket()->used >= bucket.used_max()) bucket = make_room(bucket, hash);
+        record->set_older(nullptr);
+        bucket.add(HashWord(record, hash), BucketRef::directory_bits(hash));
+        count_.store(count() + 1, std::memory_order_relaxed);
+        return nullptr;
+    }
+
+    LogRecord* find(Bytes key) const {
+        const std::uint64_t hash = hash_of(key);
+        return find_in(bucket_of(hash), hash, key);
+    }
+
+    void replace(LogRecord* head, LogRecord* with) {
+        const auto place = place_of(head);
+        if (place.slot != nullptr) place.slot->store(place.word.with(with), std::memory_order_release);
+    }
+
+    void erase(LogRecord* head) noexcept {
+        const std::uint64_t hash = hash_of(head->key());
+        const auto place = place_of(head);
+        if (place.slot == nullptr) return;
+        const BucketRef bucket = bucket_of(hash);
+        bucket.remove(place.slot);
+        count_.store(count() - 1, std::memory_order_relaxed);
+        if (bucket.slot_bits() > slot_bits_min && bucket.bucket()->live < bucket.slot_count() / 4) {
+            KVILT_TRY_BLOCK { rebuild(bucket, hash, bucket.slot_bits() - 1); }
+            KVILT_CATCH(const std::bad_alloc&) { // the bucket stays as large as it was
+            }
+        }
+        if (pool_.mostly_free()) pool_.compact([this] { move_buckets(); });
+    }
+
+    // find() without marking.
+    LogRecord* peek(Bytes key) const {
+        const auto hash = hash_of(key);
+        const auto place = bucket_of(hash).find(hash, key);
+        return place.slot != nullptr ? place.word.record() : nullptr;
+    }
+
+    // Returns whether `head` is the newest record of its key and marked, and clears the mark.
+    bool test_and_clear_mark(LogRecord* head) {
+        const auto place = place_of(head);
+        if (place.slot == nullptr || !place.word.marked()) return false;
+        place.slot->store(place.word.without_mark(), std::memory_order_release);
+        return true;
+    }
+
+    template <class Visitor>
+    void for_each(Visitor visit) const {
+        const Directory& directory = *directory_.load(std::memory_order_seq_cst);
+        BucketRef last{};
+        for (std::size_t at = 0; at < directory.count(); ++at) {
+            const BucketRef bucket = directory.entries[at].load(std::memory_order_acquire);
+            if (bucket == last) continue; // the entries of one bucket are neighbours
+            bucket.for_each([&](HashWord word, std::size_t) { visit(word.record()); });
+            last = bucket;
+        }
+    }
+
+    std::size_t count() const noexcept { return count_.load(std::memory_order_relaxed); }
+    std::size_t bytes_used() const noexcept { return pool_.bytes() + directory_bytes_.load(std::memory_order_relaxed); }
+
+private:
+    static constexpr unsigned slot_bits_min = 3;
+    static constexpr unsigned slot_bits_split = 12; // a bucket of 4096 slots splits
+    static constexpr unsigned slot_bits_max = 24;   // for keys that cannot be separated by splitting
+    static constexpr unsigned depth_max = 32;
+
+    static constexpr std::size_t size_classes = slot_bits_max - slot_bits_min + 1;
+    static constexpr std::array<std::size_t, size_classes> bucket_bytes() {
+        std::array<std::size_t, size_classes> bytes{};
+        for (unsigned bits = slot_bits_min; bits <= slot_bits_max; ++bits)
+            bytes[bits - slot_bits_min] = Bucket::bytes_for(bits);
+        return bytes;
+    }
+
+    // The directory: an entry for each value of the hash bits that follow the tag.
+    struct Directory {
+        using Entry = typename Threads::template Atomic<BucketRef>;
+
+        explicit Directory(unsigned bits) : depth(bits), entries(std::make_unique<Entry[]>(count())) {}
+        std::size_t count() const noexcept { return std::size_t{1} << depth; }
+        std::size_t index(std::uint64_t hash) const noexcept { return (hash << 16 >> 1) >> (63 - depth); }
+
+        const unsigned depth;
+        const std::unique_ptr<Entry[]> entries;
+    };
+
+    std::uint64_t hash_of(Bytes key) const noexcept { return checksum64(key, seed_); }
+
+    static LogRecord* find_in(BucketRef bucket, std::uint64_t hash, Bytes key) noexcept {
+        const auto place = bucket.find(hash, key);
+        if constexpr (Marks) {
+            if (place.slot != nullptr && !place.word.marked()) mark(place.slot, place.word);
+        }
+        return place.word.record();
+    }
+
+    BucketRef bucket_of(std::uint64_t hash) const noexcept {
+        const Directory& directory = *directory_.load(std::memory_order_seq_cst);
+        return directory.entries[directory.index(hash)].load(std::memory_order_acquire);
+    }
+
+    typename BucketRef::Place place_of(LogRecord* head) const noexcept {
+        const std::uint64_t hash = hash_of(head->key());
+        const auto place = bucket_of(hash).find(hash, head->key());
+        return place.word.record() == head ? place : typename BucketRef::Place{};
+    }
+
+    // If the writer stores to the slot at the same time the mark may get lost, but never a record.
+    static void mark(Slot* slot, HashWord word) noexcept {
+        if constexpr (Threads::many)
+            slot->compare_exchange_strong(word, word.with_mark(), std::memory_order_relaxed);
+        else
+            slot->store(word.with_mark());
+    }
+
+    BucketRef make_bucket(unsigned depth, unsigned slot_bits) {
+        auto* const bucket = ::new (pool_.allocate(slot_bits - slot_bits_min)) Bucket(depth);
+        for (std::size_t at = 0; at < std::size_t{1} << slot_bits; ++at) ::new (bucket->slots() + at) Slot(HashWord{});
+        return {bucket, slot_bits};
+    }
+    void retire(BucketRef bucket) noexcept { pool_.retire(bucket.bucket(), bucket.slot_bits() - slot_bits_min); }
+
+    // Makes room in the full bucket of `hash`: removes deleted slots, doubles it or splits it. Returns the bucket that
+    // replaces it.
+    BucketRef make_room(BucketRef full, std::uint64_t hash) {
+        const bool crowded = full.bucket()->live >= full.slot_count() / 2;
+        if (!crowded) return rebuild(full, hash, full.slot_bits());
+        if (full.slot_bits() >= slot_bits_split && may_split(full)) {
+            split(full, hash);
+            return bucket_of(hash);
+        }
+        if (full.slot_bits() == slot_bits_max) kvilt::detail::throw_bad_alloc();
+        return rebuild(full, hash, full.slot_bits() + 1);
+    }
+
+    // Whether the bucket should be split rather than doubled. Not if all its keys would go to one half, nor if the
+    // directory would grow faster than the index.
+    bool may_split(BucketRef full) const noexcept {
+        const Directory& directory = *directory_.load(std::memory_order_relaxed);
+        const unsigned depth = full.bucket()->depth;
+        if (depth == depth_max || (depth == directory.depth && directory.count() > count() / 128)) return false;
+        bool sides[2] = {};
+        for (std::size_t at = 0; at < full.slot_count() && !(sides[0] && sides[1]); ++at)
+            if (const HashWord word = full.word_at(at); word.live())
+                sides[in_upper_half(word, full.directory_bits_at(at), depth)] = true;
+        return sides[0] && sides[1];
+    }
+
+    BucketRef rebuild(BucketRef old, std::uint64_t hash, unsigned slot_bits) {
+        const BucketRef fresh = make_bucket(old.bucket()->depth, slot_bits);
+        old.for_each([&](HashWord word, std::size_t at) { fresh.add(word, old.directory_bits_at(at)); });
+        Directory& directory = *directory_.load(std::memory_order_relaxed);
+        const std::size_t span = directory.count() >> old.bucket()->depth;
+        const std::size_t first = directory.index(hash) & ~(span - 1);
+        for (std::size_t at = first; at < first + span; ++at)
+            directory.entries[at].store(fresh, std::memory_order_release);
+        retire(old);
+        return fresh;
+    }
+
+    void split(BucketRef full, std::uint64_t hash) {
+        const unsigned depth = full.bucket()->depth;
+        const Directory& before = *directory_.load(std::memory_order_relaxed);
+        std::unique_ptr<Directory> doubled;
+        if (depth == before.depth) {
+            doubled = std::make_unique<Directory>(depth + 1);
+            for (std::size_t at = 0; at < doubled->count(); ++at)
+                doubled->entries[at].store(before.entries[at / 2].load(std::memory_order_relaxed),
+                                           std::memory_order_relaxed);
+        }
+        const BucketRef low = make_bucket(depth + 1, full.slot_bits());
+        const BucketRef high = make_bucket(depth + 1, full.slot_bits());
+        full.for_each([&](HashWord word, std::size_t at) {
+            const DirectoryBits directory_bits = full.directory_bits_at(at);
+            (in_upper_half(word, directory_bits, depth) ? high : low).add(word, directory_bits);
+        });
+
+        const Directory& directory = doubled ? *doubled : before;
+        const std::size_t span = directory.count() >> depth;
+        const std::size_t first = directory.index(hash) & ~(span - 1);
+        for (std::size_t at = first; at < first + span; ++at)
+            directory.entries[at].store(at < first + span / 2 ? low : high, std::memory_order_release);
+        if (doubled) publish(std::move(doubled));
+        retire(full);
+    }
+
+    // Which half of a split bucket a key goes to. If the directory has more than 16 bits, from two hundred million keys
+    // on, the key must be read.
+    bool in_upper_half(HashWord word, DirectoryBits directory_bits, unsigned depth) const noexcept {
+        constexpr unsigned known = std::numeric_limits<DirectoryBits>::digits;
+        if (depth < known) return (directory_bits >> (known - 1 - depth) & 1) != 0;
+        return (hash_of(word.record()->key()) << 16 << depth) >> 63 != 0;
+    }
+
+    // Copies the whole index to fresh memory, after it has shrunk much, and merges buckets that have few keys. Reads no
+    // key.
+    void move_buckets() {
+        const Directory& before = *directory_.load(std::memory_order_relaxed);
+        unsigned depth = static_cast<unsigned>(std::bit_width(count() / 1024));
+        for (std::size_t at = 0; at < before.count(); ++at) depth = std::min(depth, bucket_in(before, at)->depth);
+        auto after = std::make_unique<Directory>(depth);
+        const std::size_t span = before.count() >> depth;
+        for (std::size_t to = 0; to < after->count(); ++to) {
+            const auto for_each_old = [&](auto visit) {
+                for (std::size_t at = to * span, next; at < (to + 1) * span; at = next) {
+                    const BucketRef old = before.entries[at].load(std::memory_order_relaxed);
+                    next = at + (before.count() >> old.bucket()->depth);
+                    visit(old);
+                }
+            };
+            std::size_t live = 0;
+            for_each_old([&](BucketRef old) { live += old.bucket()->live; });
+            const auto slot_bits = std::max(slot_bits_min, static_cast<unsigned>(std::bit_width(2 * live)));
+            if (slot_bits > slot_bits_max) kvilt::detail::throw_bad_alloc();
+            const BucketRef fresh = make_bucket(depth, slot_bits);
+            for_each_old([&](BucketRef old) {
+                old.for_each([&](HashWord word, std::size_t at) { fresh.add(word, old.directory_bits_at(at)); });
+            });
+            after->entries[to].store(fresh, std::memory_order_relaxed);
+        }
+        publish(std::move(after));
+    }
+
+    static const Bucket* bucket_in(const Directory& directory, std::size_t at) noexcept {
+        return directory.entries[at].load(std::memory_order_relaxed).bucket();
+    }
+
+    void publish(std::unique_ptr<Directory> directory) noexcept {
+        directory_bytes_.store(directory->count() * sizeof(BucketRef), std::memory_order_relaxed);
+        Directory* const before = directory_.exchange(directory.release(), std::memory_order_seq_cst);
+        KVILT_TRY_BLOCK { epochs_.retire_delete(birth_epoch_, before); }
+        KVILT_CATCH(const std::bad_alloc&) { // never freed, because a reader may still use it
+        }
+    }
+
+    const std::uint64_t seed_;
+    Epochs<Threads>& epochs_;
+    const ReclaimEpoch birth_epoch_;
+    NodePool<Threads, size_classes> pool_;
+    typename Threads::template Atomic<Directory*> directory_{nullptr};
+    typename Threads::template Atomic<std::size_t> directory_bytes_{sizeof(BucketRef)};
+    typename Threads::template Atomic<std::size_t> count_{0};
+};
+
+} // namespace kvilt::memtable::detail

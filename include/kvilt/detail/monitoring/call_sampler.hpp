@@ -1,0 +1,143 @@
+// Decides which calls of a store are timed, because two looks at the clock take as long as a fast call.
+// docs/decisions/0037-a-monitor-is-part-of-the-type.md
+#pragma once
+
+#include <kvilt/core/histogram.hpp>
+#include <kvilt/detail/core/thread_number.hpp>
+#include <kvilt/monitoring/event.hpp>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <memory>
+
+namespace kvilt::engine {
+
+inline std::uint64_t steady_ns() noexcept {
+    return static_cast<std::uint64_t>(
+        std::chrono::duration_cast<std::chrono::nanoseconds>(std::chrono::steady_clock::now().time_since_epoch())
+            .count());
+}
+
+// Times about one in 64 calls of each thread and kind, and counts it as often as it stands for others. Two sorts of
+// calls are always timed: those that had to wait, because of which people look at latencies; and those after a slow
+// one, for which the clock costs little. The counts lag behind the calls by less than 128 for each thread and kind.
+template <ThreadsTag Threads>
+class CallSampler {
+    template <class T>
+    using Atomic = typename Threads::template Atomic<T>;
+    static constexpr std::size_t calls = call_names.size();
+    static constexpr std::uint32_t interval_max = 64;
+    static constexpr std::uint64_t slow_ns = 10'000;
+
+    // Of one thread. Threads with the same slot may lose a few counts.
+    struct alignas(64) Slot {
+        std::array<Atomic<std::uint32_t>, calls> left{}; // calls that are not timed, before the next one that is
+        Atomic<std::uint64_t> waits_since_ns{0};         // when the present call began to wait; 0: it did not
+        std::array<Atomic<std::uint32_t>, calls> interval{};
+        std::array<Atomic<std::int32_t>, calls> uncounted{}; // former calls for which the next one that is timed stands
+        std::array<Atomic<std::uint32_t>, calls> timed{};
+        Atomic<std::uint32_t> random{0x9e37'79b9};
+        std::array<Atomic<std::uint64_t>, search_names.size()> searches{};
+    };
+
+public:
+    // Begins with the call. A call that throws is not counted.
+    class Timer {
+    public:
+        Timer(CallSampler& sampler, StoreCall call)
+            : sampler_(sampler), slot_(sampler.slot()), call_(static_cast<std::size_t>(call)) {
+            if (slot_.waits_since_ns.load(std::memory_order_relaxed) != 0) [[unlikely]]
+                slot_.waits_since_ns.store(0, std::memory_order_relaxed); // of work that was no call
+            const std::uint32_t left = slot_.left[call_].load(std::memory_order_relaxed);
+            if (left == 0) [[unlikely]]
+                begin_ns_ = steady_ns();
+            else
+                slot_.left[call_].store(left - 1, std::memory_order_relaxed);
+        }
+        Timer(const Timer&) = delete;
+        Timer& operator=(const Timer&) = delete;
+
+        // Call it at the end. Returns whether the call has waited.
+        bool finish() noexcept {
+            const bool waited = slot_.waits_since_ns.load(std::memory_order_relaxed) != 0;
+            if (waited || begin_ns_ != 0) [[unlikely]]
+                sampler_.record(slot_, call_, begin_ns_);
+            return waited;
+        }
+
+    private:
+        CallSampler& sampler_;
+        Slot& slot_;
+        std::size_t call_;
+        std::uint64_t begin_ns_ = 0; // 0: not timed
+    };
+
+    // The present call of this thread has waited since then.
+    void note_wait(std::uint64_t since_ns) noexcept {
+        auto& since = slot().waits_since_ns;
+        if (since.load(std::memory_order_relaxed) == 0) since.store(since_ns, std::memory_order_relaxed);
+    }
+
+    // Adds searches of this thread, which take no time worth a look at the clock.
+    void count(const TableSearches& more) {
+        Slot& own = slot();
+        for (std::size_t n = 0; n < more.size(); ++n)
+            own.searches[n].store(own.searches[n].load(std::memory_order_relaxed) + more[n], std::memory_order_relaxed);
+    }
+    TableSearches searches() const noexcept {
+        TableSearches sums{};
+        for (std::size_t slot = 0; slot < slots; ++slot)
+            for (std::size_t n = 0; n < sums.size(); ++n)
+                sums[n] += slots_[slot].searches[n].load(std::memory_order_relaxed);
+        return sums;
+    }
+
+    Histogram read(StoreCall call) const noexcept { return histograms_[static_cast<std::size_t>(call)].read(); }
+
+private:
+    static constexpr std::size_t slots = Threads::many ? 64 : 1;
+
+    Slot& slot() {
+        if constexpr (Threads::many)
+            return slots_[detail::ThreadNumber::current() % slots];
+        else
+            return slots_[0];
+    }
+
+    [[gnu::noinline]] void record(Slot& slot, std::size_t call, std::uint64_t begin_ns) noexcept {
+        const std::uint64_t end_ns = steady_ns();
+        const std::uint64_t wait_ns = slot.waits_since_ns.exchange(0, std::memory_order_relaxed);
+        if (begin_ns == 0) { // it is counted now, so the next one that is timed does not stand for it
+            slot.uncounted[call].fetch_sub(1, std::memory_order_relaxed);
+            histograms_[call].record(end_ns - wait_ns);
+            return;
+        }
+        const auto others = static_cast<std::int32_t>(slot.interval[call].load(std::memory_order_relaxed));
+        if (wait_ns != 0) { // stands only for itself, because the others did not wait
+            slot.uncounted[call].fetch_add(others, std::memory_order_relaxed);
+            histograms_[call].record(end_ns - begin_ns);
+        } else {
+            const std::int32_t more = slot.uncounted[call].exchange(0, std::memory_order_relaxed);
+            histograms_[call].record(end_ns - begin_ns, static_cast<std::uint64_t>(std::max(others + more, 0) + 1));
+        }
+        const bool slow = wait_ns != 0 || end_ns - begin_ns >= slow_ns;
+        const std::uint32_t next = slow ? 0 : choose_interval(slot, call);
+        slot.interval[call].store(next, std::memory_order_relaxed);
+        slot.left[call].store(next, std::memory_order_relaxed);
+    }
+
+    // Random, because calls may be slow at regular distances. The first calls are all timed.
+    static std::uint32_t choose_interval(Slot& slot, std::size_t call) noexcept {
+        const std::uint32_t timed = slot.timed[call].fetch_add(1, std::memory_order_relaxed);
+        const std::uint32_t mean = std::min(timed / 16, interval_max - 1);
+        const std::uint32_t random = slot.random.load(std::memory_order_relaxed) * 1'664'525 + 1'013'904'223;
+        slot.random.store(random, std::memory_order_relaxed);
+        return (random >> 16) % (2 * mean + 1);
+    }
+
+    std::unique_ptr<Slot[]> slots_ = std::make_unique<Slot[]>(slots);
+    std::array<HistogramRecorder<Threads>, calls> histograms_{};
+};
+
+} // namespace kvilt::engine

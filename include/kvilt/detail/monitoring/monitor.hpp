@@ -1,0 +1,340 @@
+// The monitor of a store: collects latencies, stalls, errors and events. Include <kvilt/monitoring.hpp> instead.
+// docs/decisions/0037-a-monitor-is-part-of-the-type.md
+#pragma once
+
+#include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/event_hook.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/engine/state.hpp>
+#include <kvilt/detail/monitoring/call_sampler.hpp>
+#include <kvilt/monitoring/metrics.hpp>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <memory>
+#include <mutex>
+#include <sched.h>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::engine {
+
+// All shards of a store share one. Thread-safe under threads::Many.
+template <ThreadsTag Threads, class Hook>
+class Monitor : public std::enable_shared_from_this<Monitor<Threads, Hook>> {
+    using Count = typename Threads::template Atomic<std::uint64_t>;
+
+public:
+    using Timer = typename CallSampler<Threads>::Timer;
+    using Mutex = typename Threads::Mutex;
+
+    explicit Monitor(Hook hook) : hook_(std::move(hook)) {}
+
+    // For a store on disk, before anything is measured.
+    void use(const Clock* clock) noexcept { clock_ = clock; }
+
+    std::uint64_t now_us() const { return clock_ != nullptr ? clock_->monotonic_us() : steady_ns() / 1000; }
+
+    CallSampler<Threads>& sampler() noexcept { return sampler_; }
+
+    void count_error(Errc code) noexcept { errors_[static_cast<std::size_t>(code)].fetch_add(1); }
+    void count_wait(StallCause cause, std::uint64_t us) noexcept {
+        waits_[static_cast<std::size_t>(cause)].record(us * 1000);
+    }
+    void count_task(Task task, std::uint64_t us, std::uint64_t bytes) noexcept {
+        tasks_[static_cast<std::size_t>(task)].record(us * 1000);
+        task_bytes_[static_cast<std::size_t>(task)].fetch_add(bytes);
+    }
+
+    // Without what the engines know.
+    Metrics metrics() const {
+        Metrics now;
+        for (std::size_t n = 0; n < now.calls.size(); ++n) now.calls[n] = sampler_.read(static_cast<StoreCall>(n));
+        for (std::size_t n = 0; n < now.waits.size(); ++n) now.waits[n] = waits_[n].read();
+        for (std::size_t n = 0; n < now.tasks.size(); ++n) now.tasks[n] = tasks_[n].read();
+        for (std::size_t n = 0; n < now.tasks.size(); ++n) now.task_bytes[n] = task_bytes_[n].load();
+        for (std::size_t n = 0; n < now.errors.size(); ++n) now.errors[n] = errors_[n].load();
+        now.searches = sampler_.searches();
+        now.lost_events = lost_events_.load();
+        return now;
+    }
+
+    // Keeps the event until deliver(), because the caller may hold locks. `describe(event)` adds its texts.
+    template <class Describe>
+    void add(Event event, Describe describe) noexcept {
+        if constexpr (has_hook) {
+            KVILT_TRY_BLOCK {
+                describe(event);
+                event.wall_us = wall_us();
+                const std::lock_guard lock(mutex_);
+                if (waiting_.size() < waiting_max) {
+                    waiting_.push_back(std::move(event));
+                    return;
+                }
+            }
+            KVILT_CATCH(const std::bad_alloc&) { // then the event is lost, and counted
+            }
+            lost_events_.fetch_add(1);
+        }
+    }
+
+    // Calls the hook with each event that waits, unless another call does that already, or this thread must defer it.
+    void deliver() noexcept {
+        if constexpr (has_hook) {
+            constexpr auto later = [](void* self) noexcept { static_cast<Monitor*>(self)->deliver(); };
+            using kvilt::detail::HookDeferral;
+            if (HookDeferral::is_active()) return HookDeferral::defer(this->weak_from_this(), later);
+            std::vector<Event> events;
+            for (std::unique_lock lock(mutex_); !delivering_ && !stopped_ && !waiting_.empty();) {
+                delivering_ = true;
+                events.swap(waiting_);
+                lock.unlock();
+                for (const Event& event : events) call_hook(event);
+                events.clear();
+                lock.lock();
+                delivering_ = false;
+            }
+        }
+    }
+
+    // Returns when the hook has ended. It is not called again before resume_events().
+    void stop_events() noexcept {
+        for (std::unique_lock lock(mutex_);; lock.lock()) {
+            stopped_ = true;
+            if (!delivering_ || in_hook()) return;
+            lock.unlock();
+            ::sched_yield();
+        }
+    }
+
+    void resume_events() noexcept {
+        const std::lock_guard lock(mutex_);
+        stopped_ = false;
+    }
+
+    // Whether this thread is inside the hook of this store.
+    bool in_hook() const noexcept { return running_ == this; }
+
+private:
+    static constexpr bool has_hook = !std::is_same_v<Hook, NoHook>;
+    static constexpr std::size_t waiting_max = 1024; // if the hook is slower than the store
+
+    std::uint64_t wall_us() const {
+        if (clock_ != nullptr) return clock_->wall_us();
+        const auto now = std::chrono::system_clock::now().time_since_epoch();
+        return static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::microseconds>(now).count());
+    }
+
+    void call_hook(const Event& event) noexcept {
+        const void* const outer = std::exchange(running_, this);
+        KVILT_TRY_BLOCK {
+            if constexpr (std::is_constructible_v<bool, const Hook&>) { // such as a std::function, which may be empty
+                if (hook_) hook_(event);
+            } else {
+                hook_(event);
+            }
+        }
+        KVILT_CATCH(...) { // the store goes on
+        }
+        running_ = outer;
+    }
+
+    static inline constinit thread_local const void* running_ = nullptr;
+
+    Hook hook_;
+    const Clock* clock_ = nullptr;
+    CallSampler<Threads> sampler_{};
+    std::array<HistogramRecorder<Threads>, stall_causes> waits_{};
+    std::array<HistogramRecorder<Threads>, task_names.size()> tasks_{};
+    std::array<Count, task_names.size()> task_bytes_{};
+    std::array<Count, error_codes> errors_{};
+    Count lost_events_{0};
+    Mutex mutex_{};
+    std::vector<Event> waiting_{};
+    bool delivering_ = false;
+    bool stopped_ = false;
+};
+
+// What one engine adds.
+template <Monitored P>
+struct MonitorOf<P> {
+    using Shared = Monitor<typename P::Threads, typename P::MemTable::EventHook>;
+    using Options = std::shared_ptr<Shared>;
+    static Options make(const typename P::MemTable::EventHook& hook) { return std::make_shared<Shared>(hook); }
+
+    class type {
+    public:
+        // Call it before all others.
+        void use(Options shared) noexcept { shared_ = std::move(shared); }
+        Shared& shared() const noexcept { return *shared_; }
+
+        void add_work(Task task, std::uint64_t us) noexcept { worked_us_[static_cast<std::size_t>(task)] += us; }
+
+        // The task is done, and has written or freed that much.
+        void finish_task(const State<P>& state, Task task, std::uint64_t bytes) noexcept {
+            const std::uint64_t us = std::exchange(worked_us_[static_cast<std::size_t>(task)], 0);
+            const std::uint64_t cleaned = state.counters.cleaned_segments.load();
+            if (task == Task::cleaning && std::exchange(cleaned_before_, cleaned) == cleaned) return;
+            shared_->count_task(task, us, bytes);
+            constexpr std::array kinds{EventKind::flush, EventKind::compaction, EventKind::cleaning, EventKind::load};
+            add(state, {.kind = kinds[static_cast<std::size_t>(task)], .duration_us = us, .bytes = bytes});
+        }
+
+        // Looks whether the store has become read-only.
+        void check_health(const State<P>& state) noexcept {
+            if (state.options.read_only) return;
+            const bool healthy = state.health.healthy();
+            if (read_only_.exchange(!healthy) == !healthy) return;
+            add(state, {.kind = healthy ? EventKind::resumed : EventKind::read_only}, [&](Event& event) {
+                if (auto refusal = state.health.check_writable(); !refusal) event.message = refusal.error().subject;
+            });
+        }
+
+        // Background work has ended with this error, or with none. Repeats of an error are no events.
+        void note_background(const State<P>& state, const Error* error) noexcept {
+            if (error == nullptr) {
+                failed_.store(false);
+            } else {
+                shared_->count_error(error->code);
+                if (!failed_.exchange(true))
+                    add(state, {.kind = EventKind::error}, [&](Event& event) { event.message = error->message(); });
+                check_health(state);
+            }
+        }
+
+        template <class Describe>
+        void add(const State<P>& state, const Event& event, Describe describe) noexcept {
+            shared_->add(event, [&](Event& added) {
+                describe(added);
+                if constexpr (P::on_disk) added.directory = state.disk.directory;
+            });
+        }
+        void add(const State<P>& state, const Event& event) noexcept {
+            add(state, event, [](Event&) {});
+        }
+
+    private:
+        Options shared_{};
+        std::array<std::uint64_t, task_names.size()> worked_us_{}; // of unfinished tasks
+        std::uint64_t cleaned_before_ = 0;                         // the maintainer lock guards this and the one before
+        typename P::Threads::template Atomic<bool> read_only_{false};
+        typename P::Threads::template Atomic<bool> failed_{false};
+    };
+};
+
+// Counts how far the filters help. Only for get(): get_many() asks the filters ahead.
+template <Monitored P>
+struct FoundIn<P> {
+    struct type : TablesOf<P>::type::Found {
+        void count_search(const auto& table, std::uint64_t hash, bool hit) noexcept {
+            ++searches[static_cast<std::size_t>(hit                          ? TableSearch::found
+                                                : table.prefetch_entry(hash) ? TableSearch::in_vain
+                                                                             : TableSearch::skipped)];
+        }
+        void report_to(const State<P>& state) const { state.monitor.shared().sampler().count(searches); }
+
+        TableSearches searches{};
+    };
+};
+
+template <Monitored P>
+class Stall<P> {
+public:
+    Stall(const State<P>& state, StallCause cause)
+        : state_(state), cause_(cause), begin_ns_(steady_ns()), begin_us_(shared().now_us()) {}
+    Stall(const Stall&) = delete;
+    Stall& operator=(const Stall&) = delete;
+    ~Stall() {
+        const std::uint64_t us = shared().now_us() - begin_us_;
+        shared().count_wait(cause_, us);
+        shared().sampler().note_wait(begin_ns_);
+        if (us >= (cause_ == StallCause::sync ? 100'000 : 1000)) // a sync takes that long
+            state_.monitor.add(state_, {.kind = EventKind::stall, .cause = cause_, .duration_us = us});
+    }
+
+private:
+    auto& shared() const noexcept { return state_.monitor.shared(); }
+
+    const State<P>& state_;
+    StallCause cause_;
+    std::uint64_t begin_ns_;
+    std::uint64_t begin_us_;
+};
+
+// Remembers when each snapshot and each scan began.
+template <class Snapshots, class Monitor>
+class TimedSnapshots : public Snapshots {
+public:
+    using Mark = typename Snapshots::Mark;
+
+    void use_monitor(const Monitor& monitor) noexcept { monitor_ = &monitor; }
+
+    Mark take(const auto& published) {
+        const std::lock_guard lock(mutex_);
+        begun_.reserve(begun_.size() + 1);
+        const Mark mark = Snapshots::take(published);
+        begun_.push_back({mark, monitor_->now_us()});
+        return mark;
+    }
+    void add(const Mark& mark) {
+        const std::lock_guard lock(mutex_);
+        begun_.reserve(begun_.size() + 1);
+        Snapshots::add(mark);
+        begun_.push_back({mark, monitor_->now_us()});
+    }
+    void release(const Mark& mark) noexcept {
+        const std::lock_guard lock(mutex_);
+        Snapshots::release(mark);
+        const auto same = [&](const Begun& one) { return one.at == Sequence{mark}; };
+        begun_.erase(std::find_if(begun_.begin(), begun_.end(), same));
+    }
+
+    // The age of the oldest one, or 0 if there is none.
+    std::uint64_t oldest_us() const {
+        const std::lock_guard lock(mutex_);
+        return begun_.empty() ? 0 : monitor_->now_us() - begun_.front().time_us;
+    }
+
+private:
+    struct Begun {
+        Sequence at;
+        std::uint64_t time_us;
+    };
+    const Monitor* monitor_ = nullptr;
+    [[no_unique_address]] mutable typename Monitor::Mutex mutex_{};
+    std::vector<Begun> begun_{}; // in the order of their times
+};
+
+template <Monitored P, class Snapshots>
+struct MonitoredSnapshotsOf<P, Snapshots> {
+    using type = TimedSnapshots<Snapshots, typename MonitorOf<P>::Shared>;
+};
+
+template <Monitored P>
+class TaskTimer<P> {
+public:
+    TaskTimer(State<P>& state, Task task) : state_(state), task_(task), begin_us_(state.monitor.shared().now_us()) {}
+    TaskTimer(const TaskTimer&) = delete;
+    TaskTimer& operator=(const TaskTimer&) = delete;
+    ~TaskTimer() { add_work(); }
+
+    template <class Bytes>
+    void finish(Bytes bytes) {
+        add_work();
+        state_.monitor.finish_task(state_, task_, bytes());
+    }
+
+private:
+    void add_work() {
+        const std::uint64_t now_us = state_.monitor.shared().now_us();
+        state_.monitor.add_work(task_, now_us - std::exchange(begin_us_, now_us));
+    }
+
+    State<P>& state_;
+    Task task_;
+    std::uint64_t begin_us_;
+};
+
+} // namespace kvilt::engine

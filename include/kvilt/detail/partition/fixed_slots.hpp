@@ -1,0 +1,43 @@
+// Shared code of the policies with a fixed number of hash slots.
+#pragma once
+
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/partition/node_list.hpp>
+#include <kvilt/partition/concept.hpp>
+#include <kvilt/partition/topology.hpp>
+
+#include <cstdint>
+#include <vector>
+
+namespace kvilt::partition::detail {
+
+inline constexpr std::size_t slots_max = std::size_t{1} << 20; // a table of 2 MiB
+
+// Mixes the hash once more, for the reason given in HashMod.
+template <std::size_t Q>
+ShardId slot_of(Bytes key) noexcept {
+    static_assert(Q >= 1 && Q <= slots_max, "kvilt: a partition has 1 to 1,048,576 slots.");
+    return static_cast<ShardId>(mix(hash_key(key)) % Q);
+}
+
+// With fewer slots than nodes, some nodes would have no keys.
+inline Result<void> check_slots(const char* policy, const NodeList& nodes, std::size_t slots) {
+    KVILT_TRY(check_node_list(policy, nodes));
+    if (nodes.size() <= slots) return {};
+    return failure(Errc::invalid_option, policy,
+                   std::to_string(nodes.size()) + " nodes share " + std::to_string(slots) +
+                       " slots: give the policy more slots, a few hundred for each node");
+}
+
+// A compact table of owner(slot) for each slot.
+template <class Owner>
+std::vector<std::uint16_t> owners_of_slots(std::size_t slots, Owner owner) {
+    static_assert(nodes_max <= 0xffff);
+    std::vector<std::uint16_t> owners;
+    owners.reserve(slots);
+    for (std::size_t slot = 0; slot < slots; ++slot)
+        owners.push_back(static_cast<std::uint16_t>(owner(static_cast<ShardId>(slot)).number));
+    return owners;
+}
+
+} // namespace kvilt::partition::detail

@@ -1,0 +1,75 @@
+// Finds a key among sorted splits without comparing whole strings.
+#pragma once
+
+#include <kvilt/core/bytes.hpp>
+#include <kvilt/detail/core/coding.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <cstring>
+#include <string>
+#include <vector>
+
+namespace kvilt::partition::detail {
+
+// Keeps eight bytes of each split, behind the bytes that all splits begin with. These numbers have the order of the
+// splits, and lie side by side in memory. Only splits whose eight bytes are those of the key are compared as a whole.
+class SplitIndex {
+public:
+    // `splits` are ascending. Call it again when they have changed.
+    explicit SplitIndex(const std::vector<std::string>& splits) {
+        if (splits.empty()) return;
+        const std::string& first = splits.front();
+        common_ = first.substr(
+            0, static_cast<std::size_t>(
+                   std::mismatch(first.begin(), first.end(), splits.back().begin(), splits.back().end()).first -
+                   first.begin()));
+        for (const std::string& split : splits) heads_.push_back(head_of(Bytes(split).substr(common_.size())));
+    }
+
+    // How many of the splits are not above `key`. They must be those that the index was made of.
+    std::size_t place_of(const std::vector<std::string>& splits, Bytes key) const noexcept {
+        if (const int order = key.substr(0, common_.size()).compare(common_); order != 0) [[unlikely]]
+            return order < 0 ? 0 : splits.size();
+        const std::uint64_t head = head_of(key.substr(common_.size()));
+        const std::size_t begin = below(head);
+        if (begin == heads_.size() || heads_[begin] != head) [[likely]]
+            return begin;
+        const auto from = splits.begin() + static_cast<std::ptrdiff_t>(begin);
+        const auto equal =
+            std::upper_bound(heads_.begin() + static_cast<std::ptrdiff_t>(begin), heads_.end(), head) - heads_.begin();
+        return static_cast<std::size_t>(std::upper_bound(from, splits.begin() + equal, key) - splits.begin());
+    }
+
+private:
+    // The first eight bytes, as a number with the order of strings. Zeros stand for missing ones.
+    static std::uint64_t head_of(Bytes text) noexcept {
+        std::uint64_t head = 0;
+        if (text.size() >= sizeof head) [[likely]]
+            std::memcpy(&head, text.data(), sizeof head);
+        else if (!text.empty())
+            std::memcpy(&head, text.data(), text.size());
+        return coding::byte_swap(head);
+    }
+
+    // How many heads are below this one. Without branches, which could not be predicted.
+    std::size_t below(std::uint64_t head) const noexcept {
+        const std::uint64_t* begin = heads_.data();
+        for (std::size_t count = heads_.size(); count > 0;) {
+            const std::size_t half = (count + 1) / 2;
+            const bool is_below = begin[half - 1] < head;
+#if defined(__clang__)
+            begin = __builtin_unpredictable(is_below) ? begin + half : begin;
+#else
+            begin += half & (std::size_t{0} - static_cast<std::size_t>(is_below));
+#endif
+            count -= half;
+        }
+        return static_cast<std::size_t>(begin - heads_.data());
+    }
+
+    std::string common_{};
+    std::vector<std::uint64_t> heads_{};
+};
+
+} // namespace kvilt::partition::detail

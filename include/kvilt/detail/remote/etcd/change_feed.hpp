@@ -1,0 +1,320 @@
+// Follows what is written to a store on etcd, as <kvilt/changes.hpp> does for others.
+//
+// A cluster that is restored from a backup may keep its ID, and it reuses revisions for other changes. So a position
+// also contains a digest: the sum of the hashes of all pairs of the store at its revision. Invariants:
+//  1. Each event updates the digest, from the new and the previous version of its key.
+//  2. Before the feed opens a stream, it computes the digest from the server's content at its revision. If they differ,
+//     the subscriber's state is not a state of this cluster's history, which is Errc::gap.
+//  3. A restore ends every stream, so no event of another history reaches the subscriber unchecked.
+// docs/changes.md
+// docs/decisions/0057-clients-verify-their-servers.md
+#pragma once
+
+#include <kvilt/core/commit.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/detail/env/lifetime.hpp>
+#include <kvilt/detail/remote/etcd/backend.hpp>
+
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+namespace kvilt::remote::etcd {
+
+/// A point in the history of a store. docs/formats/remote.md
+struct Position {
+    std::uint64_t cluster = 0;
+    Revision revision = 0;
+    std::optional<std::uint64_t> digest{}; ///< Absent if it is not computed yet, and in positions of kvilt 0.6.0.
+};
+
+// Returned by follow(). Movable, for one thread at a time. Once the store is closed or destroyed, next() fails
+// with Errc::closed, and position() still works.
+class ChangeFeed {
+public:
+    // Shows what comes after `seen`.
+    static Result<ChangeFeed> open(kvilt::detail::NodeRef<Node> node, const Position& seen) {
+        KVILT_TRY(node.check());
+        ChangeFeed feed(std::move(node), seen);
+        KVILT_TRY(feed.open_stream());
+        feed.shown_ = feed.seen_; // with its digest
+        return feed;
+    }
+
+    // Returns the next commit, or nothing if this feed has shown all that were made before the call. If other programs
+    // have used the cluster since then, this takes two small writes: the feed shows all changes before them.
+    // After it has lost its connection, it reads the whole store once, as follow() does.
+    // Errc::gap: etcd has compacted the next changes, or was restored from a backup or replaced.
+    [[nodiscard]] Result<std::optional<Commit>> next() {
+        KVILT_TRY(check_usable());
+        if (ready_.empty()) KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
+        if (ready_.empty()) KVILT_TRY(catch_up());
+        return take();
+    }
+
+    // The same, but waits for the next commit, at most so long. The thread sleeps meanwhile.
+    [[nodiscard]] Result<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
+        KVILT_TRY(check_usable());
+        if (wait_at_most.count() <= 0) return next();
+        const gpr_timespec wait = gpr_time_from_micros(wait_at_most.count(), GPR_TIMESPAN);
+        const gpr_timespec end = gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), wait);
+        while (ready_.empty() && gpr_time_cmp(gpr_now(GPR_CLOCK_MONOTONIC), end) < 0) KVILT_TRY(receive(end));
+        return take();
+    }
+
+    // Where follow() goes on after the last commit that next() has returned: a few bytes, for any follower of this
+    // store.
+    [[nodiscard]] std::string position() const { return ready_.empty() ? encode(seen_) : encode(shown_); }
+
+    /// Returns a position behind all that was written before this call, for has_reached(). Costs one request.
+    [[nodiscard]] Result<std::string> current_end() const {
+        KVILT_TRY(check_usable());
+        KVILT_TRY_ASSIGN(present, current_position(*keys_));
+        return encode(present);
+    }
+
+    // Whether next() has returned all that was written before this position.
+    [[nodiscard]] bool has_reached(Bytes end) const {
+        const Result<Position> here = decode(position());
+        const Result<Position> there = decode(end);
+        return here && there && here->revision >= there->revision;
+    }
+
+    static std::string encode(const Position& seen) {
+        std::string text(1, seen.digest ? version_with_digest : version_without_digest);
+        coding::append(text, seen.cluster);
+        coding::append(text, static_cast<std::uint64_t>(seen.revision));
+        if (seen.digest) coding::append(text, *seen.digest);
+        return text;
+    }
+    static Result<Position> decode(Bytes text) {
+        const auto number = [&](std::size_t n) { return coding::load<std::uint64_t>(text.data() + 1 + 8 * n); };
+        const bool has_digest = text.size() == 25 && text.front() == version_with_digest;
+        const bool has_none = text.size() == 17 && text.front() == version_without_digest;
+        if ((!has_digest && !has_none) || static_cast<Revision>(number(1)) < 1)
+            return failure(Errc::invalid_argument, "follow store",
+                           "these bytes are no position in the changes of a store on etcd");
+        return Position{number(0), static_cast<Revision>(number(1)),
+                        has_digest ? std::optional(number(2)) : std::nullopt};
+    }
+
+    /// Returns the position behind the last change, without a digest.
+    static Result<Position> current_position(const KeySpace& keys) {
+        KVILT_TRY_ASSIGN(present, keys.present());
+        return Position{present.cluster, present.revision};
+    }
+
+    /// Returns the digest of a store at `revision`. Calls visit(Scan&), which returns a Result<void>, for each pair,
+    /// including those that have expired but are not erased yet.
+    template <class Visitor>
+    static Result<std::uint64_t> read_content(const KeySpace& keys, Revision revision, Visitor visit) {
+        std::uint64_t digest = 0;
+        Scan rows(keys, all(), SnapshotMark{.revision = revision, .now = 0}, MapRows::shown);
+        while (rows.next()) {
+            if (rows.key().starts_with(marker_prefix)) continue;
+            digest += hash_of(rows.stored());
+            KVILT_TRY(visit(rows));
+        }
+        KVILT_TRY(rows.status());
+        return digest;
+    }
+
+private:
+    static constexpr char version_without_digest = 1;
+    static constexpr char version_with_digest = 2;
+
+    ChangeFeed(kvilt::detail::NodeRef<Node> node, const Position& seen)
+        : node_(std::move(node)), keys_(&node_->keys()), seen_(seen), shown_(seen) {
+        marker_ = marker_prefix;
+        coding::append(marker_, keys_->now());
+    }
+
+    Result<void> check_usable() const {
+        KVILT_TRY(node_.check());
+        return keys_->client().check_not_forked();
+    }
+
+    static std::uint64_t hash_of(const KeyValue& one) noexcept {
+        return checksum64(one.value, checksum64(one.key, static_cast<std::uint64_t>(one.changed_at)));
+    }
+
+    std::optional<Commit> take() {
+        if (ready_.empty()) return std::nullopt;
+        Commit next = std::move(ready_.front());
+        ready_.pop_front();
+        shown_ = decode(next.position()).value();
+        return next;
+    }
+
+    static std::unexpected<Error> gap(const char* why) { return failure(Errc::gap, "follow store", why); }
+    static std::unexpected<Error> compacted() {
+        return gap("etcd has compacted the next changes: call copy_and_follow(), and let the servers keep changes for "
+                   "longer (--auto-compaction-retention)");
+    }
+
+    // Finds a gap at once. It is also one if etcd has compacted the last change that was seen: then it no longer has
+    // the next one if that erased a key, and many versions do not say so (etcd-io/etcd#18089).
+    Result<void> check_history() {
+        KVILT_TRY_ASSIGN(present, present_header());
+        if (present.cluster != seen_.cluster || present.revision < seen_.revision)
+            return gap("the position belongs to another cluster, or to a newer state of this one: call "
+                       "copy_and_follow()");
+        const auto digest = read_content(*keys_, seen_.revision, [](Scan&) { return Result<void>(); });
+        if (!digest) return digest.error() == Errc::gap ? compacted() : std::unexpected(digest.error());
+        if (seen_.digest.value_or(*digest) != *digest)
+            return gap("the store has another content at this position, so etcd was restored from a backup or the "
+                       "position belongs to another store: call copy_and_follow()");
+        seen_.digest = *digest;
+        return {};
+    }
+    Result<Header> present_header() const {
+        Result<Header> present = keys_->present();
+        if (present || present.error() != Errc::incompatible) return present;
+        return gap("the endpoints lead to another etcd cluster now: open the store again, then call copy_and_follow()");
+    }
+
+    // Reads the changes that come until then, or those that are there already.
+    Result<void> receive(gpr_timespec until) {
+        if (!stream_.is_open()) KVILT_TRY(open_stream());
+        while (auto message = (*stream_)->next(until)) {
+            const Result<Header> header = parse(message->bytes(), read_reply_header);
+            if (!header || !keys_->client().is_own(*header)) return end_stream();
+            KVILT_TRY_ASSIGN(reply, read(message->bytes()));
+            if (reply.canceled) {
+                stream_ = {}; // the next call must fail again, and not wait on a stream that sends nothing
+                if (reply.compacted != 0) return compacted();
+                if (outcome_of(GRPC_STATUS_UNKNOWN, reply.reason) == Outcome::refused)
+                    return refusal("follow store", reply.reason);
+                return end_stream();
+            }
+            if (!ready_.empty()) until = gpr_time_0(GPR_CLOCK_MONOTONIC);
+        }
+        return (*stream_)->ended() ? end_stream() : Result<void>();
+    }
+
+    Result<void> open_stream() {
+        KVILT_TRY(check_history()); // this also logs in again if it must
+        std::string bytes;
+        {
+            pbf_writer message(bytes);
+            pbf_writer create(message, 1);
+            const StoredRange range = stored_range(keys_->prefix(), {});
+            create.add_bytes(1, range.from);
+            create.add_bytes(2, range.end);
+            create.add_int64(3, seen_.revision + 1);
+            create.add_bool(4, true); // tells now and then how far it is, if nothing changes
+            create.add_bool(6, true); // sends the previous version of each key, for the digest
+        }
+        KVILT_TRY_ASSIGN(stream, keys_->client().watch(bytes));
+        stream_ = {node_.lifetime(), [&] { return std::move(stream); }};
+        return {};
+    }
+    // The next call asks another server.
+    Result<void> end_stream() {
+        stream_ = {};
+        keys_->client().leave_server();
+        gpr_sleep_until(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_millis(10, GPR_TIMESPAN)));
+        return {};
+    }
+
+    // Makes commits of the changes in a message. If that fails, the next call asks for the same changes again.
+    Result<WatchReply> read(Bytes message) {
+        struct Attempt {
+            ChangeFeed& feed;
+            const Position seen = feed.seen_;
+            const std::size_t ready = feed.ready_.size();
+            bool succeeded = false;
+            ~Attempt() {
+                if (succeeded) return;
+                feed.seen_ = seen;
+                while (feed.ready_.size() > ready) feed.ready_.pop_back();
+                feed.stream_ = {};
+            }
+        } attempt{*this};
+        Batch records;
+        bool has_changes = false;
+        bool lacks_previous = false;
+        const auto end_commit = [&] {
+            if (records.empty()) return;
+            ready_.emplace_back(std::exchange(records, Batch())).set_position(encode(seen_));
+        };
+        const auto take_event = [&](const WatchEvent& event) {
+            has_changes = true;
+            if (event.pair.changed_at != seen_.revision) end_commit();
+            seen_.revision = event.pair.changed_at;
+            const Bytes key = event.pair.key.substr(keys_->prefix().size());
+            if (key.starts_with(marker_prefix) || !keys_->owns(key)) return;
+            add(records, key, event.pair, event.erased);
+            if (event.previous) *seen_.digest -= hash_of(*event.previous);
+            if (!event.erased) *seen_.digest += hash_of(event.pair);
+            lacks_previous = lacks_previous || (!event.previous && (event.erased || event.pair.version > 1));
+        };
+        KVILT_TRY_ASSIGN(reply, parse(message, [&](pbf_reader reader) {
+                             return read_watch_reply(reader, keys_->prefix(), seen_.revision, take_event);
+                         }));
+        if (lacks_previous) return compacted();
+        end_commit();
+        // Else it only says how far the stream is.
+        if (!has_changes && !reply.created && !reply.canceled)
+            seen_.revision = std::max(seen_.revision, reply.header.revision);
+        attempt.succeeded = true;
+        return reply;
+    }
+
+    static void add(Batch& records, Bytes key, const KeyValue& one, bool erased) {
+        const DeadlineStamp stamp(erased ? no_deadline : deadline_of(one.lease));
+        const Kind kind = erased ? Kind::tombstone : Kind::put;
+        records.add({.key = key, .cell = {.kind = kind, .stamp = stamp.bytes(), .value = one.value}});
+    }
+
+    // Waits until all changes are here that were made before the call. The stream has no changes of other keys, so if
+    // the cluster has a newer revision, only a change of ours tells that nothing is on its way any more.
+    Result<void> catch_up() {
+        KVILT_TRY_ASSIGN(present, present_header());
+        // Only a stream that is still open proves that an equal revision belongs to the same history.
+        if (present.revision <= seen_.revision) {
+            KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
+            return stream_.is_open() ? Result<void>() : open_stream();
+        }
+        KVILT_TRY_ASSIGN(target, change_marker());
+        const gpr_timespec end = keys_->client().time_limit();
+        while (seen_.revision < target) {
+            KVILT_TRY(receive(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_millis(100, GPR_TIMESPAN))));
+            if (gpr_time_cmp(gpr_now(GPR_CLOCK_MONOTONIC), end) >= 0 && seen_.revision < target)
+                return failure(Errc::unavailable, "follow store", "the servers do not send the changes in time");
+        }
+        return {};
+    }
+
+    // Writes and erases a key. Returns the revision of the last change.
+    Result<Revision> change_marker() {
+        const StoredKey marker = keys_->stored(marker_);
+        const auto put = [&](pbf_writer& to) { write_put(to, marker, {}, 0); };
+        const auto erase = [&](pbf_writer& to) { write_erase(to, marker); };
+        for (;;) {
+            KVILT_TRY(keys_->send(Method::put, "follow store", put, false));
+            KVILT_TRY_ASSIGN(reply, keys_->send(Method::erase, "follow store", erase, false));
+            KVILT_TRY_ASSIGN(header, parse(reply.bytes(), read_reply_header));
+            KVILT_TRY_ASSIGN(count, parse(reply.bytes(), read_erased_count));
+            if (count != 0) return header.revision; // else the request was sent twice, and the first one erased it
+        }
+    }
+
+    // Begins the keys that feeds write. No row has such a key: eight bytes would follow FF.
+    static constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
+                                         "f"};
+
+    kvilt::detail::NodeRef<Node> node_;
+    const KeySpace* keys_; // valid while node_ is open
+    kvilt::detail::Lease<std::unique_ptr<WatchStream>> stream_{};
+    Position seen_;  // the last revision that was received
+    Position shown_; // that next() has returned
+    std::deque<Commit> ready_{};
+    std::string marker_{}; // a key that only this feed writes
+};
+
+} // namespace kvilt::remote::etcd

@@ -1,0 +1,371 @@
+// The keys of one store in etcd, and requests that concern them.
+#pragma once
+
+#include <kvilt/detail/remote/etcd/batch_operations.hpp>
+#include <kvilt/detail/remote/etcd/client.hpp>
+#include <kvilt/detail/remote/etcd/deadline.hpp>
+#include <kvilt/detail/remote/etcd/snapshot_mark.hpp>
+#include <kvilt/detail/remote/etcd/transaction_request.hpp>
+#include <kvilt/detail/remote/key_prefix.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::remote::etcd {
+
+// The least key above all that begin with `prefix`.
+inline std::string end_of(Bytes prefix) { return kvilt::prefix(prefix).to.value_or(std::string(no_end)); }
+
+// A range of the store's keys as etcd has it. It must not be empty.
+inline StoredRange stored_range(const std::string& prefix, const Range& range) {
+    StoredRange stored{prefix + range.from, range.to ? prefix + *range.to : end_of(prefix)};
+    if (stored.from.empty()) stored.from.push_back('\0'); // the least key that etcd has
+    return stored;
+}
+
+// Calls visit(StoredRange) unless etcd can have no key in the range.
+template <class Visitor>
+void visit_stored(const std::string& prefix, const Range& range, Visitor visit) {
+    if (range.empty()) return;
+    StoredRange stored = stored_range(prefix, range);
+    // Without a prefix, a range that ends at the key "\0" has only the empty key. But for etcd this end means `no_end`.
+    if (!range.to || stored.from < stored.end) visit(std::move(stored));
+}
+
+// Calls visit(StoredRange) for the parts of a range that are to be read, in order: one, or those before and behind the
+// rows of maps.
+template <class Visitor>
+void visit_parts(const std::string& prefix, const Range& range, MapRows rows, Visitor visit) {
+    const auto pass_on = [&](const Range& part) { visit_stored(prefix, part, visit); };
+    if (rows == MapRows::shown) return pass_on(range);
+    const std::string marker(row_marker);
+    pass_on({range.from, range.to ? std::min(*range.to, marker) : marker});
+    pass_on({std::max(range.from, std::string(behind_rows)), range.to});
+}
+
+// Thread-safe.
+class KeySpace {
+public:
+    KeySpace(const Options& options, std::unique_ptr<Client> client)
+        : prefix_{options.prefix},
+          clock_(options.clock == nullptr ? conflict::Expiring::system_clock() : *options.clock),
+          client_(std::move(client)) {}
+
+    // Only while the store is being opened.
+    void set_prefix(KeyPrefix prefix) noexcept { prefix_ = std::move(prefix); }
+
+    const std::string& prefix() const noexcept { return prefix_.bytes; }
+    bool owns(Bytes key) const noexcept { return prefix_.owns(key); }
+    Client& client() const noexcept { return *client_; }
+    Deadline now() const { return clock_.wall_us(); }
+
+    StoredKey stored(Bytes key) const noexcept { return {prefix(), key}; }
+
+    Result<void> check_key(Bytes key) const {
+        if (key.size() > key_bytes_max)
+            return failure(Errc::invalid_argument, "use key",
+                           "the key has " + std::to_string(key.size()) + " bytes; the limit is " +
+                               std::to_string(key_bytes_max));
+        if (!key.empty() || !prefix().empty()) [[likely]]
+            return prefix_.check_owns(key);
+        return failure(Errc::invalid_argument, "use key",
+                       "etcd has no empty key: open the store with a .prefix, or use another key");
+    }
+
+    // Calls write(pbf_writer&) and sends the message. Returns the reply. A request that does not write may be repeated.
+    template <class Write>
+    Result<Slice> send(Method method, const char* operation, Write write, bool writes, bool needs_leader = true) const {
+        std::string bytes;
+        pbf_writer to(bytes);
+        write(to);
+        return client_->send({method, operation, Slice(std::move(bytes)), writes, needs_leader});
+    }
+
+    // ---- reading
+
+    // Calls use(const KeyValue&) if the key is present and has not expired. Returns whether it did.
+    template <class Use>
+    Result<bool> find(Bytes key, RangeOptions options, const std::optional<SnapshotMark>& at, Use&& use) const {
+        KVILT_TRY(check_key(key));
+        if (at) {
+            KVILT_TRY_ASSIGN(revision, at->revision_to_read());
+            options.revision = revision;
+        }
+        const auto write = [&](pbf_writer& to) { write_get(to, stored(key), options); };
+        KVILT_TRY_ASSIGN(reply, send(Method::range, "get", write, false, !options.serializable));
+        bool found = false;
+        KVILT_TRY_ASSIGN(header, parse(reply.bytes(), [&](pbf_reader message) {
+                             return read_get_reply(message, stored(key), [&](const KeyValue& one) {
+                                 const Deadline deadline = deadline_of(one.lease);
+                                 found = deadline == no_deadline || deadline > (at ? at->now : now());
+                                 if (at) at->note(one, key, deadline);
+                                 if (found) use(one);
+                             });
+                         }));
+        if (at) at->note(header.revision);
+        return found;
+    }
+
+    // Asks where the servers are.
+    Result<Header> present() const { return client_->present(); }
+
+    // Calls visit(Bytes key) for each name in the range, in order, until it returns Visit::stop. This includes the keys
+    // of other stores, and reads no snapshot.
+    template <class Visitor>
+    Result<void> for_each_name(const Range& range, Visitor visit) const {
+        constexpr std::int64_t page_keys = 8'192;
+        std::optional<StoredRange> rest;
+        visit_stored(prefix(), range, [&](StoredRange all) { rest = std::move(all); });
+        while (rest) {
+            const auto write = [&](pbf_writer& to) { write_range(to, *rest, {.limit = page_keys, .keys_only = true}); };
+            KVILT_TRY_ASSIGN(reply, send(Method::range, "list keys", write, false));
+            std::vector<Bytes> names;
+            KVILT_TRY_ASSIGN(page, parse(reply.bytes(), [&](pbf_reader message) {
+                                 return read_page_reply(message, *rest, false,
+                                                        [&](const KeyValue& one) { names.push_back(one.key); });
+                             }));
+            for (const Bytes name : names)
+                if (visit(name.substr(prefix().size())) == Visit::stop) return {};
+            if (!page.more) break;
+            rest->from = std::string(names.back()) + '\0';
+        }
+        return {};
+    }
+
+    // ---- writing
+
+    // Returns a lease that ends at the deadline or later. Values with the same deadline share it.
+    Result<std::int64_t> grant_lease(Deadline deadline) const {
+        const std::int64_t lease = lease_of(deadline);
+        if (lease == 0) return lease;
+        const auto left_s = static_cast<std::int64_t>((deadline - std::min(deadline, now())) / 1'000'000) + 1;
+        const auto write = [&](pbf_writer& to) {
+            to.add_int64(1, left_s);
+            to.add_int64(2, lease);
+        };
+        auto granted = send(Method::grant_lease, "grant lease", write, false);
+        if (!granted && granted.error() != Errc::exists) return std::unexpected(std::move(granted).error());
+        return lease;
+    }
+
+    void add_write(TransactionRequest& request, Bytes key, std::optional<Bytes> value, std::int64_t lease) const {
+        if (value)
+            request.then(Operation::put, [&](pbf_writer& to) { write_put(to, stored(key), *value, lease); });
+        else
+            request.then(Operation::erase, [&](pbf_writer& to) { write_erase(to, stored(key)); });
+    }
+
+    // Adds the writes of a batch. First grants the leases that they need.
+    Result<void> add_writes(TransactionRequest& request, const BatchOperations& operations) const {
+        Deadline granted = no_deadline;
+        for (const auto& [key, record] : operations.writes()) {
+            KVILT_TRY(check_key(key));
+            const Deadline deadline = DeadlineStamp::read(record->cell());
+            if (record->kind() != Kind::put || deadline <= now()) {
+                add_write(request, key, std::nullopt, 0);
+                continue;
+            }
+            if (deadline != granted) KVILT_TRY(grant_lease(deadline));
+            granted = deadline;
+            add_write(request, key, record->value(), lease_of(deadline));
+        }
+        for (const Range& range : operations.ranges()) {
+            KVILT_TRY_ASSIGN(parts, own_parts(range));
+            for (const Range& part : parts)
+                visit_stored(prefix(), part, [&](const StoredRange& stored) {
+                    request.then(Operation::erase, [&](pbf_writer& to) { write_range(to, stored); });
+                });
+        }
+        return {};
+    }
+
+    // Returns whether the comparisons held. Otherwise calls use(n, pbf_reader) with the replies to the operations that
+    // were to be executed then. Errc::not_found: a lease has ended.
+    template <class Use>
+    Result<bool> commit(const TransactionRequest& request, Use use) const {
+        auto reply = client_->send({Method::transaction, "commit", Slice(request.encode()), true});
+        if (!reply) {
+            if (reply.error() == Errc::conflict) return false; // see TransactionRequest
+            return std::unexpected(std::move(reply).error());
+        }
+        const auto result = parse(reply->bytes(), [&](pbf_reader message) {
+            return read_transaction_reply(message, [&](bool succeeded, std::size_t n, pbf_reader one) {
+                if (!succeeded) use(n, one);
+            });
+        });
+        if (result) return result->succeeded;
+        return failure(Errc::unknown, "commit", "the reply is malformed, so the commit may have been executed");
+    }
+
+    // Commits a batch if the comparisons hold that add(TransactionRequest&) adds. Returns whether it did.
+    // Errc::conflict: a fence of the batch does not hold.
+    template <class Add>
+    Result<bool> commit_batch(const Batch& batch, Add add) const {
+        const BatchOperations operations(batch);
+        for (;;) {
+            TransactionRequest request(prefix());
+            add(request);
+            add_fences(request, batch);
+            KVILT_TRY(add_writes(request, operations));
+            if (request.operation_count() == 0) return true;
+            auto committed = commit(request, [](std::size_t, pbf_reader) {});
+            if (committed == false) KVILT_TRY(check_fences(batch));
+            if (committed || committed.error() != Errc::not_found) return committed;
+        }
+    }
+
+    // Commits what add(TransactionRequest&, std::int64_t lease of the first key) adds, if all keys have their expected
+    // values, and the first one this deadline, if one is given. `add` returns a Result<void>. Returns whether it
+    // committed. An element of `expected` has a key, and a value or nothing.
+    // The first request assumes that no value has another lease. If that fails, we learn what is there, and whether it
+    // has expired. If it is as expected, we commit on condition that it has not changed since.
+    // Errc::not_found: a lease has ended, that of the present value or one that `add` has used. Then begin again.
+    // Errc::conflict: a fence of `fenced` does not hold.
+    template <class List, class Add>
+    Result<bool> commit_if(const List& expected, std::optional<Deadline> first, const Batch& fenced, Add add) const {
+        const std::int64_t usual_lease = first && *first != no_deadline ? lease_of(*first) : 0;
+        std::vector<KeyValue> present; // without keys and values
+        for (;;) {
+            TransactionRequest request(prefix());
+            for (std::size_t n = 0; n < expected.size(); ++n) {
+                const auto& [key, value] = expected[n];
+                const auto compare = [&](Target target, std::int64_t wanted) {
+                    request.compare([&](pbf_writer& to) { write_comparison(to, stored(key), target, wanted); });
+                };
+                if (!present.empty()) {
+                    compare(Target::changed_at, present[n].changed_at);
+                } else if (!value) {
+                    compare(Target::changed_at, 0); // it is absent
+                } else {
+                    request.compare([&](pbf_writer& to) { write_comparison(to, stored(key), *value); });
+                    compare(Target::lease, usual_lease);
+                }
+                request.otherwise(Operation::get, [&](pbf_writer& to) { write_get(to, stored(key)); });
+            }
+            add_fences(request, fenced);
+            KVILT_TRY(add(request, present.empty() ? usual_lease : present.front().lease));
+            present.assign(expected.size(), {});
+            bool same = true;
+            std::size_t read = 0;
+            const auto take = [&](std::size_t n, pbf_reader message) {
+                require(n < expected.size());
+                same = read_expected(message, expected[n], n == 0 ? first : std::nullopt, present[n]) && same;
+                ++read;
+            };
+            auto committed = commit(request, take);
+            if (!committed || *committed) return committed;
+            if (read != expected.size())
+                KVILT_TRY(get_all(expected, take)); // a large request does not say what is there
+            if (!same) return false;
+            KVILT_TRY(check_fences(fenced));
+        }
+    }
+
+private:
+    // Returns the parts of a range that may be erased: it leaves out terminated stores whose prefixes start with ours.
+    // Errc::incompatible: the range contains a plain store, whose keys cannot be told from ours.
+    Result<std::vector<Range>> own_parts(const Range& range) const {
+        const bool is_within_rows = is_row_key(range.from) && range.to && *range.to <= behind_rows;
+        if (!prefix_.shared || is_within_rows) return std::vector<Range>{range};
+        std::vector<Range> parts;
+        std::optional<std::string> from = range.from; // of the next part
+        while (from) {
+            std::optional<std::string> foreign;
+            KVILT_TRY(for_each_name({*from, range.to}, [&](Bytes key) {
+                if (!owns(key) || nested_prefix_of(key)) foreign = key;
+                return foreign ? Visit::stop : Visit::more;
+            }));
+            if (!foreign) break;
+            KVILT_TRY_ASSIGN(skipped, keys_to_skip(*foreign));
+            parts.push_back({std::move(*from), std::move(skipped.from)});
+            from = std::move(skipped.to);
+        }
+        if (from) parts.push_back({std::move(*from), range.to});
+        return parts;
+    }
+
+    // Returns the range around a name that belongs to another store, or that is our layout record.
+    Result<Range> keys_to_skip(Bytes key) const {
+        for (const Bytes word : {prefix_terminator, layout_key}) // of a store with a shorter prefix
+            if (const std::size_t bytes = prefix_.completed_bytes(word, key); bytes != 0)
+                return kvilt::prefix(key.substr(0, bytes));
+        if (const std::size_t at = key.find(reserved_word); at != Bytes::npos)
+            return kvilt::prefix(key.substr(0, at + reserved_word.size()));
+        const Range only_this = between(key, key);
+        if (key == layout_key) return only_this;
+        const std::string longer = prefix() + std::string(nested_prefix_of(key).value_or(key));
+        const auto write = [&](pbf_writer& to) { write_get(to, {longer, layout_key}); };
+        KVILT_TRY_ASSIGN(reply, send(Method::range, "erase range", write, false));
+        bool terminated = false;
+        KVILT_TRY(parse(reply.bytes(), [&](pbf_reader message) {
+            return read_get_reply(message, {longer, layout_key},
+                                  [&](const KeyValue& one) { terminated = one.value == terminated_layout; });
+        }));
+        if (terminated) return only_this;
+        return failure(Errc::incompatible, "erase range",
+                       "the range contains the store with the prefix \"" + longer +
+                           "\": erase smaller ranges, or open this store with .key_layout = KeyLayout::plain to "
+                           "erase the keys of both");
+    }
+
+    void add_fences(TransactionRequest& request, const Batch& batch) const {
+        for (const auto& fence : batch.fences())
+            request.compare([&](pbf_writer& to) {
+                if (fence->value)
+                    write_comparison(to, stored(fence->key), Bytes(*fence->value));
+                else
+                    write_comparison(to, stored(fence->key), Target::changed_at, 0); // it is absent
+            });
+    }
+
+    // The reply to a transaction does not say which comparison has failed, so this reads the keys of the fences.
+    Result<void> check_fences(const Batch& batch) const {
+        for (const auto& fence : batch.fences()) {
+            std::optional<std::string> present;
+            KVILT_TRY(find(fence->key, {}, std::nullopt, [&](const KeyValue& one) { present = one.value; }));
+            if (present != fence->value) fence->broken.store(true);
+        }
+        return batch.check_fences();
+    }
+
+    // Calls use(n, pbf_reader) with the reply for each key.
+    template <class List, class Use>
+    Result<void> get_all(const List& expected, Use use) const {
+        const auto write = [&](pbf_writer& to) {
+            for (const auto& [key, value] : expected) {
+                const StoredKey wanted = stored(key);
+                add_operation(to, Operation::get, [&](pbf_writer& get) { write_get(get, wanted); });
+            }
+        };
+        KVILT_TRY_ASSIGN(reply, send(Method::transaction, "commit", write, false));
+        KVILT_TRY(
+            parse(reply.bytes(), [&](pbf_reader message) { return read_gets_reply(message, expected.size(), use); }));
+        return {};
+    }
+
+    // Reads what a key has. Returns whether that is as expected.
+    template <class Expected>
+    bool read_expected(pbf_reader message, const Expected& expected, std::optional<Deadline> wanted,
+                       KeyValue& present) const {
+        const auto& [key, value] = expected;
+        bool same = !value;
+        read_get_reply(message, stored(key), [&](const KeyValue& one) {
+            const Deadline deadline = deadline_of(one.lease);
+            const bool expired = deadline <= now();
+            present.changed_at = one.changed_at;
+            present.lease = expired ? 0 : one.lease;
+            same = expired ? !value : value && *value == one.value && (!wanted || *wanted == deadline);
+        });
+        return same;
+    }
+
+    KeyPrefix prefix_;
+    const Clock& clock_;
+    std::unique_ptr<Client> client_;
+};
+
+} // namespace kvilt::remote::etcd

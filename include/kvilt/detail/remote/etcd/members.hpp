@@ -1,0 +1,51 @@
+// Interprets the member list of an etcd cluster.
+#pragma once
+
+#include <kvilt/detail/remote/endpoint.hpp>
+#include <kvilt/detail/remote/etcd/messages.hpp>
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+namespace kvilt::remote::etcd {
+
+inline bool is_loopback(Bytes host) noexcept {
+    return host == "localhost" || host == "::1" || host.starts_with("127.");
+}
+
+/// Returns the endpoints, as HOST:PORT, of all voting members except the member that has sent the list, which the
+/// client already reaches at `via`. Leaves out URLs that cannot lead to these members from here.
+inline std::vector<std::string> other_members(const MemberList& list, Bytes via, bool tls) {
+    constexpr std::size_t urls_max = 4; // of one member; each endpoint costs a channel
+    const Bytes scheme = tls ? "https://" : "http://";
+    // A cluster on other machines may advertise etcd's default, localhost.
+    const bool is_local = is_loopback(Endpoint::split(via).host);
+    std::vector<std::string> endpoints;
+    for (const Member& member : list.members) {
+        if (member.is_learner || member.id == list.header.member) continue;
+        const std::size_t before = endpoints.size();
+        for (Bytes url : member.client_urls) {
+            if (!url.starts_with(scheme) || endpoints.size() - before == urls_max) continue;
+            if (url.ends_with('/')) url.remove_suffix(1);
+            const Result<Endpoint> endpoint = Endpoint::parse(url.substr(std::min(scheme.size(), url.size())));
+            if (!endpoint || endpoint->host == "0.0.0.0" || endpoint->host == "::") continue;
+            if (endpoint->host.find_first_of("[]") != std::string::npos) continue;
+            if (is_local || !is_loopback(endpoint->host)) endpoints.push_back(endpoint->text());
+        }
+    }
+    return endpoints;
+}
+
+/// Returns whether two different servers have sent these lists under the same member ID. etcd derives its IDs from the
+/// peer URLs and the cluster token, so unrelated servers with the default configuration all have the same IDs.
+inline bool are_twins(const MemberList& a, const MemberList& b) {
+    const auto own_urls = [](const MemberList& list) {
+        for (const Member& member : list.members)
+            if (member.id == list.header.member) return member.client_urls;
+        return std::vector<std::string>();
+    };
+    return a.header.member == b.header.member && own_urls(a) != own_urls(b);
+}
+
+} // namespace kvilt::remote::etcd

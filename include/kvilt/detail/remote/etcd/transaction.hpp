@@ -1,0 +1,70 @@
+// Transactions on etcd: <kvilt/transaction.hpp> has the calls.
+// docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
+#pragma once
+
+#include <kvilt/detail/remote/etcd/backend.hpp>
+
+namespace kvilt::cluster {
+
+template <class Node>
+class OptimisticCommit;
+
+// Reads everything at the revision of the first read. The commit is one transaction of etcd, which compares when the
+// keys that were read have changed. For one thread; destroy it before the node.
+template <>
+class OptimisticCommit<remote::etcd::Node> {
+    using Node = remote::etcd::Node;
+
+public:
+    using SnapshotMark = Node::SnapshotMark;
+
+    explicit OptimisticCommit(Node& node) : node_(node) {}
+    OptimisticCommit(const OptimisticCommit&) = delete;
+    OptimisticCommit& operator=(const OptimisticCommit&) = delete;
+
+    Node& node() const noexcept { return node_; }
+
+    const SnapshotMark& snapshot() {
+        if (mark_.reads == nullptr) mark_ = {.now = node_.now(), .reads = &found_};
+        return mark_;
+    }
+
+    // etcd cannot make other clients wait, so every attempt is optimistic.
+    void hold_back_writers(auto /*expected*/) const noexcept {}
+
+    // Applies the batch unless `reads`, an engine::ReadSet, has changed since the snapshot. Returns whether it did. The
+    // first value that was read expires at `read_until`.
+    template <class ReadSet>
+    Result<bool> commit(const Batch& batch, ReadSet& reads, const WriteOptions&, Deadline read_until) {
+        using remote::etcd::Target;
+        reads.sort();
+        if (read_until <= node_.now()) return false;
+        const auto& keys = node_.keys();
+        return keys.commit_batch(batch, [&](remote::etcd::TransactionRequest& request) {
+            const auto compare = [&](const std::string& key, remote::etcd::Revision changed_at) {
+                request.compare([&](remote::etcd::pbf_writer& to) {
+                    write_comparison(to, keys.stored(key), Target::changed_at, changed_at);
+                });
+            };
+            for (const auto& [key, changed_at] : found_.keys) compare(key, changed_at);
+            for (const std::string& key : reads.keys())
+                if (!found_.keys.contains(key)) compare(key, 0); // still absent
+            // Above, we find the pairs of a range that were changed or erased, and here those that were added.
+            for (const auto& [place, ranges] : reads.ranges())
+                for (const Range& range : ranges)
+                    remote::etcd::visit_parts(keys.prefix(), range, place.rows,
+                                              [&](const remote::etcd::StoredRange& part) {
+                                                  request.compare([&](remote::etcd::pbf_writer& to) {
+                                                      write_bound(to, part, Target::changed_at, found_.revision + 1);
+                                                  });
+                                              });
+        });
+    }
+
+private:
+    Node& node_;
+    SnapshotMark mark_{};
+    remote::etcd::TransactionReads found_{};
+};
+
+} // namespace kvilt::cluster

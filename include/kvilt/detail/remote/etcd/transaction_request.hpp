@@ -1,0 +1,112 @@
+// The request for a transaction of etcd: comparisons, and operations that it executes if they all hold.
+// docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
+#pragma once
+
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/remote/etcd/messages.hpp>
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+namespace kvilt::remote::etcd {
+
+// Servers take at most 128 comparisons and 128 operations in a transaction. But an operation may itself be a
+// transaction, and the sizes of those within each other may have this sum. So 42 * 42 * 42 fit into groups of groups.
+// The comparisons of a group cannot stop the operations of another one. Therefore, if one does not hold, the group puts
+// the value of a key that is never there "as it was". etcd checks that before it writes anything, and refuses the whole
+// request with "key not found".
+class TransactionRequest {
+public:
+    explicit TransactionRequest(const std::string& prefix) : prefix_(prefix) {}
+
+    // Calls write(pbf_writer&) to write the message.
+    template <class Write>
+    void compare(Write write) {
+        pbf_writer to(comparisons_.bytes);
+        add_comparison(to, write);
+        comparisons_.ends.push_back(comparisons_.bytes.size());
+    }
+    template <class Write>
+    void then(Operation kind, Write write) {
+        pbf_writer to(operations_.bytes);
+        add_operation(to, kind, write);
+        operations_.ends.push_back(operations_.bytes.size());
+    }
+    // Needs at most `together_max` comparisons.
+    template <class Write>
+    void otherwise(Operation kind, Write write) {
+        pbf_writer to(otherwise_);
+        add_otherwise(to, kind, write);
+    }
+
+    std::size_t operation_count() const noexcept { return operations_.ends.size(); }
+
+    std::string encode() const {
+        const std::size_t count = std::max(comparisons_.ends.size(), operations_.ends.size());
+        if (count <= together_max) return comparisons_.bytes + operations_.bytes + otherwise_;
+        const std::size_t all = comparisons_.ends.size() + operations_.ends.size();
+        std::size_t group = 1;
+        while (group * group < all) ++group;
+        const bool twice = 2 * group > together_max;
+        if (twice)
+            for (group = 1; group * group * group < all;) ++group;
+        Fields groups;
+        add_groups(groups, comparisons_, group, true);
+        add_groups(groups, operations_, group, false);
+        if (!twice) return groups.bytes;
+        Fields outer;
+        add_groups(outer, groups, group, false);
+        return outer.bytes;
+    }
+
+private:
+    static constexpr std::size_t together_max = 128;
+
+    // Encoded fields of a transaction, back to back.
+    struct Fields {
+        std::string bytes{};
+        std::vector<std::size_t> ends{};
+    };
+
+    // Adds transactions that have `size` of these fields each.
+    void add_groups(Fields& to, const Fields& fields, std::size_t size, bool refuses) const {
+        for (std::size_t first = 0; first < fields.ends.size(); first += size) {
+            const std::size_t begin = first == 0 ? 0 : fields.ends[first - 1];
+            const std::size_t end = fields.ends[std::min(first + size, fields.ends.size()) - 1];
+            pbf_writer message(to.bytes);
+            add_operation(message, Operation::transaction, [&](pbf_writer& transaction) {
+                append(transaction, Bytes(fields.bytes).substr(begin, end - begin));
+                if (!refuses) return;
+                add_otherwise(transaction, Operation::put, [&](pbf_writer& put) {
+                    put.add_bytes(1, prefix_ + absent_key(to.ends.size()));
+                    put.add_bool(5, true); // `ignore_value`: the present one stays
+                });
+            });
+            to.ends.push_back(to.bytes.size());
+        }
+    }
+
+    // protozero adds encoded fields only as they are in a message of their own, so this adds them one by one.
+    static void append(pbf_writer& to, Bytes fields) {
+        pbf_reader from(fields.data(), fields.size());
+        while (from.next()) {
+            const auto number = from.tag(); // get_view() forgets it
+            to.add_message(number, from.get_view());
+        }
+    }
+
+    // No row has such a key: eight bytes would follow. Each group has its own, because etcd refuses equal ones.
+    static std::string absent_key(std::size_t group) {
+        std::string key(row_marker);
+        key.push_back('\xff');
+        return key + std::to_string(group);
+    }
+
+    const std::string& prefix_;
+    Fields comparisons_{};
+    Fields operations_{};
+    std::string otherwise_{};
+};
+
+} // namespace kvilt::remote::etcd

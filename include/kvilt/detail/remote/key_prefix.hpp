@@ -1,0 +1,173 @@
+// Keeps stores apart that share servers, even if the prefix of one starts with the prefix of another.
+//
+// In the plain layout, key "2x" of the store "shop" and key "x" of the store "shop2" have the same name on the server.
+// The terminated layout inserts a terminator behind the prefix. Invariants:
+//  1. No prefix contains `reserved_word`, and no suffix of that word is also a prefix of it. So the key spaces of two
+//     terminated stores are disjoint, and a plain store can recognize the keys of every terminated store.
+//  2. The first open() records the layout with a compare-and-set, so all clients agree on it, even while the store is
+//     empty.
+//  3. A store that already has plain keys stays plain. Opening never moves or hides its data.
+// docs/formats/remote.md
+#pragma once
+
+#include <kvilt/core/range.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/remote/options.hpp>
+
+#include <cerrno>
+#include <iterator>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+
+namespace kvilt::remote {
+
+inline constexpr Bytes reserved_word("#kvilt:");
+inline constexpr Bytes prefix_terminator("#kvilt:keys/");
+
+/// Follows `Options::prefix` in the name of the layout record. No row has this key: eight bytes would follow FF.
+inline constexpr Bytes layout_key("\xffkvilt:m\xfflayout");
+inline constexpr Bytes plain_layout("plain");
+inline constexpr Bytes terminated_layout("terminated");
+
+/// The bytes that precede every key of a store on the server.
+struct KeyPrefix {
+    std::string bytes{};
+    bool shared = false; ///< Names that start with `bytes` may belong to stores with other prefixes.
+
+    /// Returns false for layout records and for keys of terminated stores. `key` is a name without `bytes`.
+    bool owns(Bytes key) const noexcept {
+        if (!shared) return key != layout_key;
+        if (is_row_key(key)) return key != layout_key;
+        return key.find(reserved_word) == Bytes::npos && !key.ends_with(layout_key) &&
+               completed_bytes(prefix_terminator, key) == 0 && completed_bytes(layout_key, key) == 0;
+    }
+
+    /// If `word` begins within `bytes` and ends within `key`, returns how many of its bytes are in `key`; otherwise 0.
+    /// For example, the store "shop#" finds the key "x" of the terminated store "shop" as "kvilt:keys/x".
+    std::size_t completed_bytes(Bytes word, Bytes key) const noexcept {
+        for (std::size_t split = 1; split < word.size(); ++split)
+            if (key.starts_with(word.substr(split)) && Bytes(bytes).ends_with(word.substr(0, split)))
+                return word.size() - split;
+        return 0;
+    }
+
+    /// @retval Errc::invalid_argument The key would have a name that is reserved for another store.
+    Result<void> check_owns(Bytes key) const {
+        if (!shared || owns(key)) [[likely]]
+            return {};
+        return failure(Errc::invalid_argument, "use key",
+                       "the prefix and this key form a name with \"#kvilt:\", which belongs to another store: use "
+                       "another key");
+    }
+};
+
+/// If `key` is the layout record, the catalogue or a row of a store with a longer prefix, returns the additional bytes
+/// of that prefix.
+inline std::optional<Bytes> nested_prefix_of(Bytes key) noexcept {
+    const std::size_t at = key.find(row_marker);
+    if (at == 0 || at == Bytes::npos) return std::nullopt;
+    return key.substr(0, at);
+}
+
+/// @retval Errc::invalid_option The prefix could reach into the key space of a terminated store.
+inline Result<void> check_prefix(Bytes prefix) {
+    if (prefix.find(reserved_word) == Bytes::npos) return {};
+    return failure(Errc::invalid_option, "open store", "\"#kvilt:\" is reserved: choose a .prefix without it");
+}
+
+/// Determines the layout of a store while it is being opened.
+///
+/// `Node` reads and writes under the unmodified prefix. `List` is called as list(visit); it calls visit(Bytes key) for
+/// each name under that prefix, in any order, until visit returns Visit::stop, and returns a Result<void>.
+template <class Node, class List>
+class LayoutChooser {
+public:
+    LayoutChooser(Node& node, List list) : node_(node), list_(std::move(list)) {}
+
+    /// Costs one read. The first call for a store adds one write and, unless the prefix ends with '/' or ':', lists the
+    /// keys under the prefix.
+    Result<KeyPrefix> choose(const std::string& prefix, KeyLayout wanted) {
+        const bool automatic = wanted == KeyLayout::automatic;
+        const auto result = [&](Bytes layout) {
+            if (layout == terminated_layout) return KeyPrefix{prefix + std::string(prefix_terminator), false};
+            return KeyPrefix{prefix, automatic && !prefix.empty()};
+        };
+        if (automatic && !prefix.empty() && !prefix.ends_with('/') && !prefix.ends_with(':')) {
+            KVILT_TRY_ASSIGN(layout, find_or_record(prefix));
+            if (layout == plain_layout || layout == terminated_layout) return result(layout);
+            return failure(Errc::incompatible, "open store",
+                           "the store has a key layout that this version of kvilt does not know: use a newer version");
+        }
+        const Bytes layout = wanted == KeyLayout::terminated ? terminated_layout : plain_layout;
+        // Here the record only announces the store to others, so a user who cannot write it may still open the store.
+        if (!prefix.empty())
+            if (const auto recorded = read(layout_key); recorded && !*recorded) static_cast<void>(record(layout));
+        return result(layout);
+    }
+
+private:
+    Result<std::string> find_or_record(const std::string& prefix) {
+        for (;;) {
+            KVILT_TRY_ASSIGN(recorded, read(layout_key));
+            if (recorded) return std::move(*recorded);
+            const Result<Bytes> detected = detect(prefix);
+            if (!detected)
+                return failure(detected.error().code, "open store",
+                               "cannot list the keys to detect their layout, so set .key_layout: " +
+                                   detected.error().subject,
+                               detected.error().os_code);
+            const Result<bool> written = record(*detected);
+            if (written && !*written) continue; // another client was faster
+            // Read-only users and full servers must not prevent reading.
+            if (written || written.error().os_code == EACCES || written.error() == Errc::full)
+                return std::string(*detected);
+            if (written.error() != Errc::unknown) return std::unexpected(written.error());
+            KVILT_TRY_ASSIGN(meanwhile, read(layout_key));
+            if (meanwhile) return std::move(*meanwhile);
+            return failure(Errc::unavailable, "open store", "cannot record the key layout: " + written.error().subject);
+        }
+    }
+
+    // A store is plain if some name under its prefix cannot be attributed to another store.
+    Result<Bytes> detect(const std::string& prefix) {
+        const KeyPrefix plain{prefix, true};
+        bool terminated = false; // its layout record was evicted
+        bool has_candidates = false;
+        std::set<std::string, std::less<>> nested;
+        KVILT_TRY(list_([&](Bytes key) {
+            terminated = key.starts_with(prefix_terminator);
+            has_candidates = has_candidates || plain.owns(key);
+            if (const auto longer = nested_prefix_of(key)) nested.emplace(*longer);
+            return terminated ? Visit::stop : Visit::more;
+        }));
+        if (terminated || !has_candidates) return terminated_layout;
+        for (auto longer = nested.begin(); longer != nested.end();) {
+            KVILT_TRY_ASSIGN(layout, read(*longer + std::string(layout_key)));
+            longer = layout == terminated_layout ? nested.erase(longer) : std::next(longer);
+        }
+        bool has_own = false;
+        KVILT_TRY(list_([&](Bytes key) {
+            has_own = plain.owns(key);
+            for (std::size_t size = 1; has_own && size <= key.size(); ++size)
+                has_own = !nested.contains(key.substr(0, size));
+            return has_own ? Visit::stop : Visit::more;
+        }));
+        return has_own ? plain_layout : terminated_layout;
+    }
+
+    Result<std::optional<std::string>> read(Bytes key) {
+        std::optional<std::string> value;
+        KVILT_TRY(node_.view(key, std::nullopt, [&](Bytes found) { value = found; }));
+        return value;
+    }
+    Result<bool> record(Bytes layout) {
+        return node_.compare_and_set(layout_key, std::nullopt, layout, typename Node::PutOptions());
+    }
+
+    Node& node_;
+    List list_;
+};
+
+} // namespace kvilt::remote

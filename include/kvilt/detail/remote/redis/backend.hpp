@@ -1,0 +1,377 @@
+// The calls of a store on Redis.
+#pragma once
+
+#include <kvilt/core/batch.hpp>
+#include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/remote/forked.hpp>
+#include <kvilt/detail/remote/key_prefix.hpp>
+#include <kvilt/detail/remote/redis/client.hpp>
+#include <kvilt/detail/remote/redis/key_list.hpp>
+#include <kvilt/detail/remote/redis/script.hpp>
+#include <kvilt/remote/redis/tagged_batch.hpp>
+
+#include <array>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace kvilt::remote::redis {
+
+// Thread-safe.
+class Node {
+public:
+    using PutOptions = ExpiringWriteOptions;
+    struct SnapshotMark {}; // there are no snapshots
+
+    static Result<std::unique_ptr<Node>> open(const Options& options) {
+        if (options.prefix.find_first_of("{}") != std::string::npos)
+            return failure(
+                Errc::invalid_option, "open store",
+                "the prefix \"" + options.prefix +
+                    "\" has a brace, which Redis would take for the beginning of a hash tag: choose another");
+        KVILT_TRY(check_prefix(options.prefix));
+        KVILT_TRY_ASSIGN(client, Client::open(options));
+        std::unique_ptr<Node> node(new Node(options, std::move(client)));
+        const auto list = [&](auto visit) { return KeyList(*node->client_, options.prefix).for_each(visit); };
+        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*node, list).choose(options.prefix, options.key_layout));
+        node->prefix_ = std::move(prefix);
+        return node;
+    }
+
+    // ---- writing
+
+    Result<void> put(Bytes key, Bytes value, const PutOptions& options = {}) {
+        KVILT_TRY(check_write("put", key, value, options.sync));
+        const Expiry expiry(options);
+        if (expiry.passed()) return erase(key, {.sync = options.sync});
+        Request request{.reply_type = ReplyType::ok, .kind = Request::Kind::write};
+        CommandWriter writer = begin(request, "SET", key, 1 + expiry.arguments(), value.size());
+        writer.add(value);
+        expiry.add_to(writer);
+        KVILT_TRY_ASSIGN(answer, client_->call("put", request));
+        return confirm("put", answer, options.sync);
+    }
+
+    Result<void> erase(Bytes key, const WriteOptions& options = {}) {
+        KVILT_TRY(check_write("erase", key, {}, options.sync));
+        Request request{.reply_type = ReplyType::flag, .kind = Request::Kind::write};
+        begin(request, "DEL", key);
+        KVILT_TRY_ASSIGN(answer, client_->call("erase", request));
+        return confirm("erase", answer, options.sync);
+    }
+
+    // Without a deadline the value keeps the one that it has.
+    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
+                                 const PutOptions& options = {}) {
+        constexpr const char* operation = "compare and set";
+        KVILT_TRY(check_write(operation, key, desired.value_or(Bytes()), options.sync));
+        const Expiry expiry(options);
+        if (expiry.passed()) desired.reset();
+        if (!expected && desired) return put_if_absent(key, *desired, expiry, options.sync);
+        std::vector<Bytes> arguments;
+        for (const std::optional<Bytes>& value : {expected, desired}) {
+            arguments.push_back(value ? "+" : "-");
+            arguments.push_back(value.value_or(Bytes()));
+        }
+        if (!expiry.given()) arguments.push_back("KEEPTTL");
+        if (expiry.arguments() != 0) arguments.insert(arguments.end(), {expiry.name(), expiry.count()});
+        KVILT_TRY_ASSIGN(answer,
+                         compare_and_set_script().run(*client_, operation, prefix_.bytes, {&key, 1}, arguments));
+        if (answer->reply().integer == 0) return false;
+        KVILT_TRY(confirm(operation, answer, options.sync));
+        return true;
+    }
+    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
+                                 const WriteOptions& options) {
+        return compare_and_set(key, expected, desired, PutOptions{.sync = options.sync});
+    }
+
+    // For maps and tables: a put in one round trip, unless it would replace a row of another schema. Returns whether it
+    // wrote.
+    Result<bool> put_over_same_tag(Bytes key, Bytes value, const PutOptions& options) {
+        KVILT_TRY(check_write("put", key, value, options.sync));
+        const Expiry expiry(options);
+        if (expiry.passed()) return false;
+        std::vector<Bytes> arguments{value};
+        if (expiry.arguments() != 0) arguments.insert(arguments.end(), {expiry.name(), expiry.count()});
+        KVILT_TRY_ASSIGN(answer, put_over_same_tag_script().run(*client_, "put", prefix_.bytes, {&key, 1}, arguments));
+        if (answer->reply().integer == 0) return false;
+        KVILT_TRY(confirm("put", answer, options.sync));
+        return true;
+    }
+
+    // Writes everything or nothing.
+    Result<void> apply(const TaggedBatch& batch, const WriteOptions& options) {
+        constexpr const char* operation = "apply batch";
+        if (batch.tag().empty() || batch.tag().find('}') != std::string::npos)
+            return failure(Errc::invalid_argument, operation,
+                           "name the hash tag without braces, as in TaggedBatch(\"ann\"); it must not be empty");
+        if (batch.empty()) return {};
+        std::vector<Bytes> keys;
+        std::vector<Bytes> arguments;
+        for (const TaggedBatch::Write& write : batch.writes()) {
+            KVILT_TRY(check_write(operation, write.key, write.value, options.sync));
+            keys.push_back(write.key);
+            arguments.insert(arguments.end(),
+                             {write.erases ? "-" : "+", write.value, write.expiry.name(), write.expiry.count()});
+        }
+        KVILT_TRY_ASSIGN(answer, batch_script().run(*client_, operation, prefix_.bytes, keys, arguments));
+        return confirm(operation, answer, options.sync);
+    }
+
+    // ---- reading
+
+    template <class Use>
+    Result<bool> view(Bytes key, std::optional<SnapshotMark>, Use&& use) const {
+        return view(key, Request::Kind::read, use);
+    }
+    template <class Use>
+    Result<bool> view_at(Level level, Bytes key, Use&& use) const {
+        if (level == Level::standard) return view(key, Request::Kind::read, use);
+        if (level == Level::one) return view(key, Request::Kind::replica_read, use);
+        return failure(Errc::invalid_argument, "get",
+                       std::string("Redis does not offer the level ").append(name_of(level)) +
+                           ": use standard, which asks the primary, or one, which asks a replica");
+    }
+
+    // Calls use(n, Bytes) for each key that is present, in order. Sends many commands before it waits for replies.
+    template <class Use>
+    Result<void> view_many(std::span<const Bytes> keys, Use&& use) const {
+        constexpr std::size_t keys_at_once = 512;
+        for (std::size_t begin = 0; begin < keys.size(); begin += keys_at_once) {
+            const auto some = keys.subspan(begin, std::min(keys_at_once, keys.size() - begin));
+            KVILT_TRY(view_some(some, [&](std::size_t n, Bytes value) { use(begin + n, value); }));
+        }
+        return {};
+    }
+
+    // These two are for copies: docs/moving.md. The first one makes all writes of a batch, each by itself and in any
+    // order; a key occurs once. The second one calls use(n, const Record&) for each key that is present; the stamp of
+    // the record is its deadline.
+    Result<void> write_each(const Batch& writes) {
+        std::vector<Request> requests;
+        std::vector<const LogRecord*> records;
+        Result<void> valid;
+        writes.for_each([&](const LogRecord& record) {
+            if (valid) valid = check_write("copy", record.key(), record.value(), false);
+            const Expiry expiry(options_of(record));
+            const bool puts = record.kind() == Kind::put && !expiry.passed();
+            Request& request = requests.emplace_back(
+                Request{.reply_type = puts ? ReplyType::ok : ReplyType::flag, .kind = Request::Kind::write});
+            CommandWriter writer = begin(request, puts ? "SET" : "DEL", record.key(), puts ? 1 + expiry.arguments() : 0,
+                                         record.value().size());
+            if (puts) expiry.add_to(writer.add(record.value()));
+            records.push_back(&record);
+        });
+        KVILT_TRY(valid);
+        return client_->call_many(requests, [&](std::size_t n, const Reply* reply) -> Result<void> {
+            if (reply == nullptr) return failure(Errc::unknown, "copy", "a server has not answered");
+            if (!reply->is_error() && replicas_min_ == 0) return {};
+            const LogRecord& record = *records[n]; // follows redirections, tries again, and waits for replicas
+            return record.kind() == Kind::put ? put(record.key(), record.value(), options_of(record))
+                                              : erase(record.key());
+        });
+    }
+    template <class Use>
+    Result<void> view_records(std::span<const Bytes> keys, Use&& use) const {
+        KVILT_TRY(check_connected_here(creator_));
+        std::vector<Request> requests;
+        for (const Bytes key : keys) {
+            begin(requests.emplace_back(Request{.reply_type = ReplyType::ttl}), "PTTL", key);
+            begin(requests.emplace_back(Request{.reply_type = ReplyType::value}), "GET", key);
+        }
+        std::optional<std::chrono::microseconds> left;
+        bool left_is_known = false;
+        return client_->call_many(requests, [&](std::size_t n, const Reply* reply) -> Result<void> {
+            const Bytes key = keys[n / 2];
+            const bool answered = reply != nullptr && !reply->is_error();
+            if (n % 2 == 0) {
+                left = answered ? time_of(reply->integer) : std::nullopt;
+                left_is_known = answered;
+                return {};
+            }
+            const auto use_value = [&](Bytes value) {
+                const DeadlineStamp stamp(deadline_after(left.value_or(forever)));
+                use(n / 2, Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = value}});
+            };
+            if (answered && left_is_known) {
+                if (reply->type != Reply::Type::nil) use_value(reply->text);
+                return {};
+            }
+            KVILT_TRY_ASSIGN(present, time_left(key));
+            left = present;
+            KVILT_TRY(view(key, std::nullopt, use_value));
+            return {};
+        });
+    }
+
+    // Calls visit(Bytes key) for each key, also for those of maps and tables, until it returns Visit::stop. The order
+    // means nothing. Keys that are written or erased meanwhile may be missing, and others may come twice.
+    template <class Visitor>
+    Result<void> for_each_key(Visitor visit) const {
+        KVILT_TRY(check_connected_here(creator_));
+        const auto visit_own = [&](Bytes key) { return prefix_.owns(key) ? visit(key) : Visit::more; };
+        return KeyList(*client_, prefix_.bytes).for_each(visit_own);
+    }
+
+    Result<std::optional<std::chrono::microseconds>> time_left(Bytes key) const {
+        KVILT_TRY(check_connected_here(creator_));
+        KVILT_TRY(prefix_.check_owns(key));
+        Request request{.reply_type = ReplyType::ttl};
+        begin(request, "PTTL", key);
+        KVILT_TRY_ASSIGN(answer, client_->call("time left", request));
+        return time_of(answer->reply().integer);
+    }
+
+    // ---- for the store, and for maps and tables
+
+    Stats stats() const { return client_->stats(); }
+    std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
+    bool opened_read_only() const noexcept { return false; }
+    Result<void> close() { return {}; } // the destructor ends the connections
+
+private:
+    Node(const Options& options, std::unique_ptr<Client> client)
+        : prefix_{options.prefix}, replicas_min_(options.replicas_min), replicas_time_max_(options.replicas_time_max),
+          value_bytes_max_(options.value_bytes_max), client_(std::move(client)) {}
+
+    // What PTTL answers.
+    static std::optional<std::chrono::microseconds> time_of(std::int64_t milliseconds) noexcept {
+        if (milliseconds == -2) return std::nullopt; // absent
+        return milliseconds == -1 ? Ttl(forever) : Ttl(std::chrono::milliseconds(milliseconds));
+    }
+    static Deadline deadline_after(std::chrono::microseconds left) {
+        return kvilt::deadline_after(left, system_time());
+    }
+    static PutOptions options_of(const LogRecord& record) {
+        PutOptions options;
+        if (const Deadline deadline = DeadlineStamp::read(record.cell()); deadline != no_deadline)
+            options.expires_at.emplace(std::chrono::microseconds(static_cast<std::int64_t>(deadline)));
+        return options;
+    }
+
+    // Writes the name of a command and its key. `more` arguments follow the key.
+    CommandWriter begin(Request& request, Bytes command, Bytes key, std::size_t more = 0, std::size_t bytes = 0) const {
+        request.text.reserve(prefix_.bytes.size() + key.size() + bytes + 128);
+        CommandWriter writer(request.text, 2 + more);
+        writer.add(command);
+        request.slot = writer.add_key(prefix_.bytes, key);
+        return writer;
+    }
+
+    Result<void> check_write(const char* operation, Bytes key, Bytes value, bool sync) const {
+        KVILT_TRY(check_connected_here(creator_));
+        KVILT_TRY(prefix_.check_owns(key));
+        if (key.size() > key_bytes_max)
+            return failure(Errc::invalid_argument, operation,
+                           "the key has " + std::to_string(key.size()) + " bytes; the limit is " +
+                               std::to_string(key_bytes_max));
+        if (value.size() > value_bytes_max_)
+            return failure(Errc::invalid_argument, operation,
+                           "the value has " + std::to_string(value.size()) + " bytes; the limit is " +
+                               std::to_string(value_bytes_max_));
+        if (!sync || can_sync_.load(std::memory_order_relaxed)) return {};
+        return check_can_sync(operation, key);
+    }
+
+    // Before the first such write, because afterwards it would be too late to refuse it.
+    Result<void> check_can_sync(const char* operation, Bytes key) const {
+        Request request{.reply_type = ReplyType::two_counts, .slot = slot_of(name_of(prefix_.bytes, key))};
+        CommandWriter(request.text, 4).add("WAITAOF").add(1).add(0).add(1);
+        const Result<Lease> answer = client_->call(operation, request);
+        if (answer) {
+            can_sync_.store(true, std::memory_order_relaxed);
+            return {};
+        }
+        if (answer.error() != Errc::io || answer.error().os_code != 0) return std::unexpected(answer.error());
+        return failure(Errc::invalid_argument, operation,
+                       "only Redis 7.2 and later with \"appendonly yes\" say when a write is on disk: leave out .sync");
+    }
+
+    Result<bool> put_if_absent(Bytes key, Bytes value, const Expiry& expiry, bool sync) {
+        Request request{.reply_type = ReplyType::ok_or_nil, .kind = Request::Kind::write};
+        CommandWriter writer = begin(request, "SET", key, 2 + expiry.arguments(), value.size());
+        writer.add(value).add("NX");
+        expiry.add_to(writer);
+        KVILT_TRY_ASSIGN(answer, client_->call("put if absent", request));
+        if (answer->reply().type == Reply::Type::nil) return false;
+        KVILT_TRY(confirm("put if absent", answer, sync));
+        return true;
+    }
+
+    // Waits until as many replicas have the write as the options say, and with `sync` until it is on the primary's
+    // disk.
+    Result<void> confirm(const char* operation, Lease& written, bool sync) const {
+        if (sync) {
+            std::string request;
+            const std::chrono::milliseconds time_max = client_->call_time_max();
+            CommandWriter(request, 4).add("WAITAOF").add(1).add(0).add(std::uint64_t(time_max.count()));
+            KVILT_TRY(
+                wait(operation, written, request, ReplyType::two_counts, 1, time_max, "has not synced it in time"));
+        }
+        if (replicas_min_ == 0) return {};
+        std::string request;
+        CommandWriter(request, 3).add("WAIT").add(replicas_min_).add(std::uint64_t(replicas_time_max_.count()));
+        return wait(operation, written, request, ReplyType::count, replicas_min_, replicas_time_max_,
+                    "too few replicas have it in time");
+    }
+
+    // Redis waits for all writes of a connection, so the one that has written must ask.
+    Result<void> wait(const char* operation, Lease& written, Bytes request, ReplyType type, std::size_t wanted,
+                      std::chrono::milliseconds time_max, const char* otherwise) const {
+        const TimeLimit until(time_max + client_->call_time_max());
+        if (written->exchange(request, until) != Delivery::answered)
+            return failure(Errc::unknown, operation, "the server has the write, but is gone now", written->error());
+        const Reply& reply = written->reply();
+        const Reply& count = reply.elements.empty() ? reply : reply.elements[0];
+        if (!has_type(reply, type))
+            written->abandon();
+        else if (static_cast<std::uint64_t>(count.integer) >= wanted)
+            return {};
+        return failure(Errc::unknown, operation,
+                       std::string("the primary has the write, but ")
+                           .append(reply.is_error() ? "says: " + shown_text(reply) : otherwise));
+    }
+
+    template <class Use>
+    Result<bool> view(Bytes key, Request::Kind kind, Use& use) const {
+        KVILT_TRY(check_connected_here(creator_));
+        KVILT_TRY(prefix_.check_owns(key));
+        Request request{.reply_type = ReplyType::value, .kind = kind};
+        begin(request, "GET", key);
+        KVILT_TRY_ASSIGN(answer, client_->call("get", request));
+        if (answer->reply().type == Reply::Type::nil) return false;
+        use(Bytes(answer->reply().text));
+        return true;
+    }
+
+    template <class Use>
+    Result<void> view_some(std::span<const Bytes> keys, const Use& use) const {
+        KVILT_TRY(check_connected_here(creator_));
+        for (const Bytes key : keys) KVILT_TRY(prefix_.check_owns(key));
+        std::vector<Request> requests(keys.size(), Request{.reply_type = ReplyType::value});
+        for (std::size_t n = 0; n < keys.size(); ++n) begin(requests[n], "GET", keys[n]);
+        return client_->call_many(requests, [&](std::size_t n, const Reply* reply) -> Result<void> {
+            if (reply == nullptr || reply->is_error()) { // follows redirections, and tries again
+                KVILT_TRY(view(keys[n], std::nullopt, [&](Bytes value) { use(n, value); }));
+            } else if (reply->type != Reply::Type::nil) {
+                use(n, Bytes(reply->text));
+            }
+            return {};
+        });
+    }
+
+    KeyPrefix prefix_; // constant once open() has returned
+    const std::size_t replicas_min_;
+    const std::chrono::milliseconds replicas_time_max_;
+    const std::size_t value_bytes_max_;
+    const std::unique_ptr<Client> client_;
+    mutable std::atomic<bool> can_sync_{false};
+    std::shared_ptr<void> collections_in_use_{};
+    kvilt::detail::CreatorProcess creator_{};
+};
+
+} // namespace kvilt::remote::redis

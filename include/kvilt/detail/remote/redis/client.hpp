@@ -1,0 +1,284 @@
+// Sends each command to the server that has its key, follows redirections, and repeats what certainly did not happen.
+// docs/decisions/0040-what-a-redis-client-repeats.md
+#pragma once
+
+#include <kvilt/detail/remote/redis/cluster.hpp>
+#include <kvilt/detail/remote/redis/reply_type.hpp>
+#include <kvilt/detail/remote/redis/server_error.hpp>
+#include <kvilt/env/thread_executor.hpp>
+#include <kvilt/remote/redis/options.hpp>
+
+#include <poll.h>
+#include <span>
+#include <system_error>
+
+namespace kvilt::remote::redis {
+
+// What a client has done since it was opened.
+struct Stats {
+    std::uint64_t requests = 0; // without those that were tried again
+    std::uint64_t retries = 0;
+    std::uint64_t redirections = 0; // to another server, because slots have moved
+    std::uint64_t errors = 0;       // requests that have failed
+    std::uint64_t time_us = 0;      // that threads have waited for all requests
+    std::uint64_t connections = 0;  // that were opened
+};
+
+struct Request {
+    enum class Kind : std::uint8_t { read, replica_read, write };
+
+    ReplyType reply_type; // has no default, so that no command can omit it
+    Kind kind = Kind::read;
+    std::size_t slot = 0;
+    std::string text{};          // in the protocol of Redis
+    bool names_a_script = false; // by its hash, so the server may answer NOSCRIPT
+};
+
+// Thread-safe.
+class Client {
+public:
+    static Result<std::unique_ptr<Client>> open(const Options& options) {
+        // To the system and to Redis, 0 means for ever.
+        if (options.call_time_max.count() <= 0 || options.replicas_time_max.count() <= 0)
+            return failure(Errc::invalid_option, "open store",
+                           "call_time_max and replicas_time_max must be at least a millisecond");
+        if (options.endpoints.empty() || options.refresh_interval.count() < 0)
+            return failure(Errc::invalid_option, "open store",
+                           ".endpoints must not be empty, and .refresh_interval must not be negative");
+        std::vector<Endpoint> endpoints;
+        for (const std::string& text : options.endpoints) {
+            KVILT_TRY_ASSIGN(endpoint, Endpoint::parse(text));
+            endpoints.push_back(std::move(endpoint));
+        }
+        Access access{.credentials = options.credentials,
+                      .timeout = TimeLimit::Clock::duration(options.call_time_max) / 3,
+                      .reply_bytes_max = std::max(options.value_bytes_max, ReplyReader::default_text_bytes_max)};
+        if (options.tls.enabled) {
+            KVILT_TRY_ASSIGN(tls, TlsContext::make(options.tls));
+            access.tls.emplace(std::move(tls));
+        }
+        std::unique_ptr<Client> made(new Client(options, std::move(endpoints), std::move(access)));
+        const TimeLimit until(options.call_time_max);
+        for (unsigned tries = 0;; ++tries) {
+            Result<void> found = made->cluster_.refresh(made->cluster_.version(), until);
+            if (found) break;
+            if (found.error() != Errc::unavailable || !pause(tries, until)) return std::unexpected(found.error());
+        }
+        KVILT_TRY(made->cluster_.check_endpoints(until));
+        if (made->cluster_.has_slots() && options.refresh_interval.count() != 0)
+            KVILT_TRY(made->start_refreshing(options.refresh_interval));
+        return made;
+    }
+
+    // Returns the connection that has the reply, which has the type that the request names, or is NOSCRIPT if the
+    // request names a script. Errc::unavailable: nothing was written. Errc::unknown: a write may have happened.
+    // Errc::corruption: a read got a reply of another type.
+    Result<Lease> call(const char* operation, const Request& request) {
+        const TimeLimit until(call_time_max_);
+        Result<Lease> answer = try_until(operation, request, until);
+        const auto passed = std::chrono::duration_cast<std::chrono::microseconds>(call_time_max_ - until.left());
+        requests_.fetch_add(1, std::memory_order_relaxed);
+        time_us_.fetch_add(static_cast<std::uint64_t>(passed.count()), std::memory_order_relaxed);
+        if (!answer) errors_.fetch_add(1, std::memory_order_relaxed);
+        return answer;
+    }
+
+    // Sends all requests before it waits for replies. Calls use(n, const Reply*), which returns a Result<void>, for
+    // each request in order. The reply is an error or has the type that the request names; otherwise, or if there is no
+    // answer, the pointer is null. Follows no redirection and repeats nothing.
+    template <class Use>
+    Result<void> call_many(std::span<const Request> requests, Use use) {
+        struct Batch {
+            std::string text{};
+            std::size_t count = 0;
+            Lease connection{};
+        };
+        std::map<Server*, Batch> batches;
+        std::vector<Batch*> batch_of;
+        for (const Request& request : requests) {
+            Batch& batch = batches[cluster_.primary_of(request.slot)];
+            batch.text += request.text;
+            ++batch.count;
+            batch_of.push_back(&batch);
+        }
+        const TimeLimit until(call_time_max_);
+        for (auto& [server, batch] : batches) {
+            Result<Lease> connected = server == nullptr ? Lease() : cluster_.connect(*server, false, until);
+            if (!connected || !*connected) {
+                out_of_date_.store(true, std::memory_order_relaxed);
+                continue;
+            }
+            Lease& connection = *connected;
+            connection->expect_more(batch.count - 1);
+            if (connection->send(batch.text, until)) batch.connection = std::move(connection);
+        }
+        requests_.fetch_add(requests.size(), std::memory_order_relaxed);
+        for (std::size_t n = 0; n < requests.size(); ++n) {
+            Lease& connection = batch_of[n]->connection;
+            if (connection && !connection->receive(until)) connection = Lease();
+            if (connection && !connection->reply().is_error() &&
+                !has_type(connection->reply(), requests[n].reply_type)) {
+                connection->abandon();
+                connection = Lease();
+            }
+            KVILT_TRY(use(n, connection ? &connection->reply() : nullptr));
+        }
+        return {};
+    }
+
+    Cluster& cluster() noexcept { return cluster_; }
+    std::chrono::milliseconds call_time_max() const noexcept { return call_time_max_; }
+    Stats stats() {
+        return {.requests = requests_.load(),
+                .retries = retries_.load(),
+                .redirections = redirections_.load(),
+                .errors = errors_.load(),
+                .time_us = time_us_.load(),
+                .connections = cluster_.connections()};
+    }
+
+private:
+    static constexpr unsigned redirections_max = 4; // one after the other without a pause
+
+    struct Target {
+        Server* server = nullptr;
+        bool asking = false;
+    };
+
+    Client(const Options& options, std::vector<Endpoint> endpoints, Access access)
+        : call_time_max_(options.call_time_max),
+          cluster_(std::move(endpoints), std::move(access), options.identity_check) {}
+
+    Result<void> start_refreshing(std::chrono::milliseconds interval) {
+        KVILT_TRY_BLOCK {
+            refresher_.emplace([this] {
+                constexpr std::chrono::seconds refresh_max(2); // close() waits for it
+                static_cast<void>(cluster_.refresh(cluster_.version(), TimeLimit(refresh_max)));
+            });
+        }
+        KVILT_CATCH(const std::system_error&) {
+            return failure(Errc::io, "open store",
+                           "cannot start the thread that refreshes the slot map: set .refresh_interval to 0", EAGAIN);
+        }
+        refresher_->tick_every(static_cast<std::uint64_t>(interval.count()) * 1'000);
+        return {};
+    }
+
+    Result<Lease> try_until(const char* operation, const Request& request, const TimeLimit& until) {
+        Target target{};
+        std::optional<Error> error;
+        unsigned redirections = 0;
+        for (unsigned tries = 0;; ++tries) {
+            const std::uint64_t seen = cluster_.version();
+            if (out_of_date_.load(std::memory_order_relaxed) && out_of_date_.exchange(false))
+                static_cast<void>(cluster_.refresh(seen, until));
+            if (target.server == nullptr) target.server = choose(request);
+            Cure cure = Cure::refresh;
+            if (target.server != nullptr) {
+                Result<Lease> answer = send(operation, request, target, until);
+                if (!answer && answer.error() != Errc::unavailable) return answer;
+                if (answer) {
+                    const Reply& reply = (*answer)->reply();
+                    cure = cure_of(reply);
+                    if (cure == Cure::none &&
+                        (!reply.is_error() || (request.names_a_script && reply.is_error("NOSCRIPT"))))
+                        return answer;
+                    if (cure == Cure::none) return server_failure(operation, reply);
+                    error = server_failure(operation, reply).error();
+                    if (cure == Cure::follow || cure == Cure::ask) {
+                        target = redirect(reply, *target.server, request.slot, seen, until);
+                        if (target.server != nullptr && ++redirections <= redirections_max) continue;
+                    }
+                } else {
+                    error = std::move(answer).error();
+                }
+            }
+            retries_.fetch_add(1, std::memory_order_relaxed);
+            if (!pause(tries, until)) return give_up(operation, std::move(error));
+            if (cure == Cure::refresh) static_cast<void>(cluster_.refresh(seen, until));
+            target = {};
+            redirections = 0;
+        }
+    }
+
+    Server* choose(const Request& request) {
+        return request.kind == Request::Kind::replica_read ? cluster_.replica_of(request.slot)
+                                                           : cluster_.primary_of(request.slot);
+    }
+
+    // Returns a connection whose reply is an error or has the right type. Errc::unavailable: the server has done
+    // nothing, or a read got no answer. Errc::unknown: a write got no answer, or one of another type.
+    Result<Lease> send(const char* operation, const Request& request, const Target& target, const TimeLimit& until) {
+        const bool writes = request.kind == Request::Kind::write;
+        // A read that gets no answer has time for another server.
+        const TimeLimit attempt = writes ? until : until.at_most(std::max(until.left() / 2, least_wait));
+        Result<Lease> connected =
+            cluster_.connect(*target.server, request.kind == Request::Kind::replica_read, attempt);
+        if (!connected) {
+            // A server that refuses our password or shows another certificate may be an unrelated one.
+            if (connected.error() != Errc::unavailable) out_of_date_.store(true, std::memory_order_relaxed);
+            return connected;
+        }
+        Lease& connection = *connected;
+        if (target.asking) {
+            std::string asking;
+            CommandWriter(asking, 1).add("ASKING");
+            if (connection->exchange(asking, attempt) != Delivery::answered)
+                return failure(Errc::unavailable, operation, target.server->endpoint().text(), connection->error());
+        }
+        const Delivery delivery = connection->exchange(request.text, attempt);
+        const Reply& reply = connection->reply();
+        if (delivery == Delivery::answered && (reply.is_error() || has_type(reply, request.reply_type))) [[likely]]
+            return connected;
+        connection->abandon();
+        out_of_date_.store(true, std::memory_order_relaxed);
+        const std::string server = target.server->endpoint().text();
+        if (delivery == Delivery::answered)
+            return failure(writes ? Errc::unknown : Errc::corruption, operation,
+                           server + " has sent a reply of the wrong type: check the server and any proxy before it");
+        if (delivery == Delivery::lost && writes)
+            return failure(Errc::unknown, operation, server + " has not answered", connection->error());
+        return failure(Errc::unavailable, operation, server, connection->error());
+    }
+
+    // The target has no server if the redirection is malformed.
+    Target redirect(const Reply& reply, const Server& from, std::size_t slot, std::uint64_t seen,
+                    const TimeLimit& until) {
+        redirections_.fetch_add(1, std::memory_order_relaxed);
+        std::optional<Endpoint> endpoint = parse_redirection(reply);
+        if (!endpoint) return {};
+        Server& server = cluster_.server(std::move(*endpoint), from);
+        if (reply.is_error("ASK")) return {&server, true};
+        static_cast<void>(cluster_.refresh(seen, until, &server));
+        cluster_.set_primary(slot, server);
+        return {&server, false};
+    }
+
+    static std::unexpected<Error> give_up(const char* operation, std::optional<Error> error) {
+        if (!error) return failure(Errc::unavailable, operation, "no server has the slot of this key");
+        return failure(Errc::unavailable, operation, error->reason());
+    }
+
+    // Waits longer after each try, and each thread another time. Returns false if there is no time left.
+    static bool pause(unsigned tries, const TimeLimit& until) {
+        const auto longest = std::min(5u << std::min(tries, 6u), 250u);
+        const auto chosen = TimeLimit::Clock::now().time_since_epoch().count() / 1000 % longest + longest / 2;
+        const int wait = std::min(until.left_ms(), static_cast<int>(chosen));
+        ::poll(nullptr, 0, wait);
+        return !until.passed();
+    }
+
+    static constexpr TimeLimit::Clock::duration least_wait = std::chrono::milliseconds(10);
+
+    const std::chrono::milliseconds call_time_max_;
+    Cluster cluster_;
+    std::atomic<bool> out_of_date_{false}; // a server has not answered, so another may be the primary soon
+    std::atomic<std::uint64_t> requests_{0};
+    std::atomic<std::uint64_t> retries_{0};
+    std::atomic<std::uint64_t> redirections_{0};
+    std::atomic<std::uint64_t> errors_{0};
+    std::atomic<std::uint64_t> time_us_{0};
+    std::optional<ThreadWorker> refresher_{}; // the last member: its thread uses cluster_
+};
+
+} // namespace kvilt::remote::redis

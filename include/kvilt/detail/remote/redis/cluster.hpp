@@ -1,0 +1,208 @@
+// Which server has which hash slot. A single server that is in no cluster has them all.
+// Redis Cluster Specification, redis.io.
+#pragma once
+
+#include <kvilt/detail/remote/redis/identity.hpp>
+#include <kvilt/detail/remote/redis/server.hpp>
+#include <kvilt/detail/remote/redis/server_error.hpp>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kvilt::remote::redis {
+
+// Thread-safe. Servers are never forgotten, so pointers to them stay valid.
+//
+// The first server that answers defines the identity of the deployment. Invariants:
+//  1. connect() returns only connections whose server has matched that identity on this very connection.
+//  2. A slot map is taken only from a server that matches it.
+//  3. Each matching server replaces the identity with its own, so the client follows gradual membership changes.
+class Cluster {
+public:
+    Cluster(std::vector<Endpoint> endpoints, Access access, IdentityCheck check)
+        : access_(std::move(access)), endpoints_(std::move(endpoints)), check_(check) {}
+
+    /// Returns a connection on which commands may be sent. After an error, no command has been sent.
+    /// @retval Errc::unavailable The server cannot be reached, or is unrelated to the servers of this store.
+    /// @retval Errc::io The server refuses the user, or its certificate is not accepted.
+    Result<Lease> connect(Server& server, bool replica_reads, const TimeLimit& until) {
+        KVILT_TRY_ASSIGN(connection, server.connect(replica_reads, until));
+        if (!connection->is_verified()) [[unlikely]]
+            KVILT_TRY(verify(*connection, server, until));
+        return connection;
+    }
+
+    /// Checks that all reachable endpoints of the options belong together. Call it after the first refresh().
+    /// @retval Errc::invalid_option They do not.
+    Result<void> check_endpoints(const TimeLimit& until) {
+        if (endpoints_.size() == 1 || check_ == IdentityCheck::off) return {};
+        for (const Endpoint& endpoint : endpoints_) {
+            std::unique_lock lock(mutex_);
+            Server& one = server(endpoint);
+            lock.unlock();
+            const Result<Lease> connection = one.connect(false, until);
+            if (!connection || (*connection)->is_verified()) continue;
+            const Result<ServerReport> report = ServerProbe(**connection, endpoint, until).run();
+            if (!report) continue;
+            lock.lock();
+            // Two servers that run at the same time are not a restart of each other.
+            if (!identity_->matches(report->identity, IdentityCheck::strict))
+                return failure(Errc::invalid_option, "open store",
+                               endpoint.text() + " is unrelated to another server in .endpoints: name nodes of one "
+                                                 "cluster, or one primary and its replicas");
+            (*connection)->set_verified(true);
+        }
+        return {};
+    }
+
+    // The primary of a slot, or a null pointer if the cluster has none.
+    Server* primary_of(std::size_t slot) const noexcept { return primaries_[slot].load(std::memory_order_acquire); }
+
+    // One of the replicas of a slot, in turn; the primary if there are none.
+    Server* replica_of(std::size_t slot) {
+        Server* const primary = primary_of(slot);
+        const std::lock_guard lock(mutex_);
+        const auto found = replicas_.find(primary);
+        if (found == replicas_.end() || found->second.empty()) return primary;
+        return found->second[turn_++ % found->second.size()];
+    }
+
+    // For the address in an answer of `from`, whose host may be empty: then it is the host of `from`.
+    Server& server(Endpoint endpoint, const Server& from) {
+        if (endpoint.host.empty()) endpoint.host = from.endpoint().host;
+        const std::lock_guard lock(mutex_);
+        return server(std::move(endpoint));
+    }
+
+    // What a server has said about one slot. refresh() should follow soon, because others may have moved too.
+    void set_primary(std::size_t slot, Server& server) noexcept {
+        primaries_[slot].store(&server, std::memory_order_release);
+    }
+
+    // False for a single server that is in no cluster.
+    bool has_slots() const noexcept { return has_slots_.load(std::memory_order_relaxed); }
+
+    // Changes with each refresh(). Read it before you use what may be out of date.
+    std::uint64_t version() const noexcept { return version_.load(std::memory_order_acquire); }
+
+    // Asks the servers for the present assignment of slots, unless another thread has done so since `seen`. Asks
+    // `first` first. Errc: unavailable: no server knows; io with EACCES: the servers refuse the user.
+    Result<void> refresh(std::uint64_t seen, const TimeLimit& until, Server* first = nullptr) {
+        const std::unique_lock lock(refreshing_, until.end());
+        if (!lock.owns_lock()) return failure(Errc::unavailable, "ask for slots", "another thread still waits for it");
+        if (version() != seen) return {};
+        std::optional<Error> error;
+        std::vector<Server*> candidates = whom_to_ask();
+        if (first != nullptr) candidates.insert(candidates.begin(), first);
+        for (Server* const candidate : candidates) {
+            if (until.passed()) break;
+            Result<void> asked = ask(*candidate, until);
+            if (asked) {
+                version_.fetch_add(1, std::memory_order_acq_rel);
+                return {};
+            }
+            if (!error || asked.error() != Errc::unavailable) error = std::move(asked).error();
+        }
+        if (error) return std::unexpected(std::move(*error));
+        return failure(Errc::unavailable, "ask for slots", "no server has answered", ETIMEDOUT);
+    }
+
+    std::uint64_t connections() {
+        const std::lock_guard lock(mutex_);
+        std::uint64_t sum = 0;
+        for (const auto& [name, server] : servers_) sum += server->connections();
+        return sum;
+    }
+
+private:
+    using Replicas = std::map<const Server*, std::vector<Server*>>;
+
+    // With mutex_.
+    Server& server(Endpoint endpoint) {
+        std::unique_ptr<Server>& place = servers_[endpoint.text()];
+        if (place == nullptr) place = std::make_unique<Server>(std::move(endpoint), access_);
+        return *place;
+    }
+
+    // First those that belong to the cluster, each time beginning with another: one of them may be cut off, and have an
+    // old assignment. Then those of the options, whose names may have new addresses.
+    std::vector<Server*> whom_to_ask() {
+        const std::lock_guard lock(mutex_);
+        std::vector<Server*> candidates = members_;
+        if (!candidates.empty())
+            std::rotate(candidates.begin(),
+                        candidates.begin() + static_cast<std::ptrdiff_t>(turn_++ % candidates.size()),
+                        candidates.end());
+        for (const Endpoint& endpoint : endpoints_) {
+            Server* const one = &server(endpoint);
+            if (std::find(candidates.begin(), candidates.end(), one) == candidates.end()) candidates.push_back(one);
+        }
+        return candidates;
+    }
+
+    Result<ServerReport> verify(Connection& connection, const Server& server, const TimeLimit& until) {
+        connection.set_verified(false);
+        KVILT_TRY_ASSIGN(report, ServerProbe(connection, server.endpoint(), until).run());
+        const std::lock_guard lock(mutex_);
+        if (identity_ && !identity_->matches(report.identity, check_))
+            return failure(Errc::unavailable, "connect",
+                           server.endpoint().text() + " is unrelated to the servers that this store was opened on: if "
+                                                      "they were replaced on purpose, open the store again");
+        identity_ = report.identity;
+        connection.set_verified(true);
+        return report;
+    }
+
+    Result<void> ask(Server& server, const TimeLimit& until) {
+        constexpr std::chrono::milliseconds connect_max(500); // leaves time to ask another server if this one hangs
+        KVILT_TRY_ASSIGN(connection, server.connect(false, until.at_most(connect_max)));
+        KVILT_TRY_ASSIGN(report, verify(*connection, server, until));
+        has_slots_.store(report.identity.is_cluster, std::memory_order_relaxed);
+        if (!report.identity.is_cluster) report.slots = {{0, slot_count - 1, {{server.endpoint(), {}}}}};
+        take_slots(report.slots, server);
+        return {};
+    }
+
+    void take_slots(const std::vector<SlotRange>& ranges, const Server& from) {
+        std::vector<Server*> primaries(slot_count);
+        std::vector<Server*> members;
+        Replicas replicas;
+        for (const SlotRange& range : ranges) {
+            std::vector<Server*> servers;
+            for (const SlotRange::Node& node : range.nodes) servers.push_back(&server(node.endpoint, from));
+            for (std::size_t slot = range.first; slot <= range.last; ++slot) primaries[slot] = servers[0];
+            members.insert(members.end(), servers.begin(), servers.end());
+            replicas[servers[0]].assign(servers.begin() + 1, servers.end());
+        }
+        std::sort(members.begin(), members.end(), std::less<>());
+        members.erase(std::unique(members.begin(), members.end()), members.end());
+        for (std::size_t slot = 0; slot < slot_count; ++slot)
+            primaries_[slot].store(primaries[slot], std::memory_order_release);
+        const std::lock_guard lock(mutex_);
+        members_ = std::move(members);
+        replicas_ = std::move(replicas);
+    }
+
+    const Access access_;
+    const std::vector<Endpoint> endpoints_; // of the options
+    const IdentityCheck check_;
+    std::array<std::atomic<Server*>, slot_count> primaries_{};
+    std::atomic<std::uint64_t> version_{0};
+    std::atomic<bool> has_slots_{true};
+    std::timed_mutex refreshing_{}; // comes before mutex_
+    std::mutex mutex_{};            // protects what follows
+    std::map<std::string, std::unique_ptr<Server>> servers_{};
+    std::vector<Server*> members_{};
+    Replicas replicas_{};
+    std::optional<Identity> identity_{};
+    std::size_t turn_ = 0;
+};
+
+} // namespace kvilt::remote::redis

@@ -1,0 +1,172 @@
+// One connection to a Redis server.
+#pragma once
+
+#include <kvilt/detail/remote/redis/reply.hpp>
+#include <kvilt/detail/remote/redis/request.hpp>
+#include <kvilt/detail/remote/redis/server_error.hpp>
+#include <kvilt/detail/remote/redis/tls.hpp>
+
+#include <memory>
+#include <optional>
+#include <string>
+
+namespace kvilt::remote::redis {
+
+// What all connections of a store have in common.
+struct Access {
+    Credentials credentials{};
+    std::optional<TlsContext> tls{};
+    TimeLimit::Clock::duration timeout{}; // of one blocking read; with less time left, a call uses poll()
+    std::size_t reply_bytes_max = ReplyReader::default_text_bytes_max;
+};
+
+// A write that was not answered may have happened if the whole command has left this process.
+enum class Delivery : std::uint8_t { answered, not_sent, lost };
+
+// For one thread at a time. After an error the connection is unusable.
+class Connection {
+public:
+    // With `replica_reads`, a replica answers reads itself. Otherwise it says who the primary is.
+    // Errc: unavailable; io with EACCES: the server refuses the user.
+    static Result<std::unique_ptr<Connection>> open(const Endpoint& to, const Access& access, bool replica_reads,
+                                                    const TimeLimit& until) {
+        std::unique_ptr<Connection> made(new Connection(access.reply_bytes_max));
+        KVILT_TRY_ASSIGN(socket, Socket::connect(to, until));
+        made->socket_ = std::move(socket);
+        made->socket_.set_wait(access.timeout);
+        made->wait_ = access.timeout;
+        if (access.tls) {
+            KVILT_TRY_ASSIGN(tls, TlsStream::connect(*access.tls, made->socket_, to, until));
+            made->tls_.emplace(std::move(tls));
+        }
+        KVILT_TRY(made->log_in(to, access.credentials, until));
+        if (replica_reads) {
+            std::string request;
+            CommandWriter(request, 1).add("READONLY"); // a server outside of a cluster answers with an error
+            if (made->exchange(request, until) != Delivery::answered)
+                return failure(Errc::unavailable, "connect", to.text(), made->error());
+        }
+        return made;
+    }
+
+    // Sends a command and waits for its reply.
+    Delivery exchange(Bytes request, const TimeLimit& until) {
+        if (!send(request, until)) {
+            // A server that refuses a large value says so before it closes the connection.
+            const bool refused =
+                error_ != ETIMEDOUT && receive(until.at_most(std::chrono::milliseconds(100))) && reply().is_error();
+            broken_ = true;
+            return refused ? Delivery::answered : Delivery::not_sent;
+        }
+        return receive(until) ? Delivery::answered : Delivery::lost;
+    }
+
+    // For several commands at a time. Returns false after an error: then the last command has not left this process.
+    bool send(Bytes bytes, const TimeLimit& until) {
+        ++replies_due_;
+        while (!bytes.empty()) {
+            const Transfer sent = tls_ ? tls_->send(bytes) : socket_.send(bytes);
+            if (sent.would_block()) {
+                if (!(tls_ ? tls_->wait(socket_, until) : socket_.wait(POLLOUT, until))) return fail(ETIMEDOUT);
+            } else if (sent.error != 0 || sent.bytes == 0) {
+                return fail(sent.error == 0 ? ECONNRESET : sent.error);
+            }
+            bytes.remove_prefix(sent.bytes);
+        }
+        return true;
+    }
+    // `count` more replies will come than calls of send().
+    void expect_more(std::size_t count) noexcept { replies_due_ += count; }
+
+    // Waits for the next reply.
+    bool receive(const TimeLimit& until) {
+        for (bool has_read = false;; has_read = true) {
+            const std::optional<bool> complete = reader_.next();
+            if (!complete) return fail(EPROTO);
+            if (*complete) {
+                --replies_due_;
+                return true;
+            }
+            if (has_read && until.passed()) return fail(ETIMEDOUT); // a server that keeps sending never makes us wait
+            char bytes[buffer_bytes];
+            const Transfer got = receive_some(bytes, until);
+            if (got.error != 0) return fail(got.would_block() ? ETIMEDOUT : got.error);
+            if (got.bytes == 0) return fail(ECONNRESET);
+            if (!reader_.feed({bytes, got.bytes})) return fail(ENOMEM);
+        }
+    }
+
+    // Valid until the next call.
+    const Reply& reply() const noexcept { return reader_.reply(); }
+    int error() const noexcept { return error_; }
+
+    // Whether another call can use this connection. It would take surplus bytes for its own reply.
+    bool reusable() const noexcept { return !broken_ && replies_due_ == 0 && !reader_.has_unread_bytes(); }
+    // After a reply that does not fit its command: later replies may be out of step, too.
+    void abandon() noexcept { broken_ = true; }
+
+    // Whether the server at the other end has passed the identity check.
+    bool is_verified() const noexcept { return verified_; }
+    void set_verified(bool verified) noexcept { verified_ = verified; }
+
+    // Whether it is reusable after a time without calls, in which the server may have closed it. A request to a server
+    // that is gone has an unknown outcome, so it is worth asking the system first.
+    bool still_open() {
+        const Socket::Pending pending = socket_.pending();
+        if (pending != Socket::Pending::bytes || !tls_) return pending == Socket::Pending::none;
+        char unexpected = 0; // TLS has messages of its own
+        return tls_->receive(&unexpected, 1).would_block();
+    }
+    void shrink() noexcept { reader_.shrink(); }
+
+private:
+    static constexpr std::size_t buffer_bytes = 16 * 1024;
+
+    explicit Connection(std::size_t reply_bytes_max) : reader_(reply_bytes_max) {}
+
+    // No error contains what the server says: it may repeat the password.
+    Result<void> log_in(const Endpoint& to, const Credentials& credentials, const TimeLimit& until) {
+        if (credentials.password.empty() && credentials.user.empty()) return {};
+        std::string request;
+        CommandWriter writer(request, credentials.user.empty() ? 2 : 3);
+        writer.add("AUTH");
+        if (!credentials.user.empty()) writer.add(credentials.user);
+        writer.add(credentials.password);
+        if (exchange(request, until) != Delivery::answered)
+            return failure(Errc::unavailable, "connect", to.text(), error());
+        if (!reply().is_error()) return {};
+        if (cure_of(reply()) != Cure::none)
+            return failure(Errc::unavailable, "connect", to.text() + " accepts no clients at the moment");
+        return failure(Errc::io, "connect", to.text() + " refuses the user or the password", EACCES);
+    }
+
+    // Usually enough time is left, and one call to the system waits and reads.
+    Transfer receive_some(char (&to)[buffer_bytes], const TimeLimit& until) {
+        if (!tls_ && until.left() > wait_) {
+            const Transfer got = socket_.receive_or_wait(to, buffer_bytes);
+            if (!got.would_block()) return got;
+        }
+        for (;;) {
+            const Transfer got = tls_ ? tls_->receive(to, buffer_bytes) : socket_.receive(to, buffer_bytes);
+            if (!got.would_block()) return got;
+            if (!(tls_ ? tls_->wait(socket_, until) : socket_.wait(POLLIN, until))) return {0, ETIMEDOUT};
+        }
+    }
+
+    bool fail(int error) noexcept {
+        broken_ = true;
+        error_ = error;
+        return false;
+    }
+
+    Socket socket_{};
+    std::optional<TlsStream> tls_{};
+    ReplyReader reader_;
+    TimeLimit::Clock::duration wait_{};
+    std::size_t replies_due_ = 0;
+    int error_ = 0;
+    bool broken_ = false;
+    bool verified_ = false;
+};
+
+} // namespace kvilt::remote::redis

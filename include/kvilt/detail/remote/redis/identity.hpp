@@ -1,0 +1,134 @@
+// Asks a server who it is, so that the client notices when an unrelated server has taken over an address.
+// docs/decisions/0057-clients-verify-their-servers.md
+#pragma once
+
+#include <kvilt/detail/remote/redis/connection.hpp>
+#include <kvilt/detail/remote/redis/reply_type.hpp>
+#include <kvilt/remote/redis/options.hpp>
+
+#include <algorithm>
+#include <initializer_list>
+#include <string>
+#include <vector>
+
+namespace kvilt::remote::redis {
+
+/// The facts that identify a Redis deployment. Redis has no ID for a whole cluster or for a data set.
+struct Identity {
+    bool is_cluster = false;
+    /// Sorted. In a cluster, the IDs of all nodes, which survive restarts. For a single server, the run ID and the
+    /// replication IDs, which a promoted replica shares with its previous primary. Empty if the user may not read them.
+    std::vector<std::string> ids{};
+    /// Of a single server: its data directory, or else the paths of its executable and its configuration.
+    std::string installation{};
+
+    /// Returns whether a server with the identity `other` serves the same data.
+    bool matches(const Identity& other, IdentityCheck check) const {
+        if (check == IdentityCheck::off) return true;
+        if (is_cluster != other.is_cluster) return false;
+        const auto is_known = [&](const std::string& id) { return std::binary_search(ids.begin(), ids.end(), id); };
+        if (ids.empty() || std::any_of(other.ids.begin(), other.ids.end(), is_known)) return true;
+        return !is_cluster && check == IdentityCheck::standard && installation == other.installation;
+    }
+};
+
+/// A server's description of itself.
+struct ServerReport {
+    Identity identity{};
+    std::vector<SlotRange> slots{}; ///< Empty for a single server.
+};
+
+/// Obtains the ServerReport of one connection. Only reads, and needs no command of the ACL category `@dangerous`.
+class ServerProbe {
+public:
+    ServerProbe(Connection& connection, const Endpoint& endpoint, const TimeLimit& until)
+        : connection_(connection), reply_(connection.reply()), endpoint_(endpoint), until_(until) {}
+
+    /// Costs two round trips in a cluster, and up to five for a single server.
+    /// @retval Errc::unavailable The server does not answer, has no slots yet, or is a replica outside a cluster.
+    /// @retval Errc::io With EACCES: the user lacks a necessary right.
+    Result<ServerReport> run() {
+        KVILT_TRY(ask({"CLUSTER", "SLOTS"}));
+        ServerReport report;
+        if (reply_.is_error()) {
+            KVILT_TRY(check_is_single_primary());
+            KVILT_TRY(identify_single_server(report.identity));
+        } else {
+            KVILT_TRY(identify_cluster(report));
+        }
+        std::vector<std::string>& ids = report.identity.ids;
+        // A replication ID of zeros means that there is none.
+        std::erase_if(ids, [](const std::string& id) { return id.find_first_not_of('0') == std::string::npos; });
+        std::sort(ids.begin(), ids.end());
+        ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+        return report;
+    }
+
+private:
+    static constexpr const char* operation = "identify server";
+
+    Result<void> identify_cluster(ServerReport& report) {
+        auto slots = parse_slots(reply_);
+        if (!slots) return unavailable(" has sent a malformed slot map");
+        if (slots->empty()) return unavailable(" knows no slots yet");
+        report.slots = std::move(*slots);
+        // The slot map omits nodes without slots and replicas that have not replicated anything yet.
+        KVILT_TRY(ask({"CLUSTER", "NODES"}));
+        report.identity = {.is_cluster = true, .ids = parse_node_ids(reply_)};
+        for (const SlotRange& range : report.slots)
+            for (const SlotRange::Node& node : range.nodes) report.identity.ids.push_back(node.id);
+        return {};
+    }
+
+    // Called with the error that CLUSTER SLOTS has returned.
+    Result<void> check_is_single_primary() {
+        const auto no_slots = server_failure(operation, reply_);
+        const bool denied = reply_.is_error("NOPERM");
+        if (!denied && !reply_.is_error("ERR")) return no_slots;
+        // ROLE needs @dangerous. Every user may call HELLO, but some proxies lack it.
+        KVILT_TRY(ask({"ROLE"}));
+        std::string role = reply_.elements.empty() ? "" : reply_.elements[0].text;
+        if (role.empty() || denied) {
+            KVILT_TRY(ask({"HELLO", "2"}));
+            if (denied && field_of(reply_, "mode") != "standalone") return no_slots;
+            if (reply_.is_error()) return server_failure(operation, reply_);
+            role = field_of(reply_, "role");
+        }
+        if (role == "master") return {};
+        return unavailable(role == "slave" || role == "replica" ? " is a replica" : " is no primary of Redis");
+    }
+
+    // Both commands need @dangerous. If the server refuses them, their fields stay empty.
+    Result<void> identify_single_server(Identity& identity) {
+        KVILT_TRY(ask({"INFO"}));
+        for (const Bytes name : {"run_id", "master_replid", "master_replid2"})
+            identity.ids.emplace_back(field_of(reply_, name));
+        identity.installation.append(field_of(reply_, "executable")).append(field_of(reply_, "config_file"));
+        KVILT_TRY(ask({"CONFIG", "GET", "dir"}));
+        if (const Bytes directory = field_of(reply_, "dir"); !directory.empty()) identity.installation = directory;
+        return {};
+    }
+
+    // Succeeds with any reply except a temporary error.
+    Result<void> ask(std::initializer_list<Bytes> words) {
+        constexpr std::chrono::milliseconds answer_max(500); // leaves time to ask another server if this one hangs
+        std::string request;
+        CommandWriter writer(request, words.size());
+        for (const Bytes word : words) writer.add(word);
+        if (connection_.exchange(request, until_.at_most(answer_max)) != Delivery::answered)
+            return failure(Errc::unavailable, operation, endpoint_.text(), connection_.error());
+        if (cure_of(reply_) != Cure::none) return server_failure(operation, reply_);
+        return {};
+    }
+
+    std::unexpected<Error> unavailable(const char* why) const {
+        return failure(Errc::unavailable, operation, endpoint_.text() + why);
+    }
+
+    Connection& connection_;
+    const Reply& reply_; // to the last command
+    const Endpoint& endpoint_;
+    const TimeLimit& until_;
+};
+
+} // namespace kvilt::remote::redis

@@ -1,0 +1,134 @@
+// Lists the keys of a store, so that it can be copied.
+#pragma once
+
+#include <kvilt/core/range.hpp>
+#include <kvilt/detail/remote/redis/script.hpp>
+
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::remote::redis {
+
+// Every key that is there from the beginning to the end is found, even if its slot moves meanwhile.
+class KeyList {
+public:
+    KeyList(Client& client, Bytes prefix) : client_(client), prefix_(prefix) {}
+
+    // Calls visit(Bytes key) until it returns Visit::stop.
+    template <class Visitor>
+    Result<void> for_each(Visitor& visit) const {
+        constexpr std::size_t slots_at_once = 32;
+        if (!client_.cluster().has_slots()) return scan(visit);
+        const std::vector<std::string> names = names_in_slots();
+        for (std::size_t slot = 0; slot < slot_count; slot += slots_at_once) {
+            KVILT_TRY_ASSIGN(keys, list(slot, slot + slots_at_once, names));
+            if (visit_all(keys, visit) == Visit::stop) return {};
+        }
+        return {};
+    }
+
+private:
+    using Keys = std::vector<std::string>;
+    static constexpr std::size_t keys_max = 1'000'000; // in one slot
+
+    // A name in each slot. Nothing is written there.
+    std::vector<std::string> names_in_slots() const {
+        std::vector<std::string> names(slot_count);
+        for (std::size_t found = 0, n = 0; found < slot_count; ++n) {
+            std::string name(prefix_);
+            name.append("{").append(std::to_string(n)).append("}");
+            std::string& place = names[slot_of(name)];
+            if (!place.empty()) continue;
+            place = std::move(name);
+            ++found;
+        }
+        return names;
+    }
+
+    // Asks each server for the keys that it has in a slot, and right after that whether the slot is its own.
+    Result<Keys> list(std::size_t begin, std::size_t end, const std::vector<std::string>& names) const {
+        std::vector<Request> requests;
+        for (std::size_t slot = begin; slot < end; ++slot) {
+            requests.push_back(keys_in(slot));
+            CommandWriter(requests.emplace_back(Request{.reply_type = ReplyType::flag, .slot = slot}).text, 2)
+                .add("EXISTS")
+                .add(names[slot]);
+        }
+        Keys keys;
+        Keys found;
+        bool complete = false;
+        const auto use = [&](std::size_t n, const Reply* reply) -> Result<void> {
+            const std::size_t slot = begin + n / 2;
+            if (n % 2 == 0) {
+                found.clear();
+                complete = reply != nullptr && !reply->is_error();
+                return complete ? take(*reply, found) : Result<void>();
+            }
+            if (!complete || reply == nullptr || reply->is_error()) KVILT_TRY(list_moving(slot, names[slot], found));
+            for (std::string& key : found) keys.push_back(std::move(key));
+            return {};
+        };
+        KVILT_TRY(client_.call_many(requests, use));
+        return keys;
+    }
+
+    // While a slot moves, a key is on the old server or on the new one, and it never goes back. So we ask the old one
+    // first. The second request follows redirections, because it has a key.
+    Result<void> list_moving(std::size_t slot, Bytes name, Keys& keys) const {
+        static const Script script("return redis.call('CLUSTER', 'GETKEYSINSLOT', ARGV[1], ARGV[2])", ReplyType::names,
+                                   Request::Kind::read);
+        keys.clear();
+        KVILT_TRY_ASSIGN(old_server, client_.call("list keys", keys_in(slot)));
+        KVILT_TRY(take(old_server->reply(), keys));
+        const std::string numbers[] = {std::to_string(slot), std::to_string(keys_max)};
+        const Bytes arguments[] = {numbers[0], numbers[1]};
+        KVILT_TRY_ASSIGN(new_server, script.run(client_, "list keys", "", {&name, 1}, arguments));
+        return take(new_server->reply(), keys);
+    }
+
+    static Request keys_in(std::size_t slot) {
+        Request request{.reply_type = ReplyType::names, .slot = slot};
+        CommandWriter(request.text, 4).add("CLUSTER").add("GETKEYSINSLOT").add(slot).add(keys_max);
+        return request;
+    }
+
+    Result<void> take(const Reply& names, Keys& keys) const {
+        if (names.elements.size() >= keys_max)
+            return failure(Errc::full, "list keys", "more than a million keys have the same hash slot");
+        for (const Reply& name : names.elements)
+            if (auto key = key_of(prefix_, name.text)) keys.push_back(std::move(*key));
+        return {};
+    }
+
+    template <class Visitor>
+    static Visit visit_all(const Keys& keys, Visitor& visit) {
+        for (const std::string& key : keys)
+            if (visit(Bytes(key)) == Visit::stop) return Visit::stop;
+        return Visit::more;
+    }
+
+    // A single server has no slots.
+    template <class Visitor>
+    Result<void> scan(Visitor& visit) const {
+        std::string cursor = "0";
+        do {
+            Request request{.reply_type = ReplyType::page_of_scan};
+            CommandWriter(request.text, 4).add("SCAN").add(cursor).add("COUNT").add(1000);
+            Keys keys;
+            {
+                KVILT_TRY_ASSIGN(answer, client_.call("list keys", request));
+                const std::vector<Reply>& parts = answer->reply().elements;
+                cursor = parts[0].text;
+                KVILT_TRY(take(parts[1], keys));
+            }
+            if (visit_all(keys, visit) == Visit::stop) return {};
+        } while (cursor != "0");
+        return {};
+    }
+
+    Client& client_;
+    Bytes prefix_;
+};
+
+} // namespace kvilt::remote::redis

@@ -1,0 +1,33 @@
+// Finds the client and the type of the ring behind a store, for objects that are made from a store or from one of its
+// clients.
+#pragma once
+
+#include <kvilt/detail/front/backend_access.hpp>
+#include <kvilt/ring/client.hpp>
+
+#include <utility>
+
+namespace kvilt::detail {
+
+// The client of a store that reaches every node, or `client` itself.
+template <class S>
+    requires requires(const S& store) { store.via(NodeId{}); }
+auto client_of(const S& store) {
+    NodeAccess::check(store).value();
+    return store.via(NodeAccess::node(store).front());
+}
+template <class Ring>
+RingClient<Ring> client_of(const RingClient<Ring>& client) {
+    return client;
+}
+
+template <class Client>
+struct RingOfClient;
+template <class Ring>
+struct RingOfClient<RingClient<Ring>> {
+    using type = Ring;
+};
+template <class S>
+using RingOf = typename RingOfClient<decltype(client_of(std::declval<const S&>()))>::type;
+
+} // namespace kvilt::detail

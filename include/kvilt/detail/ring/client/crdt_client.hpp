@@ -1,0 +1,85 @@
+// What counters and sets have in common: keys with a prefix, operations as writes, and reads of whole cells.
+#pragma once
+
+#include <kvilt/detail/ring/client/client_of.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+
+namespace kvilt {
+
+// A ring whose conflict policy is conflict::Crdt.
+template <class Ring>
+concept RingWithCrdts = requires(Bytes item, const Cell& cell) {
+    Ring::Conflict::add(std::int64_t{1});
+    Ring::Conflict::insert(item);
+    Ring::Conflict::items(cell);
+};
+
+namespace detail {
+
+template <class Ring>
+class CrdtClient {
+public:
+    CrdtClient(const RingClient<Ring>& client, std::string prefix)
+        : requests_(NodeAccess::requests(client)), prefix_(std::move(prefix)) {
+        static_assert(RingWithCrdts<Ring>,
+                      "kvilt: this store has no counters and sets. Choose conflict::Crdt and replication::Quorum.");
+    }
+
+    template <class Key>
+    Result<WriteSummary> write(const Key& key, Bytes operation, const RingWriteOptions& options) const {
+        KVILT_TRY(requests_.cluster.check());
+        KVILT_TRY_ASSIGN(bytes, key_of(key));
+        return requests_.cluster->write({bytes, Kind::put, operation, {}, options.level, options.sync}, requests_.via);
+    }
+
+    template <class Key>
+    Result<WriteSummary> erase(const Key& key, const RingWriteOptions& options) const {
+        KVILT_TRY_ASSIGN(bytes, key_of(key));
+        return requests_.erase(bytes, options);
+    }
+
+    // Calls use(const Cell&) -> Result<void> if the key has a cell.
+    template <class Key, class Use>
+    Result<void> read(const Key& key, Level level, Use use) const {
+        KVILT_TRY_ASSIGN(bytes, key_of(key));
+        Result<void> used;
+        KVILT_TRY(requests_.read(bytes, level, [&](const std::optional<Cell>& cell, const auto&) {
+            if (cell) used = use(*cell);
+        }));
+        return used;
+    }
+
+    // The last fence that the coordinator knows of.
+    Result<std::uint64_t> fence_epoch() const {
+        KVILT_TRY(requests_.cluster.check());
+        auto& cluster = *requests_.cluster;
+        const typename kvilt::cluster::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // no node joins now
+        std::uint64_t last = cluster.front_coordinator().fence_epoch();
+        if (cluster.known(requests_.via))
+            cluster.node_slot(requests_.via).with([&last](auto& member) {
+                last = std::max(last, member.coordinator().fence_epoch());
+            });
+        return last;
+    }
+
+private:
+    template <class Key>
+    Result<std::string> key_of(const Key& key) const {
+        std::string bytes = prefix_;
+        bytes.append(Bytes(KeyBytes<Key>(key)));
+        KVILT_TRY(check_no_row_key(bytes));
+        return bytes;
+    }
+
+    RingRequests<Ring> requests_;
+    std::string prefix_;
+};
+
+} // namespace detail
+
+} // namespace kvilt

@@ -1,0 +1,184 @@
+// A scan over a ring: it reads pages of the shards from as many replicas as a read asks, and joins them.
+#pragma once
+
+#include <kvilt/core/range.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/ring/cell_value.hpp>
+#include <kvilt/detail/ring/quorum/page_operation.hpp>
+#include <kvilt/detail/ring/ring_nodes.hpp>
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Not a snapshot: each page shows the replicas as they were when it was read. If the partition keeps keys in order, the
+// scan reads one shard after the other, else it merges all shards. Shards may be split and move meanwhile. Movable, for
+// one thread at a time. Must end before the store does.
+template <class Ring>
+class ClusterScan {
+public:
+    using Coordinator = typename Ring::Coordinator;
+    using Page = KeyPage;
+    using C = typename Ring::Conflict;
+
+    // Reads only the shard `only`, if there is one. If the partition keeps keys in order, the range alone decides: its
+    // keys may get another shard by a split.
+    ClusterScan(Coordinator& coordinator, const RingNodes<Ring>& nodes, Range range, Level level, MapRows rows,
+                std::optional<ShardId> only = std::nullopt)
+        : coordinator_(&coordinator), nodes_(&nodes), range_(std::move(range)), level_(level), rows_(rows), only_(only),
+          page_bytes_(only || !ordered ? page_bytes_min : page_bytes_max) {}
+
+    // Call it before the first next().
+    void reverse() noexcept { reverse_ = !reverse_; }
+
+    bool next() {
+        if (!begun_) begin();
+        if (present_ != nullptr) ++present_->at;
+        present_ = nullptr;
+        while (present_ == nullptr && status_) {
+            if (!load_all()) return false;
+            for (Cursor& cursor : cursors_)
+                if (cursor.at < cursor.page.pairs.size() && (present_ == nullptr || before(cursor, *present_)))
+                    present_ = &cursor;
+        }
+        return present_ != nullptr && status_.has_value() && inside();
+    }
+
+    Bytes key() const noexcept { return present_->page.pairs[present_->at].first; }
+    Bytes value() const noexcept { return present_->page.pairs[present_->at].second; }
+    const Result<void>& status() const noexcept { return status_; }
+
+private:
+    using Gate = typename RingNodes<Ring>::Gate;
+    static constexpr bool ordered = Ring::Partition::Map::ordered;
+    static constexpr std::size_t page_bytes_min = 4 * 1024;
+    static constexpr std::size_t page_bytes_max = 64 * 1024;
+
+    // There is one for each shard, or a single one if the partition keeps keys in order.
+    struct Cursor {
+        ShardId shard = 0;
+        std::optional<std::string> from{}; // where the next page begins
+        Page page{};
+        std::size_t at = 0;
+    };
+
+    void begin() {
+        begun_ = true;
+        if (range_.empty()) return;
+        const std::string first = reverse_ ? range_.to.value_or("") : range_.from;
+        if (ordered || only_) {
+            cursors_.push_back({.shard = only_.value_or(0), .from = first});
+            return;
+        }
+        const typename Gate::Pass pass(nodes_->gate());
+        for (ShardId shard = 0; shard < coordinator_->placement().shards(); ++shard)
+            cursors_.push_back({.shard = shard, .from = first});
+    }
+
+    // Returns false at the end, and after an error.
+    bool load_all() {
+        bool any = false;
+        for (Cursor& cursor : cursors_) {
+            if (!load(cursor)) return false;
+            any = any || cursor.at < cursor.page.pairs.size();
+        }
+        return any;
+    }
+
+    // Loads pages until the cursor has a pair or its shards end. Returns false after an error.
+    bool load(Cursor& cursor) {
+        while (cursor.at == cursor.page.pairs.size() && cursor.from) {
+            auto page = load_page(cursor);
+            if (!page) {
+                status_ = std::unexpected(std::move(page).error());
+                return false;
+            }
+            cursor.page = std::move(*page);
+            cursor.from = std::move(cursor.page.next);
+            cursor.at = 0;
+            if (only_) page_bytes_ = std::min(2 * page_bytes_, page_bytes_max);
+            if (rows_ == MapRows::hidden) hide_rows(cursor);
+        }
+        return true;
+    }
+
+    Result<Page> load_page(Cursor& cursor) {
+        for (typename Gate::Attempts attempts(nodes_->gate());;) {
+            typename Gate::Pass pass(nodes_->gate());
+            if (ordered && !find_shard(cursor)) return Page();
+            typename Ring::Pages operation(*coordinator_, {cursor.shard, *cursor.from, reverse_, page_bytes_, level_});
+            if (const Result<void>& done = operation.run(); !done) {
+                pass.end();
+                if (done.error() != Errc::unavailable || !attempts.again()) return std::unexpected(done.error());
+                continue;
+            }
+            const std::optional<ShardId> after = ordered ? shard_after(cursor.shard) : std::nullopt;
+            pass.end();
+            auto page = operation.page([](const Cell& cell) { return value_of<C>(cell); });
+            if (after && page && !page->next) { // go on with the next shard
+                passed_ = after;
+                page->next = *cursor.from;
+            }
+            return page;
+        }
+    }
+
+    // ---- shards in the order of their keys
+    //
+    // They may be split between two pages. Then the shard that begins with a certain key keeps its number, so these
+    // numbers say how far the scan has come: forwards the next shard to read, and in reverse the last one that was
+    // read.
+
+    // Chooses the shard of the next page. Returns false if there is none.
+    bool find_shard(Cursor& cursor) const {
+        const auto& placement = coordinator_->placement();
+        std::size_t first = placement.first_place(reverse_ ? range_.from : *cursor.from);
+        std::size_t last = placement.last_place(reverse_ ? *cursor.from : range_.to.value_or(""));
+        if (passed_ && reverse_) last = std::min(last, placement.place_of(*passed_) - 1);
+        if (passed_ && !reverse_) first = std::max(first, placement.place_of(*passed_));
+        cursor.shard = placement.shard_at(reverse_ ? last : first);
+        return first <= last;
+    }
+    std::optional<ShardId> shard_after(ShardId shard) const {
+        const auto& placement = coordinator_->placement();
+        const std::size_t place = placement.place_of(shard);
+        if (reverse_) return place == 0 ? std::nullopt : std::optional(shard);
+        return place + 1 == placement.shards() ? std::nullopt : std::optional(placement.shard_at(place + 1));
+    }
+
+    // Leaves out the rows of tables, and lets the next page begin behind them.
+    void hide_rows(Cursor& cursor) const {
+        std::erase_if(cursor.page.pairs, [](const auto& pair) { return is_row_key(pair.first); });
+        if (!cursor.from) return;
+        const Bytes from = *cursor.from;
+        if (reverse_ ? from > row_marker && from <= behind_rows : is_row_key(from))
+            cursor.from.emplace(reverse_ ? row_marker : behind_rows);
+    }
+
+    bool before(const Cursor& a, const Cursor& b) const noexcept {
+        const std::string& left = a.page.pairs[a.at].first;
+        const std::string& right = b.page.pairs[b.at].first;
+        return reverse_ ? left > right : left < right;
+    }
+    bool inside() const noexcept { return reverse_ ? key() >= range_.from : range_.before_end(key()); }
+
+    Coordinator* coordinator_;
+    const RingNodes<Ring>* nodes_;
+    Range range_;
+    Level level_;
+    MapRows rows_;
+    std::optional<ShardId> only_;
+    std::size_t page_bytes_;
+    bool reverse_ = false;
+    bool begun_ = false;
+    std::vector<Cursor> cursors_{};
+    std::optional<ShardId> passed_{}; // see find_shard()
+    Cursor* present_ = nullptr;
+    Result<void> status_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,43 @@
+// The membership protocol as a failure detector for coordinators.
+#pragma once
+
+#include <kvilt/core/threads.hpp>
+#include <kvilt/detail/ring/gossip/swim_protocol.hpp>
+#include <kvilt/detail/ring/protocol/failure_detector.hpp>
+
+#include <mutex>
+
+namespace kvilt::cluster {
+
+// Suspects the nodes that are suspect, dead or have left. Costs each node the same few packets an interval, however
+// many nodes there are; PhiAccrual needs heartbeats between all of them. Thread-safe under threads::Many: no call waits
+// for the network.
+template <ThreadsTag Threads = threads::One>
+class Swim final : public FailureDetector {
+public:
+    Swim(NodeId self, const SwimOptions& options, std::uint64_t seed, std::uint64_t now_us)
+        : protocol_(self, options, seed, now_us) {}
+
+    bool suspects(NodeId node) const override {
+        return use([&](const SwimProtocol& protocol) { return protocol.state(node).status > PeerStatus::alive; });
+    }
+
+    // Calls act(protocol) while no other thread uses the protocol, and returns what it returns. Send the packets of an
+    // output only after the call.
+    template <class Act>
+    decltype(auto) use(Act act) {
+        const std::lock_guard lock(mutex_);
+        return act(protocol_);
+    }
+    template <class Act>
+    decltype(auto) use(Act act) const {
+        const std::lock_guard lock(mutex_);
+        return act(std::as_const(protocol_));
+    }
+
+private:
+    SwimProtocol protocol_;
+    [[no_unique_address]] mutable typename Threads::Mutex mutex_{};
+};
+
+} // namespace kvilt::cluster

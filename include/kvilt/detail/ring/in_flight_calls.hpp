@@ -1,0 +1,69 @@
+// Counts the calls that are inside a node, so that closing the node can wait for them.
+#pragma once
+
+#include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/epoch.hpp>
+
+#include <atomic>
+#include <thread>
+#include <type_traits>
+
+namespace kvilt::cluster {
+
+// Closed at first. open() and close() are for one thread at a time, and must not be called from inside. A thread may be
+// inside more than once.
+template <ThreadsTag Threads>
+class InFlightCalls {
+    // With a single thread there is nothing to wait for.
+    struct NoPins {
+        struct Slot {};
+        Slot& enter(const typename Threads::template Atomic<ReclaimEpoch>&) noexcept { return slot; }
+        static void leave(Slot&) noexcept {}
+        [[no_unique_address]] Slot slot{};
+    };
+    using Pins = std::conditional_t<Threads::many, kvilt::detail::ShortPins<Threads>, NoPins>;
+
+public:
+    class [[nodiscard]] CallGuard {
+    public:
+        explicit CallGuard(InFlightCalls& in_flight) : pin_(in_flight.enter()) {}
+        CallGuard(const CallGuard&) = delete;
+        CallGuard& operator=(const CallGuard&) = delete;
+        ~CallGuard() {
+            if (pin_ != nullptr) Pins::leave(*pin_);
+        }
+        explicit operator bool() const noexcept { return pin_ != nullptr; }
+
+    private:
+        typename Pins::Slot* pin_;
+    };
+
+    void open() noexcept { closed_.store(false, std::memory_order_release); }
+    bool is_open() const noexcept { return !closed_.load(std::memory_order_acquire); }
+
+    // Refuses new calls, and returns when no call is inside.
+    void close() noexcept {
+        closed_.store(true);
+        if constexpr (Threads::many)
+            while (pins_.oldest(none) != none) std::this_thread::yield();
+    }
+
+private:
+    // We publish our pin before we read `closed_`, and close() sets `closed_` before it scans the pins. So at least one
+    // side sees the other. Each thread has a pin of its own, so that calls do not contend for a cache line.
+    typename Pins::Slot* enter() {
+        auto& pin = pins_.enter(entered_);
+        if (!closed_.load()) [[likely]]
+            return &pin;
+        Pins::leave(pin);
+        return nullptr;
+    }
+
+    static constexpr ReclaimEpoch none = ~ReclaimEpoch{0};
+
+    typename Threads::template Atomic<bool> closed_{true};
+    const typename Threads::template Atomic<ReclaimEpoch> entered_{1};
+    [[no_unique_address]] Pins pins_{};
+};
+
+} // namespace kvilt::cluster

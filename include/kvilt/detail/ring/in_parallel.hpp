@@ -1,0 +1,47 @@
+// Opens and closes the nodes of a ring at the same time, because each of them waits for its device.
+#pragma once
+
+#include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/env/executor.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Calls act(std::size_t number) -> Result<void> for each number below `count`, and returns the results in this order.
+// The calls must not depend on each other. Threads of the executor help the calling thread, and have ended when the
+// function returns. So it may be used under threads::One, too. Where no thread can be had, as in most tests, the
+// calling thread makes all calls one after the other.
+template <class Act>
+std::vector<Result<void>> in_parallel(Executor* executor, std::size_t count, const Act& act) {
+    constexpr std::size_t threads_max = 16; // more hardly help one device
+    std::vector<std::optional<Result<void>>> done(count);
+    std::atomic<std::size_t> next{0};
+    const auto work = [&] {
+        for (std::size_t number; (number = next.fetch_add(1)) < count;) done[number] = act(number);
+    };
+    {
+        std::vector<std::unique_ptr<Worker>> helpers;
+        KVILT_TRY_BLOCK {
+            while (executor != nullptr && helpers.size() + 1 < std::min(count, threads_max)) {
+                helpers.push_back(executor->start(work));
+                helpers.back()->wake();
+            }
+        }
+        KVILT_CATCH(...) { // the system has no thread or no memory left: fewer must do
+        }
+        work();
+    } // waits for the helpers
+    std::vector<Result<void>> results;
+    for (std::size_t number = 0; number < count; ++number) // a helper may have met an exception, which is thrown here
+        results.push_back(done[number] ? std::move(*done[number]) : act(number));
+    return results;
+}
+
+} // namespace kvilt::cluster

@@ -1,0 +1,243 @@
+// An operation that brings followers up to date with their leader.
+// docs/decisions/0011-leader-and-followers.md
+#pragma once
+
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/ring/leader/catch_up_chunk.hpp>
+#include <kvilt/detail/ring/leader/leader_operation.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
+
+#include <algorithm>
+#include <mutex>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Asks the leader what a follower lacks, and sends that to the follower: either the last writes at once, or pages of
+// all newer cells and then the last writes. Calls on_caught_up() for each follower that has reached the target.
+template <class Coordinator>
+class FollowerCatchUp : public LeaderOperation<Coordinator> {
+public:
+    using Base = LeaderOperation<Coordinator>;
+    using typename Base::Purpose;
+    using typename Base::R;
+    using typename Base::SentRequest;
+
+    using Base::Base;
+
+    std::uint64_t cells_sent() const noexcept { return cells_sent_; } // cells sent to followers
+
+protected:
+    virtual void on_caught_up(NodeId follower) = 0;
+    // The follower cannot be reached, or cannot write to its log.
+    virtual void on_catch_up_failed(NodeId follower) = 0;
+    // A later term has begun, so the leader leads no more.
+    virtual void on_deposed() = 0;
+    // The reply to a request that the derived class has sent.
+    virtual void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) = 0;
+    virtual void on_refusal(const SentRequest& sent, Errc code, Bytes why) = 0;
+    virtual void on_no_reply(const SentRequest& sent) = 0;
+
+    // Makes all replicas except `leader` its followers, which must reach the position `wanted`.
+    void set_target(const Leader& leader, Position wanted) {
+        end_turn();
+        leader_ = leader;
+        target_ = wanted;
+        ++generation_;
+        followers_.clear();
+        for (const NodeId replica : this->replicas())
+            if (replica != leader.node) followers_.push_back({.node = replica, .status = {}, .cursor = {}});
+    }
+    const Leader& leader() const noexcept { return leader_; }
+    // Call it when the operation looks for another leader: what followers still reach by the former one counts no more.
+    void drop_target() noexcept {
+        end_turn();
+        ++generation_;
+    }
+
+    // Handles the status of a follower: it has reached the target, or starts to catch up. Sends pages only if
+    // `by_pages` is set.
+    void catch_up(NodeId node, const GroupStatus& status, bool by_pages) {
+        for (std::size_t at = 0; at < followers_.size(); ++at) {
+            Follower& follower = followers_[at];
+            if (follower.node != node || follower.is_caught_up || follower.is_catching_up) continue;
+            this->observe_term(status);
+            follower.status = status;
+            follower.by_pages = by_pages;
+            check_progress(at);
+        }
+    }
+
+private:
+    static constexpr std::size_t tries_max = 1'000; // operations of other nodes may interrupt this one
+
+    struct Follower {
+        NodeId node{};
+        GroupStatus status{};
+        bool is_caught_up = false;
+        bool is_catching_up = false;
+        bool by_pages = false;
+        std::size_t tries = 0;
+        CatchUpChunk::Step step = CatchUpChunk::Step::whole;
+        std::uint64_t session = 0;
+        Position base{}; // the pages contain all newer cells
+        Position to{};   // the leader's position before the first page
+        bool replaces = false;
+        Cursor cursor{};
+    };
+
+    void handle_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) final {
+        if (this->is_election_message(sent)) return this->take_election_reply(sent, status);
+        if (sent.purpose != Purpose::read_catch_up && sent.purpose != Purpose::apply_catch_up)
+            return on_reply(sent, reply, status);
+        if (!is_current(sent)) return;
+        this->observe_term(status);
+        if (status.current_term > leader_.term) return on_deposed();
+        sent.purpose == Purpose::read_catch_up ? take_missing_writes(follower_index(sent), reply, status)
+                                               : take_chunk_reply(follower_index(sent), status);
+    }
+    void handle_refusal(const SentRequest& sent, Errc code, Bytes why) final {
+        if (this->is_election_message(sent)) return this->miss_election_reply(sent);
+        if (sent.purpose != Purpose::read_catch_up && sent.purpose != Purpose::apply_catch_up)
+            return on_refusal(sent, code, why);
+        if (is_current(sent)) fail_follower(follower_index(sent));
+    }
+    void handle_loss(const SentRequest& sent) final {
+        if (this->is_election_message(sent)) return this->miss_election_reply(sent);
+        if (sent.purpose != Purpose::read_catch_up && sent.purpose != Purpose::apply_catch_up) return on_no_reply(sent);
+        if (is_current(sent)) fail_follower(follower_index(sent));
+    }
+
+    // The number tells replies about followers of the present leader from those about followers of a former one.
+    std::uint64_t round_of(std::size_t at) const noexcept { return generation_ * R::copies + at; }
+    bool is_current(const SentRequest& sent) const noexcept { return sent.round / R::copies == generation_; }
+    static std::size_t follower_index(const SentRequest& sent) noexcept { return sent.round % R::copies; }
+
+    void fail_follower(std::size_t at) {
+        end_turn();
+        followers_[at].is_catching_up = false;
+        on_catch_up_failed(followers_[at].node);
+    }
+
+    // Reports a follower that has reached the target, and starts another attempt for any other.
+    void check_progress(std::size_t at) {
+        end_turn();
+        Follower& follower = followers_[at];
+        follower.is_catching_up = false;
+        if (follower.status.has(target_)) {
+            follower.is_caught_up = true;
+            return on_caught_up(follower.node);
+        }
+        if (follower.status.current_term > leader_.term) return on_deposed();
+        if (++follower.tries > tries_max) return on_catch_up_failed(follower.node);
+        follower.is_catching_up = true;
+        follower.step = CatchUpChunk::Step::whole;
+        ask_missing(at, follower.status);
+    }
+
+    void ask_missing(std::size_t at, const GroupStatus& status, std::string page = {}) {
+        this->ask(leader_.node, Purpose::read_catch_up, round_of(at),
+                  this->about_group(MessageKind::read_catch_up, leader_), {status.text(), std::move(page)});
+    }
+
+    void send_chunk(std::size_t at, const CatchUpChunk& chunk, Bytes cells) {
+        followers_[at].step = chunk.step;
+        payload::for_each_cell(cells, [this](const payload::Entry&) { ++cells_sent_; });
+        this->ask(followers_[at].node, Purpose::apply_catch_up, round_of(at),
+                  this->about_group(MessageKind::apply_catch_up, leader_), {chunk.text(), std::string(cells)});
+    }
+
+    void take_missing_writes(std::size_t at, const Message& reply, const GroupStatus& status) {
+        Follower& follower = followers_[at];
+        const auto missing_writes = MissingWrites::read(reply.payload);
+        if (!status.done || !missing_writes) return status.done ? fail_follower(at) : on_deposed();
+        if (follower.step == CatchUpChunk::Step::page) {
+            const CatchUpChunk page{.step = CatchUpChunk::Step::page,
+                                    .replaces = follower.replaces,
+                                    .session = follower.session,
+                                    .first = follower.cursor,
+                                    .next = missing_writes->next};
+            follower.cursor = missing_writes->next;
+            return send_chunk(at, page, missing_writes->cells);
+        }
+        const bool at_end = follower.step == CatchUpChunk::Step::end;
+        if (missing_writes->whole)
+            return send_chunk(at,
+                              {.step = at_end ? CatchUpChunk::Step::end : CatchUpChunk::Step::whole,
+                               .session = follower.session,
+                               .from = follower.status.position,
+                               .to = missing_writes->to,
+                               .history = missing_writes->history},
+                              missing_writes->cells);
+        if (!follower.by_pages) return fail_follower(at);
+        begin_session(at, *missing_writes, at_end);
+    }
+
+    // A follower takes pages from one operation at a time, so threads would interrupt one another. Each waits for its
+    // turn instead. Then the follower may have everything already, and says so.
+    void take_turn() {
+        if (!turn_.owns_lock()) turn_ = std::unique_lock(this->coordinator().catch_up_mutex());
+    }
+    void end_turn() noexcept {
+        if (turn_.owns_lock()) turn_.unlock();
+    }
+
+    // `continues` says that the leader has written more during the last session than it remembers, so that another
+    // session must scan those writes.
+    void begin_session(std::size_t at, const MissingWrites& missing_writes, bool continues) {
+        take_turn();
+        Follower& follower = followers_[at];
+        const std::uint64_t before = std::exchange(follower.session, next_session());
+        follower.replaces = missing_writes.replaces && !continues;
+        follower.base = continues ? follower.to : missing_writes.replaces ? Position{} : follower.status.position;
+        follower.to = missing_writes.to;
+        follower.cursor = {};
+        send_chunk(at,
+                   {.step = CatchUpChunk::Step::begin,
+                    .replaces = follower.replaces,
+                    .incomplete = follower.status.incomplete,
+                    .session = follower.session,
+                    .after = continues ? before : 0,
+                    .from = follower.status.position,
+                    .to = missing_writes.to,
+                    .history = missing_writes.history},
+                   {});
+    }
+
+    void take_chunk_reply(std::size_t at, const GroupStatus& status) {
+        Follower& follower = followers_[at];
+        const CatchUpChunk::Step given = follower.step;
+        if (given == CatchUpChunk::Step::whole || given == CatchUpChunk::Step::end || !status.done) {
+            follower.status = status;
+            return check_progress(at);
+        }
+        follower.status = status;
+        if (follower.cursor.shard < this->coordinator().placement().shards_of(this->group()).size()) {
+            follower.step = CatchUpChunk::Step::page;
+            std::string page;
+            follower.cursor.append_to(page);
+            return ask_missing(at, {.position = follower.base}, std::move(page));
+        }
+        follower.step = CatchUpChunk::Step::end;
+        ask_missing(at, {.position = follower.to});
+    }
+
+    // Returns a number that no other session of any coordinator has, even after restarts.
+    std::uint64_t next_session() {
+        const WriteStamp stamp = this->coordinator().stamp();
+        const std::uint64_t life = mix(stamp.node.number, stamp.incarnation);
+        return mix(mix(life, stamp.time), mix(this->number(), ++sessions_)) | 1;
+    }
+
+    Leader leader_{};
+    Position target_{};
+    std::uint64_t generation_ = 0; // counts the targets
+    std::vector<Follower> followers_{};
+    std::uint64_t sessions_ = 0;
+    std::unique_lock<typename Coordinator::Mutex> turn_{};
+    std::uint64_t cells_sent_ = 0;
+};
+
+} // namespace kvilt::cluster

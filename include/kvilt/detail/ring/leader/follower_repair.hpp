@@ -1,0 +1,300 @@
+// Brings all followers up to date with their leaders, group by group: this is how a ring with leaders is repaired.
+#pragma once
+
+#include <kvilt/detail/ring/leader/follower_catch_up.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
+
+#include <algorithm>
+#include <functional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// For all groups, or for those of which one node is a replica. It skips replicas that cannot be reached. It also skips
+// groups without a leader, and reports that at the end. Afterwards a follower has no write of a former leader that the
+// present one lacks.
+template <class Coordinator>
+class FollowerRepair : public FollowerCatchUp<Coordinator> {
+public:
+    using Base = FollowerCatchUp<Coordinator>;
+    using typename Base::Purpose;
+    using typename Base::R;
+    using typename Base::SentRequest;
+
+    // With `local_handler` the operation only fills this node, which other nodes cannot reach yet: requests to this
+    // node go to the handler. Where the node votes without being a replica, it also recovers the terms in which it may
+    // have voted. All other nodes must have been fenced, except those in `lost`, whose disks are gone.
+    // With `moves_version` it only fills the groups that are moving to this node: see NodeMembers.
+    using LocalHandler = std::function<void(const Message&, ReplySink&)>;
+    explicit FollowerRepair(Coordinator& coordinator, NodeId node = no_node, LocalHandler local_handler = {},
+                            std::vector<NodeId> lost = {}, std::uint64_t moves_version = 0)
+        : Base(coordinator), node_(node), local_handler_(std::move(local_handler)), lost_(std::move(lost)),
+          moves_version_(moves_version) {}
+
+    std::uint64_t moves_version() const noexcept { return moves_version_; }
+    std::uint64_t received() const noexcept { return this->cells_sent(); } // as RepairOperation
+
+    void expire() override {
+        if (!this->done()) this->fail(Errc::unavailable, "catch up", "a node does not answer");
+    }
+
+    std::uint64_t repaired_followers() const noexcept {
+        return repaired_followers_;
+    } // how many followers have caught up
+
+private:
+    void begin() override {
+        at_ = this->coordinator().placement().begin_group();
+        next_group();
+    }
+
+    void next_group() {
+        const auto& placement = this->coordinator().placement();
+        if (this->is_outdated())
+            return this->fail(Errc::unavailable, "catch up", "the members of the ring have changed: try again");
+        while (at_ < placement.end_group() && !is_wanted(at_) && !must_recover_vote(at_)) ++at_;
+        if (at_ == placement.end_group()) return this->finish(std::move(result_));
+        this->set_group(at_++, local_handler_ ? node_ : no_node, lost_);
+        must_recover_vote(this->group()) || remaining_replicas() == 0 ? recover_vote() : look_for_leader();
+    }
+    bool is_replica(GroupId group) const {
+        const auto& placement = this->coordinator().placement();
+        return node_ == no_node || placement.is_replica(placement.first_shard(group), node_);
+    }
+    bool is_wanted(GroupId group) const {
+        const auto& placement = this->coordinator().placement();
+        return is_replica(group) && (moves_version_ == 0 || placement.may_lack(placement.first_shard(group), node_));
+    }
+    // A node that receives data must have what a majority of the others has. A leader that this coordinator remembers
+    // may have been replaced.
+    void look_for_leader() {
+        ++round_;
+        this->drop_target();
+        local_handler_ ? this->poll_voters() : this->find_leader();
+    }
+    // Whether this replica may have data that the node needs.
+    bool may_have_data(NodeId replica) const {
+        return (!local_handler_ || replica != node_) && !this->among(lost_, replica);
+    }
+    std::size_t remaining_replicas() const {
+        return static_cast<std::size_t>(std::count_if(this->replicas().begin(), this->replicas().end(),
+                                                      [this](NodeId replica) { return may_have_data(replica); }));
+    }
+    bool must_recover_vote(GroupId group) const { return local_handler_ && R::all_nodes_vote && !is_replica(group); }
+
+    // ---- the vote that a node may have given before it lost its disk
+    //
+    // A leader that was elected with that vote led before the fence, or never. So some replica knows its term or a
+    // later one, and in that term this node must not vote for another node. If no replica is left, the group begins a
+    // new order of writes.
+
+    void recover_vote() {
+        ++round_;
+        recovered_vote_ = {0, no_node};
+        waiting_ = remaining_replicas();
+        if (waiting_ == 0) return restore_vote({this->term_after_loss(), no_node});
+        for (const NodeId replica : this->replicas())
+            if (may_have_data(replica))
+                this->ask(replica, Purpose::recover_vote, round_, this->about_group(MessageKind::group_status));
+    }
+    void restore_vote(const Leader& leader) {
+        recovered_vote_ = leader;
+        this->ask(node_, Purpose::restore_vote, round_, this->about_group(MessageKind::request_vote, recovered_vote_),
+                  {first_position(), {}});
+    }
+    void take_recovered_vote(NodeId replica, const GroupStatus& status) {
+        if (status.current_term > recovered_vote_.term) recovered_vote_ = {status.current_term, no_node};
+        if (status.current_term == recovered_vote_.term && status.is_leader) recovered_vote_.node = replica;
+        if (--waiting_ != 0) return;
+        recovered_vote_.term == 0 ? next_group() : restore_vote(recovered_vote_);
+    }
+    void fail_vote_recovery(NodeId node) {
+        ++round_;
+        if (result_)
+            result_ = failure(Errc::unavailable, "rebuild node",
+                              "node " + std::to_string(node.number) +
+                                  " does not tell for which leader the lost node had voted");
+        next_group();
+    }
+    static std::string first_position() {
+        std::string text;
+        Position{}.append_to(text);
+        return text;
+    }
+
+    void on_leader_found(const Leader& leader) override {
+        asked_ = leader;
+        ++round_;
+        this->ask(leader.node, Purpose::request, round_, this->about_group(MessageKind::group_status));
+    }
+    void on_no_leader(const std::string& why) override {
+        if (this->done()) return;
+        ++round_;
+        if (result_) result_ = failure(Errc::unavailable, "catch up", why);
+        next_group();
+    }
+
+    void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
+        if (this->done()) return;
+        if (sent.purpose >= Purpose::erased) return on_sweep_reply(sent, reply, status);
+        if (sent.round != round_) return;
+        if (sent.purpose == Purpose::recover_vote) return take_recovered_vote(sent.node, status);
+        if (sent.purpose == Purpose::restore_vote) // an earlier, unfinished repair may have restored the vote already
+            return status.current_term >= recovered_vote_.term ? next_group() : fail_vote_recovery(sent.node);
+        if (sent.purpose == Purpose::confirm) return this->catch_up(sent.node, status, true);
+        // A node that has been elected may still lead in an earlier term until it learns of that.
+        if (!status.is_leader || status.current_term < asked_.term) return look_for_leader();
+        this->set_target({status.current_term, sent.node}, status.position);
+        waiting_ = 0;
+        sweeps_.clear();
+        sweeps_.reserve(R::copies); // pending messages point into it
+        for (const NodeId replica : this->replicas()) {
+            if (replica == sent.node || (local_handler_ ? replica != node_ : !this->can_answer(replica))) continue;
+            ++waiting_;
+            this->ask(replica, Purpose::confirm, round_, this->about_group(MessageKind::group_status));
+        }
+        if (waiting_ == 0) next_group();
+    }
+    void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
+        if (this->done()) return;
+        if (sent.purpose >= Purpose::erased) return end_sweep(sent);
+        if (sent.round != round_) return;
+        if (sent.purpose >= Purpose::recover_vote) return fail_vote_recovery(sent.node);
+        if (code == Errc::unavailable) { // there was a fence
+            ++round_;
+            this->drop_target();
+            return this->poll_voters();
+        }
+        if (sent.purpose == Purpose::request) return on_no_leader(std::string(why));
+        on_catch_up_failed(sent.node);
+    }
+    void on_no_reply(const SentRequest& sent) override {
+        if (this->done()) return;
+        if (sent.purpose >= Purpose::erased) return end_sweep(sent);
+        if (sent.round != round_) return;
+        if (sent.purpose >= Purpose::recover_vote) return fail_vote_recovery(sent.node);
+        if (sent.purpose == Purpose::confirm) return on_catch_up_failed(sent.node);
+        this->suspect_leader(asked_);
+        look_for_leader();
+    }
+
+    void on_caught_up(NodeId node) override {
+        ++repaired_followers_;
+        if (local_handler_) return conclude(); // it has exactly what its leader has
+        sweeps_.push_back({node, 0, {}, {}});
+        sweep(sweeps_.size() - 1);
+    }
+    void conclude() {
+        if (--waiting_ == 0) next_group();
+    }
+
+    // ---- tombstones that a purge has removed from some replicas only, because it ended early or because power was
+    // lost
+    //
+    // Suppose that one replica has a tombstone and another, which is up to date, has no cell for that key. Then the
+    // second one has purged the tombstone, which all replicas had confirmed. So the first one may remove it, too.
+
+    struct TombstoneSweep {
+        NodeId follower;
+        std::size_t step;
+        std::string key_digests;                                // the tombstones of one of the two replicas
+        Position at;                                            // its position when it listed them
+        std::size_t shard() const noexcept { return step / 2; } // index in the group
+        bool of_leader() const noexcept { return step % 2 != 0; }
+    };
+
+    std::uint64_t round_of(std::size_t sweep) const noexcept { return round_ * R::copies + sweep; }
+    TombstoneSweep* sweep_of(const SentRequest& sent) noexcept {
+        return sent.round / R::copies == round_ ? &sweeps_[sent.round % R::copies] : nullptr;
+    }
+
+    Message about(const TombstoneSweep& sweep, MessageKind kind, Bytes context, Bytes payload) const {
+        Message message = this->about_group(kind, this->leader());
+        message.shard = this->coordinator().placement().shards_of(this->group())[sweep.shard()];
+        message.context = context;
+        message.payload = payload;
+        return message;
+    }
+
+    void sweep(std::size_t at) {
+        const TombstoneSweep& of = sweeps_[at];
+        if (of.shard() == this->coordinator().placement().shards_of(this->group()).size()) return conclude();
+        this->ask(holder_of(of), Purpose::erased, round_of(at), about(of, MessageKind::list_tombstones, {}, {}));
+    }
+    NodeId holder_of(const TombstoneSweep& of) const noexcept {
+        return of.of_leader() ? this->leader().node : of.follower;
+    }
+    NodeId other_of(const TombstoneSweep& of) const noexcept {
+        return of.of_leader() ? of.follower : this->leader().node;
+    }
+    void end_sweep(const SentRequest& sent) {
+        if (sweep_of(sent) != nullptr) conclude();
+    }
+
+    void on_sweep_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) {
+        TombstoneSweep* const of = sweep_of(sent);
+        if (of == nullptr) return;
+        const std::uint64_t term = this->leader().term;
+        if (!status.done || status.current_term != term || status.position.term != term) return conclude();
+        if (sent.purpose == Purpose::erased && !reply.payload.empty()) {
+            of->key_digests = reply.payload;
+            of->at = status.position;
+            return this->ask(other_of(*of), Purpose::read_cells, sent.round,
+                             about(*of, MessageKind::exchange, of->key_digests, {}));
+        }
+        if (sent.purpose == Purpose::read_cells && of->at <= status.position) {
+            of->key_digests = without(of->key_digests, reply.payload);
+            if (!of->key_digests.empty())
+                return this->ask(holder_of(*of), Purpose::forget, sent.round,
+                                 about(*of, MessageKind::drop_tombstones, {}, of->key_digests));
+        }
+        ++of->step;
+        sweep(sent.round % R::copies);
+    }
+
+    // Returns the entries of `key_digests` whose keys have no cell in `cells`.
+    static std::string without(Bytes key_digests, Bytes cells) {
+        std::set<std::string, std::less<>> there;
+        payload::for_each_cell(cells, [&](const payload::Entry& entry) { there.emplace(entry.key); });
+        std::string left;
+        payload::for_each_key_digest(key_digests, [&](const payload::KeyDigest& key_digest) {
+            if (!there.contains(key_digest.key))
+                payload::append_key_digest(left, key_digest.shard, key_digest.key, key_digest.digest);
+        });
+        return left;
+    }
+    void on_catch_up_failed(NodeId node) override {
+        if (result_)
+            result_ = failure(Errc::unavailable, "catch up",
+                              "node " + std::to_string(node.number) + " could not catch up with its leader");
+        conclude();
+    }
+    void on_deposed() override {
+        if (!this->done()) look_for_leader();
+    }
+
+    bool send(Message& message, NodeId to) override {
+        if (!local_handler_ || to != this->coordinator().self()) return Base::send(message, to);
+        message.from = message.to = to;
+        local_handler_(message, *this);
+        return true;
+    }
+
+    NodeId node_;
+    LocalHandler local_handler_;
+    std::vector<NodeId> lost_;
+    std::uint64_t moves_version_;
+    GroupId at_ = 0;
+    std::uint64_t round_ = 0;
+    Leader asked_{};
+    std::size_t waiting_ = 0;
+    Leader recovered_vote_{}; // what this node may have voted before it lost its disk
+    std::vector<TombstoneSweep> sweeps_{};
+    std::uint64_t repaired_followers_ = 0;
+    Result<void> result_{};
+};
+
+} // namespace kvilt::cluster

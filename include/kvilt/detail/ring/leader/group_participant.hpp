@@ -1,0 +1,391 @@
+// The part of one node in a group: it votes, leads, or follows.
+// docs/decisions/0011-leader-and-followers.md
+#pragma once
+
+#include <kvilt/detail/core/message.hpp>
+#include <kvilt/detail/ring/leader/catch_up_chunk.hpp>
+#include <kvilt/detail/ring/leader/group_state.hpp>
+#include <kvilt/detail/ring/leader/leader_order.hpp>
+#include <kvilt/detail/ring/leader/recent_writes.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
+
+#include <mutex>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// A node stops leading when it restarts: it may have lost writes that it had numbered, and must not use those numbers
+// again in the same term. Thread-safe under threads::Many; one call at a time holds the lock, and none sends messages.
+template <class P>
+class GroupParticipant {
+public:
+    using C = typename P::Conflict;
+
+    // `shards` are those of the group. `is_replica` is false where all nodes vote and this one has no copy of the
+    // group.
+    GroupParticipant(NodeId self, bool is_replica, std::span<const ShardId> shards, GroupId group,
+                     ReplicaStore<P>& replica_store, NodeMetadata<P>& metadata, const RecentWrites& recent)
+        : self_(self), is_replica_(is_replica), shards_(shards), replica_store_(replica_store),
+          state_(replica_store, metadata, group), recent_(recent) {}
+
+    Result<void> open() { return state_.open(); }
+
+    // Call it if this node was running when this group was split off from `former`. If it led that group, it leads this
+    // one in the same term: its next writes have positions after all that it has given. shard_of(key) -> ShardId.
+    template <class ShardOf>
+    void continue_from(const GroupParticipant& former, ShardOf shard_of) {
+        const std::scoped_lock lock(mutex_, former.mutex_);
+        known_leader_ = former.known_leader_;
+        recent_ = former.recent_.part(shards_, shard_of);
+        leading_term_.store(former.leading_term(), std::memory_order_release);
+    }
+    // Call it when some keys of this group have become another group.
+    template <class ShardOf>
+    void lose_keys(ShardOf shard_of) {
+        const std::lock_guard lock(mutex_);
+        recent_ = recent_.part(shards_, shard_of);
+        session_.reset();
+    }
+
+    Result<GroupStatus> status() {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY(state_.reload_after_failure());
+        return make_status(true);
+    }
+
+    // ---- the durable position, where the log syncs every write
+
+    // Call it when everything up to `position` is durable.
+    void note_synced(Position position) {
+        const std::lock_guard lock(mutex_);
+        synced_ = std::max(synced_, position);
+    }
+    bool is_synced(Position position) const {
+        const std::lock_guard lock(mutex_);
+        return position <= synced_;
+    }
+    // Like status(), but reports the last position that is known to be durable. Returns nothing if no write of the
+    // present term is.
+    Result<std::optional<GroupStatus>> synced_status() {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY(state_.reload_after_failure());
+        GroupStatus status = make_status(true);
+        if (synced_.term != status.position.term) return std::nullopt;
+        status.position = std::min(status.position, synced_);
+        return status;
+    }
+
+    // The term in which this node leads, or 0. It takes no lock: data that was read between two calls with the same
+    // result, not 0, belongs to that term.
+    std::uint64_t leading_term() const noexcept { return leading_term_.load(std::memory_order_acquire); }
+
+    // Votes once in a term, and only for a candidate whose position is not before this node's. So an elected leader has
+    // every write that a majority has.
+    Result<GroupStatus> vote(const Leader& asked, Position at) {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY(state_.reload_after_failure());
+        const Leader voted_for = state_.voted_for();
+        const bool candidate = asked.node == self_;
+        if (is_replica_ && (candidate ? state_.position() < at : at < state_.position())) return make_status(false);
+        if (asked.term < voted_for.term || (asked.term == voted_for.term && asked != voted_for))
+            return make_status(false);
+        if (asked != voted_for) KVILT_TRY(grant_vote(asked));
+        return make_status(true);
+    }
+
+    // Called when a majority has voted for this node. The term begins with a position of its own, which is durable
+    // before any write of the term: so a node never begins the same term twice.
+    Result<GroupStatus> become_leader(std::uint64_t term) {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY(state_.reload_after_failure());
+        if (leading_term() == term) return make_status(true);
+        if (!is_replica_ || state_.voted_for() != Leader{term, self_} || state_.position().term >= term)
+            return make_status(false);
+        session_.reset();
+        TermHistory history = state_.history();
+        std::uint64_t floor = state_.position().sequence;
+        history.begin(term, floor + 1);
+        if (state_.incomplete()) KVILT_TRY(adopt_unordered_writes(term, floor));
+        EngineBatch records;
+        KVILT_TRY(state_.advance_to(records, {term, floor + 1}, false, history));
+        KVILT_TRY(state_.make_durable());
+        recent_.begin(floor);
+        leading_term_.store(term, std::memory_order_release);
+        return make_status(true);
+    }
+
+    // Orders and stores the next write of the group. The bytes of `made` point into the request and into `scratch`;
+    // `before` is the position of the write before it. The status is not `done` if this node does not lead.
+    Result<GroupStatus> update(const Message& request, std::string& scratch, Cell& made, Position& before) {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY(state_.reload_after_failure());
+        if (leading_term() == 0) return make_status(false);
+        Result<void> legal;
+        KVILT_TRY_ASSIGN(present, replica_store_.read(request.shard, request.key, [&](const Cell& cell) {
+            legal = C::check(&cell, request.context);
+        }));
+        if (!present) legal = C::check(nullptr, request.context);
+        KVILT_TRY(legal);
+        before = state_.position();
+        const Position at{leading_term(), before.sequence + 1};
+        made = C::make(at, request.write_kind, request.payload, scratch);
+        if (auto written = write(at, request.shard, request.key, made); !written) {
+            step_down();
+            return std::unexpected(std::move(written).error());
+        }
+        recent_.add(at.sequence, request.shard, request.key, made.stamp.size() + made.value.size());
+        return make_status(true);
+    }
+
+    // Stores the write at `at` if this node is at the position `before`. The status is `done` if this node has all
+    // writes up to `at`.
+    Result<GroupStatus> replicate(const Leader& leader, Position before, Position at, ShardId shard, Bytes key,
+                                  const Cell& cell) {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY_ASSIGN(accepted, accept_leader(leader));
+        if (!accepted) return make_status(false);
+        if (make_status(true).has(at)) return make_status(true);
+        if (state_.incomplete() || state_.position() != before) return make_status(false);
+        KVILT_TRY(write(at, shard, key, cell));
+        return make_status(true);
+    }
+
+    // ---- catching up, on the leader
+
+    // Returns the writes that bring `follower` to the position of this node. The status is not `done` if this node does
+    // not lead in `term`.
+    Result<GroupStatus> missing_writes(std::uint64_t term, const GroupStatus& follower, std::string& text) {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY(state_.reload_after_failure());
+        if (leading_term() != term) return make_status(false);
+        const std::string history = state_.history().text();
+        const bool known = state_.history().contains(follower.position, state_.position()) && !follower.incomplete;
+        MissingWrites missing_writes{.replaces = !known, .to = state_.position(), .history = history};
+        missing_writes.whole = known && recent_.contains_all_after(follower.position.sequence);
+        std::string cells;
+        if (missing_writes.whole) {
+            Result<bool> read = true;
+            recent_.for_each_key_after(follower.position.sequence, [&](ShardId shard, Bytes key) {
+                if (read)
+                    read = replica_store_.read(
+                        shard, key, [&](const Cell& cell) { payload::append_cell(cells, shard, key, cell); });
+            });
+            KVILT_TRY(read);
+        }
+        missing_writes.cells = cells;
+        text = missing_writes.text();
+        return make_status(true);
+    }
+
+    // Returns a page of the cells that were written after `base`.
+    Result<GroupStatus> page(std::uint64_t term, Position base, const Cursor& from, std::size_t bytes_max,
+                             std::string& text) {
+        if (leading_term() != term) return rejected_status();
+        std::string cells;
+        MissingWrites missing_writes{.next = {from.shard + 1, {}}};
+        if (from.shard >= shards_.size()) return failure(Errc::invalid_argument, "catch up", "there is no such shard");
+        const ShardId shard = shards_[from.shard];
+        KVILT_TRY(replica_store_.walk(shard, from.key, false, [&](Bytes key, const Cell& cell) {
+            if (cells.size() >= bytes_max) {
+                missing_writes.next = {from.shard, std::string(key)};
+                return false;
+            }
+            if (C::position(cell) > base) payload::append_cell(cells, shard, key, cell);
+            return true;
+        }));
+        missing_writes.cells = cells;
+        text = missing_writes.text();
+        if (leading_term() != term) return rejected_status();
+        return status();
+    }
+
+    // ---- catching up, on the follower
+
+    Result<GroupStatus> take(const Leader& leader, const CatchUpChunk& chunk, Bytes cells) {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY_ASSIGN(accepted, accept_leader(leader));
+        if (!accepted || leading_term() != 0) return make_status(false);
+        switch (chunk.step) {
+        case CatchUpChunk::Step::whole:
+            if (state_.incomplete() || state_.position() != chunk.from) return make_status(false);
+            return finish_catch_up(chunk, cells);
+        case CatchUpChunk::Step::begin:
+            return begin_session(leader, chunk);
+        case CatchUpChunk::Step::page:
+            if (!session_ || session_->number != chunk.session || session_->next != chunk.first)
+                return make_status(false);
+            return apply_page(chunk, cells);
+        case CatchUpChunk::Step::end:
+            if (!session_ || session_->number != chunk.session || !at_end(session_->next)) return make_status(false);
+            return finish_catch_up(chunk, cells);
+        }
+        return make_status(false);
+    }
+
+private:
+    struct Session {
+        std::uint64_t number;
+        Cursor next;
+    };
+
+    GroupStatus make_status(bool done) const {
+        const Leader voted_for = state_.voted_for();
+        const bool leader_known = known_leader_.term == voted_for.term;
+        return {.done = done,
+                .current_term = voted_for.term,
+                .leader = (leader_known ? known_leader_ : voted_for).node.number,
+                .position = state_.position(),
+                .is_leader = leading_term() != 0,
+                .incomplete = state_.incomplete()};
+    }
+    Result<GroupStatus> rejected_status() {
+        KVILT_TRY_ASSIGN(now, status());
+        now.done = false;
+        return now;
+    }
+
+    void step_down() noexcept { leading_term_.store(0, std::memory_order_release); }
+
+    Result<void> grant_vote(const Leader& leader) {
+        step_down();
+        session_.reset();
+        return state_.set_voted_for(leader);
+    }
+
+    // Returns false if the leader's term is over.
+    Result<bool> accept_leader(const Leader& leader) {
+        KVILT_TRY(state_.reload_after_failure());
+        if (leader.term < state_.voted_for().term) return false;
+        if (leader.term > state_.voted_for().term) KVILT_TRY(grant_vote(leader));
+        known_leader_ = leader;
+        return true;
+    }
+
+    Result<void> write(Position at, ShardId shard, Bytes key, const Cell& cell) {
+        EngineBatch records;
+        records.add(replica_store_.stored(shard, key), cell);
+        KVILT_TRY(state_.advance_to(records, at));
+        replica_store_.tree().mark_dirty(shard, key);
+        return {};
+    }
+
+    bool at_end(const Cursor& cursor) const noexcept { return cursor.shard >= shards_.size(); }
+
+    // Turns the writes after this node's position into writes of its own term. The node has only some of them, but must
+    // keep those: each may have replaced an acknowledged write of the same key. No majority has any of them in order,
+    // or a replica that has them in order would have been elected.
+    Result<void> adopt_unordered_writes(std::uint64_t term, std::uint64_t& last) {
+        const Position position = state_.position();
+        for (const ShardId shard : shards_) {
+            std::string from;
+            for (bool more = true; more;) {
+                EngineBatch records;
+                std::string scratch;
+                std::vector<std::string> keys;
+                more = false;
+                KVILT_TRY(replica_store_.walk(shard, from, false, [&](Bytes key, const Cell& cell) {
+                    if (keys.size() == adopted_writes_max) {
+                        from = key;
+                        more = true;
+                        return false;
+                    }
+                    if (C::position(cell) <= position) return true;
+                    const Kind kind = C::values(cell) == 0 ? Kind::tombstone : Kind::put;
+                    records.add(replica_store_.stored(shard, key), C::make({term, ++last}, kind, cell.value, scratch));
+                    keys.emplace_back(key);
+                    return true;
+                }));
+                if (keys.empty()) continue;
+                KVILT_TRY(state_.advance_to(records, position, true));
+                for (const std::string& key : keys) replica_store_.tree().mark_dirty(shard, key);
+            }
+        }
+        return {};
+    }
+
+    // ---- applying chunks
+
+    // Refuses the session if this node's position has changed since it was asked for it. It may then have acknowledged
+    // writes that the leader did not have yet when the session began, and must not go back behind them.
+    Result<GroupStatus> begin_session(const Leader& leader, const CatchUpChunk& chunk) {
+        if (chunk.from != state_.position() || chunk.incomplete != state_.incomplete()) return make_status(false);
+        if (chunk.after != 0 && !(session_ && session_->number == chunk.after && at_end(session_->next)))
+            return make_status(false);
+        TermHistory theirs;
+        if (!theirs.read(chunk.history)) return failure(Errc::corruption, "catch up", "a history is malformed");
+        const auto common = state_.history().common(state_.position(), theirs, chunk.to);
+        const Position position = common.value_or(state_.position());
+        if (position != state_.position() && state_.position().term >= leader.term) return make_status(false);
+        TermHistory ours = state_.history();
+        ours.truncate(position);
+        EngineBatch records;
+        KVILT_TRY(state_.advance_to(records, position, true, ours));
+        session_ = Session{chunk.session, {}};
+        return make_status(true);
+    }
+
+    Result<GroupStatus> apply_page(const CatchUpChunk& chunk, Bytes cells) {
+        if (at_end(chunk.first)) return make_status(false);
+        const ShardId shard = shards_[chunk.first.shard];
+        const bool to_the_end = chunk.next.shard != chunk.first.shard;
+        EngineBatch records;
+        std::set<std::string, std::less<>> keys;
+        KVILT_TRY(add_cells(cells, records, [&](const payload::Entry& entry) { keys.emplace(entry.key); }));
+        if (chunk.replaces)
+            KVILT_TRY(replica_store_.walk(shard, chunk.first.key, false, [&](Bytes key, const Cell&) {
+                if (!to_the_end && key >= chunk.next.key) return false;
+                if (keys.emplace(key).second) records.remove(replica_store_.stored(shard, key));
+                return true;
+            }));
+        KVILT_TRY(state_.advance_to(records, state_.position(), true));
+        for (const std::string& key : keys) replica_store_.tree().mark_dirty(shard, key);
+        session_->next = chunk.next;
+        return make_status(true);
+    }
+
+    // Takes over the leader's position.
+    Result<GroupStatus> finish_catch_up(const CatchUpChunk& chunk, Bytes cells) {
+        TermHistory history;
+        if (!history.read(chunk.history)) return failure(Errc::corruption, "catch up", "a history is malformed");
+        EngineBatch records;
+        KVILT_TRY(add_cells(cells, records, [](const payload::Entry&) {}));
+        KVILT_TRY(state_.advance_to(records, chunk.to, false, history));
+        payload::for_each_cell(
+            cells, [&](const payload::Entry& entry) { replica_store_.tree().mark_dirty(entry.shard, entry.key); });
+        session_.reset();
+        return make_status(true);
+    }
+
+    template <class See>
+    Result<void> add_cells(Bytes cells, EngineBatch& records, See see) {
+        bool well = true;
+        const bool read = payload::for_each_cell(cells, [&](const payload::Entry& entry) {
+            well = well && C::well_formed(entry.cell);
+            if (well) records.add(replica_store_.stored(entry.shard, entry.key), entry.cell);
+            see(entry);
+        });
+        if (!read || !well) return failure(Errc::corruption, "catch up", "a page is malformed");
+        return {};
+    }
+
+    static constexpr std::size_t adopted_writes_max = 64;
+
+    NodeId self_;
+    bool is_replica_;
+    std::span<const ShardId> shards_;
+    ReplicaStore<P>& replica_store_;
+    GroupState<P> state_;
+    RecentWrites recent_;
+    Position synced_{};
+    Leader known_leader_{};            // the last leader that a message has named
+    std::optional<Session> session_{}; // the session by which this node catches up
+    typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
+    [[no_unique_address]] mutable typename P::Threads::Mutex mutex_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,118 @@
+// What a node keeps about a group across restarts: its vote, its position, and the history of terms.
+// docs/decisions/0011-leader-and-followers.md
+#pragma once
+
+#include <kvilt/detail/ring/leader/position.hpp>
+#include <kvilt/detail/ring/node/group_records.hpp>
+#include <kvilt/detail/ring/node/replica_store.hpp>
+#include <kvilt/detail/ring/protocol/leader_cache.hpp>
+
+#include <string>
+#include <utility>
+
+namespace kvilt::cluster {
+
+//   vote/G       u64: term << 16 | node        the last vote: the node obeys no leader of an earlier term
+//   position/G   position | u8 1: incomplete   written together with the cells up to that position
+//   terms/G      history                       written together with the first position of a term
+// For one thread at a time.
+template <class P>
+class GroupState {
+public:
+    GroupState(ReplicaStore<P>& replica_store, NodeMetadata<P>& metadata, GroupId group)
+        : replica_store_(replica_store), metadata_(metadata), group_(group), position_name_(position_record(group)),
+          terms_name_(terms_record(group)) {}
+
+    Result<void> open() { return load(); }
+    // Call it first: after a failed write only the engine knows whether the write took effect, so the state is read
+    // again.
+    Result<void> reload_after_failure() { return loaded_ ? Result<void>() : load(); }
+
+    const Leader& voted_for() const noexcept { return voted_for_; }
+    const Position& position() const noexcept { return position_; }
+    bool incomplete() const noexcept { return incomplete_; }
+    const TermHistory& history() const noexcept { return history_; }
+
+    // Makes the vote durable, with everything that was written before.
+    Result<void> set_voted_for(const Leader& leader) {
+        KVILT_TRY(metadata_.write_durably(vote_record(group_), pack(leader)));
+        voted_for_ = leader;
+        return {};
+    }
+
+    // Writes `records` and the new position `to` together.
+    Result<void> advance_to(EngineBatch& records, Position to, bool incomplete = false) {
+        if (to.term == position_.term) return write(records, to, incomplete, nullptr);
+        TermHistory history = history_;
+        history.begin(to.term, to.sequence);
+        return write(records, to, incomplete, &history);
+    }
+    Result<void> advance_to(EngineBatch& records, Position to, bool incomplete, const TermHistory& history) {
+        return write(records, to, incomplete, &history);
+    }
+
+    Result<void> make_durable() { return metadata_.make_durable(); }
+
+private:
+    Result<void> write(EngineBatch& records, Position to, bool incomplete, const TermHistory* history) {
+        std::string text;
+        to.append_to(text);
+        text.push_back(incomplete ? '\1' : '\0');
+        records.put_metadata(StoredKey::own(position_name_), text);
+        const std::string terms = history == nullptr ? std::string() : history->text();
+        if (history != nullptr) records.put_metadata(StoredKey::own(terms_name_), terms);
+        if (auto written = write_batch(replica_store_.engine(), records); !written) {
+            loaded_ = false;
+            return written;
+        }
+        position_ = to;
+        incomplete_ = incomplete;
+        if (history != nullptr) history_ = TermHistory(*history);
+        return {};
+    }
+
+    // Calls use(Bytes) with the record, unless it is empty.
+    template <class Use>
+    Result<void> read(const std::string& name, Use use) const {
+        KVILT_TRY(replica_store_.engine().view(StoredKey::own(name), std::nullopt, [&](Bytes value) {
+            if (!value.empty()) use(value);
+        }));
+        return {};
+    }
+
+    Result<void> load() {
+        bool well = true;
+        voted_for_ = {0, NodeId{0}};
+        position_ = {};
+        incomplete_ = false;
+        history_ = {};
+        KVILT_TRY(read(vote_record(group_), [&](Bytes value) {
+            coding::Reader reader(value);
+            voted_for_ = unpack(reader.fixed<std::uint64_t>());
+            well = reader.done();
+        }));
+        KVILT_TRY(read(position_name_, [&](Bytes value) {
+            coding::Reader reader(value);
+            position_ = Position::read(reader);
+            incomplete_ = reader.fixed<std::uint8_t>() != 0;
+            well = well && reader.done();
+        }));
+        KVILT_TRY(read(terms_name_, [&](Bytes value) { well = history_.read(value) && well; }));
+        if (!well) return failure(Errc::corruption, "open node", "a vote, a position or its terms are malformed");
+        loaded_ = true;
+        return {};
+    }
+
+    ReplicaStore<P>& replica_store_;
+    NodeMetadata<P>& metadata_;
+    GroupId group_;
+    std::string position_name_;
+    std::string terms_name_;
+    Leader voted_for_{0, NodeId{0}};
+    Position position_{};
+    bool incomplete_ = false;
+    TermHistory history_{};
+    bool loaded_ = false;
+};
+
+} // namespace kvilt::cluster

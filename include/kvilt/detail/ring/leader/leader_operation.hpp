@@ -1,0 +1,282 @@
+// An operation that needs the leader of a group: it finds the leader, or gets one elected.
+// docs/decisions/0011-leader-and-followers.md
+#pragma once
+
+#include <kvilt/detail/ring/leader/parallel_operation.hpp>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// First uses the leader that the coordinator remembers. If there is none, or if it does not answer or no longer leads,
+// the operation asks a majority of the voters for their status. The replies name the leader, or the replica with the
+// latest position, for which the operation then asks for votes. Several operations may do so at the same time, because
+// each voter votes once in a term.
+template <class Coordinator>
+class LeaderOperation : public ParallelOperation<Coordinator> {
+public:
+    using Base = ParallelOperation<Coordinator>;
+    using R = typename Coordinator::Replication;
+    using typename Base::Purpose;
+    using typename Base::SentRequest;
+
+    using Base::Base;
+
+protected:
+    // The leader may have stopped leading in the meantime: call find_leader() again then.
+    virtual void on_leader_found(const Leader& leader) = 0;
+    virtual void on_no_leader(const std::string& why) = 0;
+
+    // `without` has forgotten its votes, so it is not asked for one. The nodes in `lost` have lost their disks and
+    // cannot vote: if the other voters are no majority, all of them must agree.
+    void set_group(GroupId group, NodeId without = no_node, const std::vector<NodeId>& lost = {}) {
+        const auto& placement = this->coordinator().placement();
+        this->enter_latest_placement();
+        group_ = group;
+        replicas_.assign(placement.replicas_of(group).begin(), placement.replicas_of(group).end());
+        voters_ = replicas_;
+        if constexpr (R::all_nodes_vote)
+            for (std::uint32_t node = 0; node < placement.nodes(); ++node)
+                if (!is_replica(NodeId{node})) voters_.push_back(NodeId{node});
+        unable_ = lost;
+        if (without != no_node) unable_.push_back(without);
+        needed_ = voters_.size() / 2 + 1;
+        if (!lost.empty())
+            needed_ = std::min(
+                needed_, static_cast<std::size_t>(std::count_if(voters_.begin(), voters_.end(),
+                                                                [&](NodeId voter) { return !among(unable_, voter); })));
+        tried_.clear();
+        excluded_.clear();
+        attempts_ = 0;
+    }
+
+    GroupId group() const noexcept { return group_; }
+    const std::vector<NodeId>& replicas() const noexcept { return replicas_; }
+    // Not if the node is down, or still receives the shards of the group.
+    bool can_answer(NodeId replica) const {
+        const auto& placement = this->coordinator().placement();
+        return this->coordinator().alive(replica) && !placement.may_lack(placement.first_shard(group_), replica);
+    }
+    std::size_t alive_replicas() const {
+        return static_cast<std::size_t>(
+            std::count_if(replicas_.begin(), replicas_.end(), [&](NodeId replica) { return can_answer(replica); }));
+    }
+
+    // Calls on_leader_found() or on_no_leader(), at once or later.
+    void find_leader() {
+        const auto believed = this->coordinator().leader_cache().leader(group_);
+        if (believed && may_lead(*believed) && !tried(*believed)) return use_leader(*believed);
+        poll_voters();
+    }
+
+    // Asks the voters directly. Call it when a refusal has told of a fence.
+    void poll_voters() {
+        if (++attempts_ > attempts_max || this->is_outdated()) return give_up();
+        ++round_;
+        poll_replies_.clear();
+        this->enter_latest_fence_epoch();
+        std::size_t asked = 0;
+        for (const NodeId voter : voters_) {
+            if (!may_vote(voter)) continue;
+            this->ask(voter, Purpose::poll_voters, round_, about_group(MessageKind::group_status));
+            ++asked;
+        }
+        if (asked < majority()) give_up();
+    }
+
+    void suspect_leader(const Leader& leader) { this->coordinator().leader_cache().suspect_leader(group_, leader); }
+
+    void observe_term(const GroupStatus& status) {
+        this->coordinator().leader_cache().observe_term(group_, status.current_term);
+    }
+
+    // A message about the group, with a term and its leader if there is one.
+    Message about_group(MessageKind kind, const Leader& leader = {}) const {
+        return {.kind = kind,
+                .hinted_for = leader.node,
+                .number = leader.term,
+                .shard = this->coordinator().placement().first_shard(group_)};
+    }
+
+    static bool among(const std::vector<NodeId>& nodes, NodeId node) {
+        return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
+    }
+    // Greater than all terms that only lost disks know, since such a disk may come back.
+    std::uint64_t term_after_loss() const noexcept { return this->coordinator().fence_epoch() << 20; }
+
+    bool is_election_message(const SentRequest& sent) const noexcept { return sent.purpose <= Purpose::begin_term; }
+    void take_election_reply(const SentRequest& sent, const GroupStatus& status) {
+        if (sent.round != round_) return;
+        observe_term(status);
+        switch (sent.purpose) {
+        case Purpose::poll_voters:
+            poll_replies_.push_back({sent.node, status});
+            if (is_poll_valid()) conclude_poll();
+            break;
+        case Purpose::request_vote:
+            if (status.done) granted_.push_back(sent.node);
+            conclude_votes();
+            break;
+        case Purpose::begin_term:
+            if (!status.done) return poll_voters();
+            this->coordinator().leader_cache().confirm_leader(group_, candidate_);
+            ++round_;
+            return use_leader(candidate_);
+        default:
+            break;
+        }
+    }
+    // A voter has refused, or has not answered.
+    void miss_election_reply(const SentRequest& sent) {
+        if (sent.round != round_) return;
+        switch (sent.purpose) {
+        case Purpose::poll_voters:
+            if (waits_for_poll()) break;
+            if (is_poll_valid()) return conclude_poll();
+            this->is_fenced() ? poll_voters() : give_up();
+            break;
+        case Purpose::request_vote:
+            if (sent.node == candidate_.node) exclude(sent.node);
+            conclude_votes();
+            break;
+        case Purpose::begin_term:
+            exclude(sent.node);
+            poll_voters();
+            break;
+        default:
+            break;
+        }
+    }
+
+private:
+    static constexpr std::size_t attempts_max = 6;
+
+    struct PollReply {
+        NodeId node;
+        GroupStatus status;
+    };
+
+    std::size_t majority() const noexcept { return needed_; }
+    bool is_replica(NodeId node) const noexcept {
+        return std::find(replicas_.begin(), replicas_.end(), node) != replicas_.end();
+    }
+    bool is_poll_valid() const {
+        return poll_replies_.size() >= majority() &&
+               std::any_of(poll_replies_.begin(), poll_replies_.end(),
+                           [this](const PollReply& poll_reply) { return is_replica(poll_reply.node); });
+    }
+    bool waits_for_poll() const { return this->waits_for(Purpose::poll_voters, round_); }
+    bool may_vote(NodeId node) const { return !among(unable_, node) && this->coordinator().alive(node); }
+    bool may_lead(const Leader& leader) const {
+        return is_replica(leader.node) && this->coordinator().alive(leader.node);
+    }
+    bool tried(const Leader& leader) const { return std::find(tried_.begin(), tried_.end(), leader) != tried_.end(); }
+
+    void use_leader(const Leader& leader) {
+        tried_.push_back(leader);
+        on_leader_found(leader);
+    }
+
+    void give_up() {
+        ++round_;
+        on_no_leader("the replicas have no leader, and " + std::to_string(majority()) + " of " +
+                     std::to_string(voters_.size()) + " nodes must be reached to elect one");
+    }
+
+    // A majority of the voters knows the last elected leader, if it still leads. If they name none, the others are
+    // heard, too, before a new election: one of them may lead by now, and the result of its writes would be unknown.
+    void conclude_poll() {
+        Leader last{};
+        for (const auto& [node, status] : poll_replies_)
+            if (status.current_term > last.term || (status.current_term == last.term && status.is_leader))
+                last = {status.current_term, status.is_leader ? node : NodeId{status.leader}};
+        const bool is_leader =
+            std::any_of(poll_replies_.begin(), poll_replies_.end(), [&](const PollReply& poll_reply) {
+                return poll_reply.node == last.node && poll_reply.status.is_leader &&
+                       poll_reply.status.current_term == last.term;
+            });
+        const bool was_polled = std::any_of(poll_replies_.begin(), poll_replies_.end(),
+                                            [&](const PollReply& poll_reply) { return poll_reply.node == last.node; });
+        auto& leader_cache = this->coordinator().leader_cache();
+        if (const std::uint64_t term = leader_cache.term(group_); last.term < term) {
+            if (waits_for_poll()) return;
+            return std::exchange(polled_for_term_, term) == term ? elect(term + 1) : poll_voters();
+        }
+        const bool may_still_lead = !was_polled && !tried(last) && !leader_cache.is_suspected(group_, last);
+        if (last.term != 0 && may_lead(last) && (is_leader || may_still_lead)) {
+            is_leader ? leader_cache.confirm_leader(group_, last) : leader_cache.set_leader(group_, last);
+            ++round_;
+            return use_leader(last);
+        }
+        if (waits_for_poll()) return;
+        for (const auto& [node, status] : poll_replies_)
+            if (node == last.node && may_begin(status, last)) return propose(last, status.position);
+        elect(last.term + 1);
+    }
+
+    // Whether the node has votes for a term that it has not begun yet, because another operation is about to ask it to.
+    // A later term would end that one, and the result of writes in it would be unknown. So this operation completes the
+    // election, but only once for each term: the votes may be split. The node may have been polled before it voted.
+    bool may_begin(const GroupStatus& status, const Leader& last) {
+        if (status.position.term >= last.term) return false;
+        return !among(excluded_, last.node) && std::exchange(completed_term_, last.term) != last.term;
+    }
+
+    // Proposes the replica with the latest position; if several have it, the first one in the placement.
+    void elect(std::uint64_t term) {
+        const PollReply* best = nullptr;
+        for (const NodeId replica : replicas_)
+            for (const PollReply& poll_reply : poll_replies_)
+                if (poll_reply.node == replica && !among(excluded_, replica) &&
+                    (best == nullptr || best->status.position < poll_reply.status.position))
+                    best = &poll_reply;
+        if (best == nullptr) return give_up();
+        if (needed_ < voters_.size() / 2 + 1) term = std::max(term, term_after_loss());
+        propose({term, best->node}, best->status.position);
+    }
+
+    void propose(const Leader& candidate, Position position) {
+        candidate_ = candidate;
+        ++round_;
+        granted_.clear();
+        std::string at;
+        position.append_to(at);
+        for (const NodeId voter : voters_)
+            if (may_vote(voter))
+                this->ask(voter, Purpose::request_vote, round_, about_group(MessageKind::request_vote, candidate_),
+                          {at, {}});
+    }
+
+    void exclude(NodeId node) {
+        if (!this->is_fenced()) excluded_.push_back(node);
+    }
+
+    void conclude_votes() {
+        if (granted_.size() >= majority() && among(granted_, candidate_.node)) {
+            ++round_;
+            this->ask(candidate_.node, Purpose::begin_term, round_, about_group(MessageKind::begin_term, candidate_));
+        } else if (!this->waits_for(Purpose::request_vote, round_)) {
+            poll_voters();
+        }
+    }
+
+    GroupId group_ = 0;
+    std::vector<NodeId> replicas_{};
+    std::vector<NodeId> voters_{}; // the replicas first
+    std::vector<NodeId> unable_{}; // to vote
+    std::size_t needed_ = 0;       // votes, and replies to a poll
+    std::vector<Leader> tried_{};
+    std::vector<NodeId> excluded_{}; // candidates that failed: their logs may be full or damaged
+    std::size_t attempts_ = 0;
+    std::uint64_t round_ = 0;
+    std::vector<PollReply> poll_replies_{};
+    std::uint64_t polled_for_term_ = 0; // of another operation's election, which may have begun after our poll
+    std::uint64_t completed_term_ = 0;  // of the last election of another operation that this one has completed
+    Leader candidate_{};
+    std::vector<NodeId> granted_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,247 @@
+// Reads in a ring with leaders: of one key, or of one page of a scan.
+#pragma once
+
+#include <kvilt/detail/ring/leader/follower_catch_up.hpp>
+#include <kvilt/detail/ring/leader/leader_order.hpp>
+#include <kvilt/detail/ring/protocol/cell_buffer.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
+#include <kvilt/detail/ring/quorum/page_operation.hpp>
+#include <kvilt/detail/ring/quorum/read_operation.hpp>
+
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Asks the leader for the data, and at the same time the other replicas whether they still accept the leader's term. As
+// many replicas as the plan needs must accept it, and must have all writes up to the one that is returned; the
+// operation brings those that lack some up to date first. So every later leader has the result, and the result includes
+// every write that was acknowledged before the read.
+template <class Coordinator>
+class LeaderRead : public FollowerCatchUp<Coordinator> {
+public:
+    using Base = FollowerCatchUp<Coordinator>;
+    using C = typename Coordinator::Conflict;
+    using R = typename Coordinator::Replication;
+    using typename Base::Purpose;
+    using typename Base::SentRequest;
+
+    LeaderRead(Coordinator& coordinator, ShardId shard, Level level, const char* name)
+        : Base(coordinator), shard_(shard), level_(level), name_(name) {}
+
+    void expire() override {
+        if (this->done()) return;
+        this->fail(Errc::unavailable, name_,
+                   std::to_string(summary_.replies) + " of " + std::to_string(needed_) + " needed nodes have answered");
+    }
+
+    const ReadSummary& summary() const noexcept { return summary_; }
+
+protected:
+    ShardId shard() const noexcept { return shard_; }
+
+    // Fills in the request, except for the leader and its term.
+    virtual void describe(Message& request) const = 0;
+    // Stores the leader's reply, and returns the position that the other replicas must have reached.
+    virtual Position keep(const Message& reply, const GroupStatus& status) = 0;
+
+private:
+    void begin() override {
+        auto plan = R::read_plan(level_, this->coordinator().replication());
+        if (!plan) return this->finish(std::unexpected(std::move(plan).error()));
+        needed_ = plan->needed;
+        this->set_group(this->coordinator().placement().group_of(shard_));
+        if (const std::size_t alive = this->alive_replicas(); alive < needed_)
+            return this->fail(Errc::unavailable, name_,
+                              std::to_string(alive) + " of " + std::to_string(R::copies) +
+                                  " replicas of the key can be reached, " + std::to_string(needed_) + " are needed");
+        level_ == Level::one ? ask_any() : this->find_leader();
+    }
+
+    // ---- Level::one: any replica, whose data may be old
+
+    void ask_any() {
+        NodeId chosen = no_node;
+        for (const NodeId replica : this->replicas()) {
+            if (!this->coordinator().alive(replica) || std::find(asked_.begin(), asked_.end(), replica) != asked_.end())
+                continue;
+            if (chosen == no_node || replica == this->coordinator().self()) chosen = replica;
+        }
+        if (chosen == no_node) return expire();
+        asked_.push_back(chosen);
+        ask_for_it(chosen, no_node);
+    }
+
+    void ask_for_it(NodeId node, NodeId leader) {
+        Message request{.hinted_for = leader, .shard = shard_};
+        describe(request);
+        this->ask(node, Purpose::request, round_, request);
+    }
+
+    // ---- all other levels: the leader, and the replicas that accept its term
+
+    void on_leader_found(const Leader& leader) override {
+        ++round_;
+        asked_leader_ = leader;
+        answered_ = false;
+        this->drop_target();
+        stood_by_.clear();
+        summary_ = {};
+        ask_for_it(leader.node, leader.node);
+        if (needed_ == 1) return;
+        for (const NodeId replica : this->replicas())
+            if (replica != leader.node && this->coordinator().alive(replica))
+                this->ask(replica, Purpose::confirm, round_, this->about_group(MessageKind::group_status, leader));
+    }
+    void on_no_leader(const std::string& why) override {
+        if (!this->done()) this->fail(Errc::unavailable, name_, why);
+    }
+
+    void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
+        if (this->done() || sent.round != round_) return;
+        if (sent.purpose == Purpose::confirm) {
+            if (answered_) return this->catch_up(sent.node, status, true);
+            stood_by_.emplace_back(sent.node, status);
+            return;
+        }
+        if (!status.done) return level_ == Level::one ? ask_any() : find_leader_again();
+        answered_ = true;
+        const Position wanted = keep(reply, status);
+        summary_.replies = 1;
+        if (needed_ == 1) return this->finish();
+        const Leader leader{status.current_term, sent.node};
+        this->coordinator().leader_cache().confirm_leader(this->group(), leader);
+        this->set_target(leader, {leader.term, wanted.term == leader.term ? wanted.sequence : 0});
+        const std::uint64_t round = round_;
+        for (const auto& [node, stood] : std::exchange(stood_by_, {})) {
+            if (this->done() || round != round_) return;
+            this->catch_up(node, stood, true);
+        }
+    }
+
+    void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
+        if (this->done() || sent.round != round_ || sent.purpose != Purpose::request) return;
+        if (level_ == Level::one) return ask_any();
+        if (code != Errc::unavailable) return this->fail(code, name_, std::string(why));
+        ++round_; // there was a fence
+        this->poll_voters();
+    }
+    void on_no_reply(const SentRequest& sent) override {
+        if (this->done() || sent.round != round_ || sent.purpose != Purpose::request) return;
+        if (level_ == Level::one) return ask_any();
+        this->suspect_leader(asked_leader_);
+        find_leader_again();
+    }
+
+    void on_caught_up(NodeId) override {
+        if (this->done()) return;
+        if (++summary_.replies >= needed_) this->finish();
+    }
+    void on_catch_up_failed(NodeId) override {}
+    void on_deposed() override {
+        if (!this->done()) find_leader_again();
+    }
+
+    void find_leader_again() {
+        ++round_;
+        this->find_leader();
+    }
+
+    ShardId shard_;
+    Level level_;
+    const char* name_;
+    std::size_t needed_ = 1;
+    std::uint64_t round_ = 0;
+    Leader asked_leader_{};
+    bool answered_ = false;
+    std::vector<std::pair<NodeId, GroupStatus>> stood_by_{}; // replies that came before the leader's
+    std::vector<NodeId> asked_{};
+    ReadSummary summary_{};
+};
+
+// Reads the cell of one key.
+template <class Coordinator>
+class LeaderKeyRead final : public LeaderRead<Coordinator> {
+public:
+    using Base = LeaderRead<Coordinator>;
+    using C = typename Coordinator::Conflict;
+
+    // `key` must stay valid until the operation is done.
+    LeaderKeyRead(Coordinator& coordinator, Bytes key, Level level)
+        : LeaderKeyRead(coordinator, key, level, coordinator.placement().shard_of(key)) {}
+    // For callers that know the shard of the key.
+    LeaderKeyRead(Coordinator& coordinator, Bytes key, Level level, ShardId shard)
+        : Base(coordinator, shard, level, "read"), key_(key) {}
+
+    // Once the operation is done: the cell, or nothing if the key has none.
+    const std::optional<Cell>& cell() const noexcept { return cell_.cell(); }
+
+private:
+    void describe(Message& request) const override {
+        request.kind = MessageKind::read;
+        request.key = key_;
+    }
+    Position keep(const Message& reply, const GroupStatus&) override {
+        cell_.clear();
+        if (!reply.cell) return {};
+        cell_.assign(*reply.cell);
+        return C::position(*reply.cell);
+    }
+
+    Bytes key_;
+    CellBuffer cell_{};
+};
+
+// Reads one page of a scan over a shard.
+template <class Coordinator>
+class LeaderPage final : public LeaderRead<Coordinator> {
+public:
+    using Base = LeaderRead<Coordinator>;
+    using Page = KeyPage;
+
+    LeaderPage(Coordinator& coordinator, PageRequest request)
+        : Base(coordinator, request.shard, request.level, "scan"), request_(std::move(request)) {}
+
+    // Call it after success: see PageOperation::page().
+    template <class ValueOf>
+    Result<Page> page(ValueOf value_of) const {
+        Page page;
+        Bytes last;
+        Result<void> valued;
+        const bool read = payload::for_each_cell(cells_, [&](const payload::Entry& entry) {
+            last = entry.key;
+            if (!valued) return;
+            auto value = value_of(entry.cell);
+            if (!value)
+                valued = std::unexpected(std::move(value).error());
+            else if (*value)
+                page.pairs.emplace_back(entry.key, std::move(**value));
+        });
+        if (!read) return failure(Errc::corruption, "scan", "an answer is malformed");
+        KVILT_TRY(valued);
+        if (more_) page.next = request_.reverse ? std::string(last) : std::string(last) + '\0';
+        return page;
+    }
+
+private:
+    void describe(Message& request) const override {
+        request.kind = MessageKind::read_page;
+        request.number = request_.bytes;
+        request.reverse = request_.reverse;
+        request.key = request_.from;
+    }
+    Position keep(const Message& reply, const GroupStatus& status) override {
+        cells_ = reply.payload;
+        more_ = reply.number != 0;
+        return status.position;
+    }
+
+    PageRequest request_;
+    std::string cells_{};
+    bool more_ = false;
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,371 @@
+// Carries out the requests that other nodes send to this one, in a ring with leaders.
+#pragma once
+
+#include <kvilt/detail/ring/leader/group_participant.hpp>
+#include <kvilt/detail/ring/node/request_handler.hpp>
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Passes requests that have nothing to do with leaders to the common RequestHandler, but refuses those that would write
+// out of order. Thread-safe under threads::Many.
+template <class P, class Coordinator>
+class LeaderRequestHandler {
+public:
+    using C = typename P::Conflict;
+    using Group = GroupParticipant<P>;
+    using Members = typename RequestHandler<P, Coordinator>::Members;
+
+    LeaderRequestHandler(NodeMetadata<P>& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
+                         Hints<P>& hints, Coordinator& coordinator, Members& members)
+        : base_(metadata, replica_store, comparer, hints, coordinator, members), metadata_(metadata),
+          replica_store_(replica_store), coordinator_(coordinator), members_(members) {}
+
+    Result<void> open() { return join_groups(); }
+
+    // Call it when the node has recorded another table of members, while it handles no requests.
+    void follow_members() {
+        if (joined_version_ != members_.version()) (void)join_groups(); // what fails is read again at the next request
+    }
+
+    void handle(const Message& request, ReplySink& sink) {
+        if (members_.lacks(request.shard) && names_shard(request)) [[unlikely]] {
+            Message reply = reply_to(request);
+            const auto why = failure(Errc::unavailable, "serve", "this node is still receiving the shard");
+            return base_.refuse(reply, why.error(), sink);
+        }
+        handle_own(request, sink);
+    }
+
+    // The same for a request that this node sends to itself, to receive the shard.
+    void handle_own(const Message& request, ReplySink& sink) {
+        switch (request.kind) {
+        case MessageKind::read_members:
+        case MessageKind::adopt_members:
+            base_.handle(request, sink);
+            return follow_members();
+        case MessageKind::digests:
+        case MessageKind::keys:
+        case MessageKind::fence:
+            return base_.handle(request, sink);
+        case MessageKind::list_tombstones:
+        case MessageKind::drop_tombstones:
+            if (const auto group = group_of(request.shard)) {
+                StatusReplySink status_sink(**group, sink);
+                return base_.handle(request, status_sink);
+            }
+            break;
+        case MessageKind::confirm_tombstones:
+            if (in_order(request.shard)) return base_.handle(request, sink);
+            break;
+        default:
+            break;
+        }
+        Message reply = reply_to(request);
+        auto served = base_.admit(request);
+        if (served) served = dispatch(request, reply, sink);
+        if (served) return;
+        base_.count_failed_write(request, served.error());
+        base_.refuse(reply, served.error(), sink);
+    }
+
+    std::uint64_t superseded_writes() const noexcept { return 0; } // with a leader no write comes late
+    std::uint64_t corruption_errors() const noexcept { return base_.corruption_errors(); }
+    std::uint64_t failed_writes() const noexcept { return base_.failed_writes(); }
+
+private:
+    static bool names_shard(const Message& request) noexcept {
+        switch (request.kind) {
+        case MessageKind::digests:
+        case MessageKind::keys:
+        case MessageKind::fence:
+        case MessageKind::read_members:
+        case MessageKind::adopt_members:
+            return false;
+        default:
+            return true;
+        }
+    }
+
+    // Takes part in the groups that this node has a replica of, and in no others. In a group that it was in already it
+    // goes on as before.
+    Result<void> join_groups() {
+        const auto& placement = coordinator_.placement();
+        const auto& options = coordinator_.replication();
+        const RecentWrites recent(options.recent_writes_max, options.recent_bytes_max);
+        const auto shard_of = [&](Bytes key) { return placement.shard_of(key); };
+        std::vector<std::unique_ptr<Group>> before = std::exchange(groups_, {});
+        const std::size_t known = before.size();
+        before.resize(placement.end_group());
+        groups_.resize(placement.end_group());
+        joined_version_ = members_.version();
+        Result<void> joined;
+        for (GroupId group = placement.begin_group(); group < placement.end_group(); ++group) {
+            const ShardId shard = placement.first_shard(group);
+            const bool replica = placement.is_replica(shard, coordinator_.self());
+            if (!replica && !Coordinator::Replication::all_nodes_vote) continue;
+            const bool is_new = members_.lacks(shard);
+            if (before[group] != nullptr && !is_new) {
+                groups_[group] = std::move(before[group]);
+                continue;
+            }
+            groups_[group] = std::make_unique<Group>(coordinator_.self(), replica, placement.shards_of(group), group,
+                                                     replica_store_, metadata_, recent);
+            if (auto opened = groups_[group]->open(); !opened && joined) joined = std::move(opened);
+            if (known == 0 || group < known || is_new) continue;
+            GroupId former = group; // the one in which this node was: several groups may have been split at once
+            while (former >= known) former = placement.former_group(former);
+            const Group* const of = before[former] != nullptr ? before[former].get() : groups_[former].get();
+            if (of != nullptr) groups_[group]->continue_from(*of, shard_of);
+        }
+        for (std::size_t group = known; known != 0 && group < groups_.size(); ++group)
+            if (Group* const of = groups_[placement.former_group(static_cast<GroupId>(group))].get())
+                of->lose_keys(shard_of);
+        return joined;
+    }
+
+    // Adds this node's status to the reply. The status is `done` if the node was in the same term and complete both
+    // before and after the request.
+    class StatusReplySink final : public ReplySink {
+    public:
+        StatusReplySink(Group& group, ReplySink& sink) : group_(group), before_(group.status()), sink_(sink) {}
+        void reply(const Message& message) override {
+            const auto after = group_.status();
+            Message told = message;
+            std::string text;
+            if (before_ && after && !message.error) {
+                GroupStatus status = *after;
+                status.done = before_->is_consistent_until(*after);
+                text = status.text();
+                told.context = text;
+            }
+            sink_.reply(told);
+        }
+
+    private:
+        Group& group_;
+        Result<GroupStatus> before_;
+        ReplySink& sink_;
+    };
+
+    bool in_order(ShardId shard) {
+        auto group = group_of(shard);
+        if (!group) return false;
+        const auto status = (*group)->status();
+        return status && !status->incomplete;
+    }
+
+    Result<Group*> group_of(ShardId shard) {
+        if (shard < coordinator_.placement().shards())
+            if (Group* group = groups_[coordinator_.placement().group_of(shard)].get()) return group;
+        return failure(Errc::invalid_argument, "serve", "this node has no part in the shard");
+    }
+
+    Result<void> dispatch(const Message& request, Message& reply, ReplySink& sink) {
+        KVILT_TRY_ASSIGN(group, group_of(request.shard));
+        switch (request.kind) {
+        case MessageKind::read:
+            return read(*group, request, reply, sink);
+        case MessageKind::read_page:
+            return page(*group, request, reply, sink);
+        case MessageKind::exchange:
+            if (request.payload.empty()) return read_keys(*group, request, reply, sink);
+            break;
+        case MessageKind::update:
+            return update(*group, request, reply, sink);
+        case MessageKind::group_status:
+            return report_status(*group, request, reply, sink);
+        case MessageKind::request_vote: {
+            KVILT_TRY_ASSIGN(at, decode_position(request));
+            return answer(*group, group->vote(leader_of(request), at), request, reply, sink);
+        }
+        case MessageKind::begin_term:
+            return answer(*group, group->become_leader(request.number), request, reply, sink);
+        case MessageKind::append_write:
+            return append_write(*group, request, reply, sink);
+        case MessageKind::read_catch_up:
+            return read_catch_up(*group, request, reply, sink);
+        case MessageKind::apply_catch_up:
+            return apply_catch_up(*group, request, reply, sink);
+        default:
+            break;
+        }
+        return failure(Errc::invalid_argument, "serve",
+                       std::string(name_of(request.kind)) + ": only the leader of a shard orders its writes");
+    }
+
+    static Leader leader_of(const Message& request) noexcept { return {request.number, request.hinted_for}; }
+
+    static Result<Position> decode_position(const Message& request) {
+        coding::Reader reader(request.context);
+        const Position position = Position::read(reader);
+        if (!reader.done()) return failure(Errc::corruption, "serve", "a position is malformed");
+        return position;
+    }
+
+    // Before it reports a position, it makes the writes up to it as durable as the log makes every write, or as the
+    // request asks. While this node receives the shard it only tells itself: NodeMembers::finish_receiving() makes
+    // everything durable.
+    Result<void> answer(Group& group, const Result<GroupStatus>& status, const Message& request, Message& reply,
+                        ReplySink& sink) {
+        if (!status) return std::unexpected(status.error());
+        if constexpr (P::durable)
+            if (replica_store_.engine().syncs({.sync = request.sync}) && !members_.lacks(request.shard)) {
+                KVILT_TRY(replica_store_.engine().sync());
+                group.note_synced(status->position);
+            }
+        send_status(*status, reply, sink);
+        return {};
+    }
+    static void send_status(const GroupStatus& status, Message& reply, ReplySink& sink) {
+        const std::string text = status.text();
+        reply.context = text;
+        sink.reply(reply);
+    }
+
+    bool syncs_every_write() const { return P::durable && replica_store_.engine().syncs({}); }
+
+    // A request that names a term comes from a read. It asks whether the term is still valid and how far this node's
+    // writes are durable: so the read does not wait for the sync of a write that it does not return.
+    Result<void> report_status(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        if (request.number != 0 && syncs_every_write()) {
+            KVILT_TRY_ASSIGN(synced, group.synced_status());
+            if (synced) {
+                send_status(*synced, reply, sink);
+                return {};
+            }
+        }
+        return answer(group, group.status(), request, reply, sink);
+    }
+
+    // Any replica answers if the request names no leader, else only that leader. Data and position in the reply belong
+    // to the same term, so the reader can ask other nodes whether they have that position.
+    Result<void> read(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        CellBuffer cell;
+        const auto read_cell = [&]() -> Result<void> {
+            KVILT_TRY(replica_store_.read(request.shard, request.key, [&](const Cell& found) { cell.assign(found); }));
+            return {};
+        };
+        KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_cell));
+        if (status.done) reply.cell = cell.cell();
+        if (!syncs_every_write() || (reply.cell && !group.is_synced(C::position(*reply.cell))))
+            return answer(group, status, request, reply, sink);
+        send_status(status, reply, sink);
+        return {};
+    }
+
+    Result<void> page(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        std::string cells;
+        std::uint64_t more = 0;
+        const auto add = [&](Bytes key, const Cell& cell) {
+            more = cells.size() >= request.number;
+            if (more == 0) payload::append_cell(cells, request.shard, key, cell);
+            return more == 0;
+        };
+        const auto read_page = [&] {
+            return replica_store_.walk(request.shard, request.key, request.reverse, add, WalkFor::client);
+        };
+        KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_page));
+        reply.payload = cells;
+        reply.number = more;
+        return answer(group, status, request, reply, sink);
+    }
+
+    // Returns the cells of the keys that the request lists.
+    Result<void> read_keys(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        std::string cells;
+        const auto read_cells = [&]() -> Result<void> {
+            Result<bool> found = true;
+            payload::for_each_key_digest(request.context, [&](const payload::KeyDigest& key_digest) {
+                if (found)
+                    found = replica_store_.read(key_digest.shard, key_digest.key, [&](const Cell& cell) {
+                        payload::append_cell(cells, key_digest.shard, key_digest.key, cell);
+                    });
+            });
+            KVILT_TRY(found);
+            return {};
+        };
+        KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_cells));
+        reply.payload = cells;
+        return answer(group, status, request, reply, sink);
+    }
+
+    template <class Read>
+    Result<GroupStatus> read_in_one_term(Group& group, const Message& request, Read read) {
+        const bool of_leader = request.hinted_for == coordinator_.self();
+        const std::uint64_t term = group.leading_term();
+        const auto not_now = [&]() -> Result<GroupStatus> {
+            KVILT_TRY_ASSIGN(status, group.status());
+            status.done = false;
+            return status;
+        };
+        if (of_leader && term == 0) return not_now();
+        KVILT_TRY_ASSIGN(before, group.status());
+        KVILT_TRY(read());
+        KVILT_TRY_ASSIGN(status, group.status());
+        status.done = of_leader ? status.is_leader && status.current_term == term : before.is_consistent_until(status);
+        return status;
+    }
+
+    Result<void> update(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        std::string scratch;
+        Cell made;
+        Position before;
+        KVILT_TRY_ASSIGN(status, group.update(request, scratch, made, before));
+        std::string text;
+        before.append_to(text);
+        reply.payload = text;
+        if (status.done) reply.cell = made;
+        return answer(group, status, request, reply, sink);
+    }
+
+    Result<void> append_write(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        coding::Reader reader(request.context);
+        const Position before = Position::read(reader);
+        if (!reader.done() || !request.cell || !C::well_formed(*request.cell))
+            return failure(Errc::corruption, "follow", "the message is malformed");
+        const Position at = C::position(*request.cell);
+        if (at.term != request.number) return failure(Errc::corruption, "follow", "the write is of another term");
+        return answer(group, group.replicate(leader_of(request), before, at, request.shard, request.key, *request.cell),
+                      request, reply, sink);
+    }
+
+    Result<void> read_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        const auto follower = GroupStatus::read(request.context);
+        if (!follower) return failure(Errc::corruption, "catch up", "the status of a follower is malformed");
+        std::string text;
+        Result<GroupStatus> status;
+        if (request.payload.empty()) {
+            status = group.missing_writes(request.number, *follower, text);
+        } else {
+            coding::Reader reader(request.payload);
+            const Cursor from = Cursor::read(reader);
+            if (!reader.done()) return failure(Errc::corruption, "catch up", "a cursor is malformed");
+            status = group.page(request.number, follower->position, from,
+                                coordinator_.replication().catch_up_page_bytes, text);
+        }
+        reply.payload = text;
+        return answer(group, status, request, reply, sink);
+    }
+
+    Result<void> apply_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        const auto chunk = CatchUpChunk::read(request.context);
+        if (!chunk) return failure(Errc::corruption, "catch up", "the data for a follower is malformed");
+        return answer(group, group.take(leader_of(request), *chunk, request.payload), request, reply, sink);
+    }
+
+    RequestHandler<P, Coordinator> base_;
+    NodeMetadata<P>& metadata_;
+    ReplicaStore<P>& replica_store_;
+    Coordinator& coordinator_;
+    Members& members_;
+    PlacementVersion joined_version_ = 0;
+    std::vector<std::unique_ptr<Group>> groups_{}; // null for groups in which this node has no part
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,145 @@
+// Writes one key in a ring with leaders.
+#pragma once
+
+#include <kvilt/detail/ring/leader/follower_catch_up.hpp>
+#include <kvilt/detail/ring/leader/leader_order.hpp>
+#include <kvilt/detail/ring/protocol/cell_buffer.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
+#include <kvilt/detail/ring/quorum/write_operation.hpp>
+
+#include <optional>
+#include <string>
+#include <utility>
+
+namespace kvilt::cluster {
+
+// The leader makes the cell, which thereby has its place in the order, and the coordinator sends it to the other
+// replicas. If the leader refuses, nothing was written. If its reply is lost, or if too few replicas have confirmed the
+// write, the result is unknown.
+template <class Coordinator>
+class LeaderWrite final : public FollowerCatchUp<Coordinator> {
+public:
+    using Base = FollowerCatchUp<Coordinator>;
+    using C = typename Coordinator::Conflict;
+    using R = typename Coordinator::Replication;
+    using typename Base::Purpose;
+    using typename Base::SentRequest;
+
+    LeaderWrite(Coordinator& coordinator, const WriteRequest& request)
+        : LeaderWrite(coordinator, request, coordinator.placement().shard_of(request.key)) {}
+    // For callers that know the shard of the key.
+    LeaderWrite(Coordinator& coordinator, const WriteRequest& request, ShardId shard)
+        : Base(coordinator), request_(request), shard_(shard) {}
+
+    void expire() override {
+        if (this->done()) return;
+        if (!sent_)
+            return this->fail(Errc::unavailable, "write",
+                              "the leader of the key does not answer; nothing was written: try again");
+        this->fail(Errc::unknown, "write",
+                   std::to_string(written_.copies) + " of " + std::to_string(needed_) +
+                       " needed nodes have answered; the write may have taken effect or may still do so: read before "
+                       "you repeat it");
+    }
+
+    const WriteSummary& written() const noexcept { return written_; }
+    // Once the operation is done: the written cell.
+    const std::optional<Cell>& cell() const noexcept { return cell_.cell(); }
+
+private:
+    void begin() override {
+        auto plan = R::write_plan(request_.level, this->coordinator().replication());
+        if (!plan) return this->finish(std::unexpected(std::move(plan).error()));
+        needed_ = plan->needed;
+        this->set_group(this->coordinator().placement().group_of(shard_));
+        if (const std::size_t alive = this->alive_replicas(); alive < needed_)
+            return this->fail(Errc::unavailable, "write",
+                              std::to_string(alive) + " of " + std::to_string(R::copies) +
+                                  " replicas of the key can be reached, " + std::to_string(needed_) +
+                                  " are needed; nothing was written");
+        this->find_leader();
+    }
+
+    void on_leader_found(const Leader& leader) override {
+        if (sent_) return;
+        asked_ = leader;
+        Message update = this->about_group(MessageKind::update, leader);
+        update.shard = shard_;
+        update.key = request_.key;
+        update.write_kind = request_.kind;
+        update.context = request_.context;
+        update.payload = request_.value;
+        update.sync = request_.sync;
+        sent_ = true; // even if the reply is lost
+        this->ask(leader.node, Purpose::request, 0, update);
+    }
+    void on_no_leader(const std::string& why) override {
+        if (!this->done()) this->fail(Errc::unavailable, "write", why + "; nothing was written");
+    }
+
+    void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
+        if (sent.purpose == Purpose::append_write) return this->catch_up(sent.node, status, !this->done());
+        if (!status.done) {
+            sent_ = false;
+            return this->find_leader();
+        }
+        coding::Reader reader(reply.payload);
+        const Position before = Position::read(reader);
+        if (!reader.ok() || !reply.cell || !C::well_formed(*reply.cell))
+            return this->fail(Errc::corruption, "write", "the leader has answered an update without a cell");
+        cell_.assign(*reply.cell);
+        const Position at = C::position(*reply.cell);
+        this->coordinator().leader_cache().confirm_leader(this->group(), {at.term, sent.node});
+        this->set_target({at.term, sent.node}, at);
+        written_.copies = 1;
+        send_to_followers(before);
+        conclude();
+    }
+
+    void send_to_followers(Position before) {
+        std::string context;
+        before.append_to(context);
+        for (const NodeId replica : this->replicas()) {
+            if (replica == this->leader().node || !this->coordinator().alive(replica)) continue;
+            Message append = this->about_group(MessageKind::append_write, this->leader());
+            append.shard = shard_;
+            append.key = request_.key;
+            append.sync = request_.sync;
+            append.cell = cell_.cell();
+            this->ask(replica, Purpose::append_write, 0, append, {context, {}});
+        }
+    }
+
+    // If the leader itself refuses, nothing was written.
+    void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
+        if (sent.purpose != Purpose::request) return;
+        if (code != Errc::unavailable) return this->fail(code, "write", std::string(why));
+        sent_ = false; // there was a fence
+        this->poll_voters();
+    }
+    void on_no_reply(const SentRequest& sent) override {
+        if (sent.purpose == Purpose::request) this->suspect_leader(asked_);
+    }
+
+    void on_caught_up(NodeId) override {
+        ++written_.copies;
+        conclude();
+    }
+    void on_catch_up_failed(NodeId) override {}
+    // The next leader may have the write or not, so its result stays unknown.
+    void on_deposed() override {}
+
+    void conclude() {
+        if (written_.copies >= needed_) this->finish();
+    }
+
+    WriteRequest request_;
+    ShardId shard_;
+    std::size_t needed_ = 1;
+    Leader asked_{};
+    bool sent_ = false;
+    CellBuffer cell_{};
+    WriteSummary written_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,165 @@
+// An operation that sends requests to several nodes at the same time, and matches each reply with its request.
+#pragma once
+
+#include <kvilt/detail/ring/leader/position.hpp>
+#include <kvilt/detail/ring/protocol/coordinator.hpp>
+#include <kvilt/detail/ring/protocol/operation.hpp>
+
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// ask() only queues a request. The queue is sent when the present call is complete, so that calls do not nest over a
+// network that delivers within send().
+template <class Coordinator_>
+class ParallelOperation : public Operation {
+public:
+    using Coordinator = Coordinator_;
+
+    explicit ParallelOperation(Coordinator& coordinator)
+        : Operation(coordinator.next_operation()), coordinator_(coordinator),
+          placement_version_(coordinator.placement().placement_version()), fence_epoch_(coordinator.fence_epoch()) {}
+
+    void start() final {
+        begin();
+        send_all();
+    }
+
+    void reply(const Message& message) final {
+        coordinator_.learn_from(message);
+        const auto sent = remove_sent(message.operation, message.from);
+        if (!sent) return;
+        count_bytes(message, message.from);
+        std::optional<GroupStatus> status;
+        if (!message.error) status = GroupStatus::read(message.context);
+        if (status)
+            handle_reply(*sent, message, *status);
+        else
+            handle_refusal(*sent, message.error.value_or(Errc::corruption), message.payload);
+        send_all();
+    }
+
+    // Treats all requests without a reply as lost.
+    void retry() final {
+        const auto open = std::exchange(unanswered_, {});
+        for (const SentRequest& sent : open) handle_loss(sent);
+        send_all();
+    }
+
+    std::uint64_t bytes() const noexcept { return bytes_; } // of all messages to other nodes and from them
+
+protected:
+    enum class Purpose : std::uint8_t {
+        poll_voters, // ask for status: who leads, and which replica has the latest position?
+        request_vote,
+        begin_term,
+        request, // the read or write itself
+        confirm, // does the node accept the leader's term, and does it have the write?
+        append_write,
+        read_catch_up,
+        apply_catch_up,
+        recover_vote, // for which terms may the asking node have voted before it lost its disk?
+        restore_vote, // of the asking node to itself, so that it does not vote again in that term
+        erased,       // list tombstones that the other replica may have purged
+        read_cells,
+        forget,
+    };
+    struct SentRequest {
+        std::uint64_t tag = 0;
+        NodeId node = no_node;
+        Purpose purpose = Purpose::request;
+        std::uint64_t round = 0; // its meaning is up to the derived class
+    };
+
+    virtual void begin() = 0;
+    virtual void handle_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) = 0;
+    virtual void handle_refusal(const SentRequest& sent, Errc code, Bytes why) = 0;
+    virtual void handle_loss(const SentRequest& sent) = 0;
+
+    // What `message` points to must outlive the operation. Pass context and payload here if they do not.
+    struct Owned {
+        std::string context{};
+        std::string payload{};
+    };
+    void ask(NodeId node, Purpose purpose, std::uint64_t round, Message message, Owned owned = {}) {
+        const SentRequest sent{tag(++asked_ % phases), node, purpose, round};
+        message.operation = sent.tag;
+        message.placement_version = placement_version_;
+        message.fence_epoch = fence_epoch_;
+        outbox_.push_back({message, std::move(owned), sent});
+        unanswered_.push_back(sent);
+    }
+
+    bool waits_for(Purpose purpose, std::uint64_t round) const noexcept {
+        for (const SentRequest& sent : unanswered_)
+            if (sent.purpose == purpose && sent.round == round) return true;
+        return false;
+    }
+
+    Coordinator& coordinator() const noexcept { return coordinator_; }
+
+    // Whether there was a fence since the operation began.
+    bool is_fenced() const noexcept { return coordinator_.fence_epoch() > fence_epoch_; }
+    // From now on requests carry the latest fence epoch. Earlier replies must not be counted any more.
+    void enter_latest_fence_epoch() noexcept { fence_epoch_ = coordinator_.fence_epoch(); }
+
+    // Whether the members of the ring have changed since the operation has taken its replicas from the placement: other
+    // nodes may be replicas now.
+    bool is_outdated() const noexcept { return coordinator_.placement().placement_version() != placement_version_; }
+    // Call it before the operation takes replicas from the placement.
+    void enter_latest_placement() noexcept { placement_version_ = coordinator_.placement().placement_version(); }
+
+    // Returns false if no reply will come.
+    virtual bool send(Message& message, NodeId to) { return coordinator_.send(message, to, *this); }
+
+private:
+    void count_bytes(const Message& message, NodeId other) noexcept {
+        if (other != coordinator_.self()) bytes_ += message.bytes();
+    }
+
+    struct OutgoingRequest {
+        Message message;
+        Owned owned;
+        SentRequest sent;
+    };
+
+    std::optional<SentRequest> remove_sent(std::uint64_t tag, NodeId from) {
+        for (auto at = unanswered_.begin(); at != unanswered_.end(); ++at) {
+            if (at->tag != tag || at->node != from) continue;
+            const SentRequest sent = *at;
+            unanswered_.erase(at);
+            return sent;
+        }
+        return std::nullopt;
+    }
+
+    void send_all() {
+        if (std::exchange(sending_, true)) return;
+        while (!outbox_.empty()) {
+            OutgoingRequest outgoing = std::move(outbox_.front());
+            outbox_.pop_front();
+            if (!outgoing.owned.context.empty()) outgoing.message.context = outgoing.owned.context;
+            if (!outgoing.owned.payload.empty()) outgoing.message.payload = outgoing.owned.payload;
+            count_bytes(outgoing.message, outgoing.sent.node);
+            if (send(outgoing.message, outgoing.sent.node)) continue;
+            if (const auto sent = remove_sent(outgoing.sent.tag, outgoing.sent.node)) handle_loss(*sent);
+        }
+        sending_ = false;
+    }
+
+    Coordinator& coordinator_;
+    PlacementVersion placement_version_;
+    std::uint64_t fence_epoch_;
+    std::uint32_t asked_ = 0;
+    std::deque<OutgoingRequest> outbox_{};
+    std::vector<SentRequest> unanswered_{};
+    bool sending_ = false;
+    std::uint64_t bytes_ = 0;
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,140 @@
+// The position of a replica in the order of its group's writes, and the terms that led to it.
+// docs/decisions/0011-leader-and-followers.md
+#pragma once
+
+#include <kvilt/detail/core/coding.hpp>
+
+#include <algorithm>
+#include <compare>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// The writes of a group are numbered without gaps, and a term has at most one leader. So a position names one write and
+// implies all writes before it.
+struct Position {
+    std::uint64_t term = 0;
+    std::uint64_t sequence = 0;
+
+    static constexpr std::size_t bytes = 16;
+    void append_to(std::string& to) const {
+        coding::append(to, term);
+        coding::append(to, sequence);
+    }
+    static Position read(coding::Reader& from) noexcept {
+        const auto term = from.fixed<std::uint64_t>();
+        return {term, from.fixed<std::uint64_t>()};
+    }
+
+    friend auto operator<=>(const Position&, const Position&) = default;
+};
+
+// The terms from which a replica has writes, each with its first sequence.
+//   u64 term | u64 first, for each, ascending
+class TermHistory {
+public:
+    bool empty() const noexcept { return terms_.empty(); }
+
+    void begin(std::uint64_t term, std::uint64_t first) {
+        if (terms_.empty() || terms_.back().term < term) terms_.push_back({term, first});
+        if (terms_.size() > terms_max) terms_.erase(terms_.begin());
+    }
+
+    // Whether the writes up to `end` in this history include the one at `at`.
+    bool contains(Position at, Position end) const noexcept {
+        if (at == Position{}) return true;
+        for (std::size_t n = 0; n < terms_.size(); ++n)
+            if (terms_[n].term == at.term) return terms_[n].first <= at.sequence && at.sequence <= last(n, end);
+        return false;
+    }
+
+    // The last position that two replicas at `end` and `other_end` have in common. Nothing if it is older than both
+    // histories.
+    std::optional<Position> common(Position end, const TermHistory& other, Position other_end) const noexcept {
+        for (std::size_t n = terms_.size(); n-- != 0;)
+            for (std::size_t m = other.terms_.size(); m-- != 0;)
+                if (terms_[n].term == other.terms_[m].term)
+                    return Position{terms_[n].term, std::min(last(n, end), other.last(m, other_end))};
+        if (from_the_beginning() && other.from_the_beginning()) return Position{};
+        return std::nullopt;
+    }
+
+    // Removes the terms that began after `end`.
+    void truncate(Position end) {
+        while (!terms_.empty() && terms_.back().first > end.sequence) terms_.pop_back();
+    }
+
+    std::string text() const {
+        std::string text;
+        for (const Term& term : terms_) Position{term.term, term.first}.append_to(text);
+        return text;
+    }
+    // Returns false if `text` is malformed.
+    bool read(Bytes text) {
+        terms_.clear();
+        coding::Reader reader(text);
+        while (!reader.rest().empty()) {
+            const Position read = Position::read(reader);
+            if (!reader.ok() || (!terms_.empty() && terms_.back().term >= read.term)) return false;
+            terms_.push_back({read.term, read.sequence});
+        }
+        return true;
+    }
+
+private:
+    struct Term {
+        std::uint64_t term;
+        std::uint64_t first;
+    };
+    static constexpr std::size_t terms_max = 1024; // a follower that missed more terms gets all cells anew
+
+    std::uint64_t last(std::size_t n, Position end) const noexcept {
+        return n + 1 < terms_.size() ? terms_[n + 1].first - 1 : end.sequence;
+    }
+    bool from_the_beginning() const noexcept { return terms_.empty() || terms_.front().first == 1; }
+
+    std::vector<Term> terms_{};
+};
+
+// The status of a node in a group. It is part of each reply about a group.
+struct GroupStatus {
+    bool done = false;              // whether the node did what it was asked
+    std::uint64_t current_term = 0; // the greatest term in which it has voted or obeyed a leader
+    std::uint32_t leader = 0;       // the leader of that term, or the node that it voted for
+    Position position{};
+    bool is_leader = false;  // whether this node leads in that term
+    bool incomplete = false; // whether it has some of the writes after `position`, but not all
+
+    // u8 flags | u64 promised | u32 leader | position
+    std::string text() const {
+        std::string text(1, static_cast<char>((done ? 1 : 0) | (is_leader ? 2 : 0) | (incomplete ? 4 : 0)));
+        coding::append(text, current_term);
+        coding::append(text, leader);
+        position.append_to(text);
+        return text;
+    }
+    static std::optional<GroupStatus> read(Bytes text) {
+        coding::Reader reader(text);
+        const auto flags = reader.fixed<std::uint8_t>();
+        GroupStatus status{.done = (flags & 1) != 0, .is_leader = (flags & 2) != 0, .incomplete = (flags & 4) != 0};
+        status.current_term = reader.fixed<std::uint64_t>();
+        status.leader = reader.fixed<std::uint32_t>();
+        status.position = Position::read(reader);
+        if (!reader.done()) return std::nullopt;
+        return status;
+    }
+
+    // Whether the node was complete and in the same term from this status until `later`.
+    bool is_consistent_until(const GroupStatus& later) const noexcept {
+        return !incomplete && !later.incomplete && position.term == later.position.term;
+    }
+
+    // Whether the node has all writes of the leader of `at.term` up to `at`.
+    bool has(Position at) const noexcept {
+        return !incomplete && position.term == at.term && current_term == at.term && position.sequence >= at.sequence;
+    }
+};
+
+} // namespace kvilt::cluster

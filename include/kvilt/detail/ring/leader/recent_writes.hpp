@@ -1,0 +1,77 @@
+// The keys that a leader has written last, so that a follower that is only a little behind catches up without a scan.
+#pragma once
+
+#include <kvilt/core/node_id.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <deque>
+#include <set>
+#include <span>
+#include <string>
+#include <utility>
+
+namespace kvilt::cluster {
+
+// Remembers all writes after the sequence `floor`. Drops the oldest ones when there are too many, or when their cells
+// have too many bytes.
+class RecentWrites {
+public:
+    RecentWrites(std::size_t count_max, std::size_t bytes_max) : count_max_(count_max), bytes_max_(bytes_max) {}
+
+    void begin(std::uint64_t floor) {
+        writes_.clear();
+        bytes_ = 0;
+        floor_ = floor;
+    }
+
+    // The writes to keys of these shards, which must be ascending. They may have had other shards before.
+    template <class ShardOf>
+    RecentWrites part(std::span<const ShardId> shards, ShardOf shard_of) const {
+        RecentWrites part(count_max_, bytes_max_);
+        part.floor_ = floor_;
+        for (const Write& write : writes_) {
+            const ShardId shard = shard_of(write.key);
+            if (!std::binary_search(shards.begin(), shards.end(), shard)) continue;
+            part.writes_.push_back({write.sequence, shard, write.key, write.bytes});
+            part.bytes_ += write.bytes;
+        }
+        return part;
+    }
+
+    void add(std::uint64_t sequence, ShardId shard, Bytes key, std::size_t cell_bytes) {
+        writes_.push_back({sequence, shard, std::string(key), key.size() + cell_bytes});
+        bytes_ += writes_.back().bytes;
+        while (writes_.size() > count_max_ || (bytes_ > bytes_max_ && writes_.size() > 1)) {
+            floor_ = writes_.front().sequence;
+            bytes_ -= writes_.front().bytes;
+            writes_.pop_front();
+        }
+    }
+
+    bool contains_all_after(std::uint64_t sequence) const noexcept { return floor_ <= sequence; }
+
+    // Calls visit(shard, key) once for each key that was written after `sequence`.
+    template <class Visit>
+    void for_each_key_after(std::uint64_t sequence, Visit visit) const {
+        std::set<std::pair<ShardId, Bytes>> seen;
+        for (const Write& write : writes_)
+            if (write.sequence > sequence && seen.insert({write.shard, write.key}).second)
+                visit(write.shard, write.key);
+    }
+
+private:
+    struct Write {
+        std::uint64_t sequence;
+        ShardId shard;
+        std::string key;
+        std::size_t bytes;
+    };
+    std::size_t count_max_;
+    std::size_t bytes_max_;
+    std::deque<Write> writes_{};
+    std::size_t bytes_ = 0;
+    std::uint64_t floor_ = 0;
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,225 @@
+// Tells the operator of a ring what is wrong, in one sentence for each problem.
+// docs/policies/replication.md
+#pragma once
+
+#include <kvilt/core/node_id.hpp>
+#include <kvilt/core/result.hpp>
+#include <kvilt/detail/ring/maintenance/ring_maintenance.hpp>
+#include <kvilt/detail/ring/node/damage.hpp>
+#include <kvilt/detail/ring/open/node_record.hpp>
+#include <kvilt/detail/ring/ring_nodes.hpp>
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt {
+
+enum class ProblemKind : std::uint8_t {
+    node_stopped,    // by the operator
+    node_down,       // it has its data, as far as is known
+    node_lost,       // its data are lost or damaged, so it cannot start
+    node_read_only,  // a write or a sync has failed, or maintenance has met damage
+    node_damaged,    // it is running, and has met damaged data
+    nodes_cut_off,   // from each other
+    hints_waiting,   // writes that the node stores for others
+    hints_refused,   // it had no room for them
+    replicas_differ, // perhaps: the node could not store writes, or was down, cut off or not closed, and was not
+                     // compared since
+    tombstones_kept, // because not all nodes are running
+    copies_missing,  // keys have too few replicas: a node was removed, or the ring gets more replicas
+    moves_waiting,   // a change of the members was interrupted
+    node_outdated,   // it has missed a change of the members, and answers no requests
+    node_full,       // its disk is full
+    node_incomplete, // an interrupted change has made it a replica of shards whose data it lacks
+};
+
+struct Problem {
+    ProblemKind kind{};
+    NodeId node{};          // no_node for copies_missing and moves_waiting
+    NodeId other = no_node; // for nodes_cut_off
+    std::string text{};     // what is wrong, and what the ring or the operator does about it
+
+    template <class Stream>
+    friend Stream& operator<<(Stream& stream, const Problem& problem) {
+        stream << problem.text;
+        return stream;
+    }
+};
+
+} // namespace kvilt
+
+namespace kvilt::cluster {
+
+// Reads only what is known: it compares no data and opens no file.
+template <class Cluster>
+class HealthCheck {
+public:
+    explicit HealthCheck(Cluster& cluster) : cluster_(cluster) {}
+
+    std::vector<Problem> run() {
+        for (std::uint32_t node = 0; node < nodes(); ++node)
+            if (cluster_.known(NodeId{node}) && !check_running(NodeId{node})) check_down(NodeId{node});
+        if (cluster_.network().any_cut()) check_links();
+        if (members_are_changing(cluster_)) check_moves();
+        return std::move(problems_);
+    }
+
+private:
+    std::uint32_t nodes() const { return static_cast<std::uint32_t>(cluster_.placement().nodes()); }
+
+    void add(ProblemKind kind, NodeId node, std::string text) {
+        problems_.push_back({kind, node, no_node, std::move(text)});
+    }
+
+    static std::string name_of(NodeId node) { return "node " + std::to_string(node.number); }
+    static std::string count(std::uint64_t number, const std::string& one) {
+        return std::to_string(number) + " " + one + (number == 1 ? "" : "s");
+    }
+    static std::string duration(std::uint64_t us) {
+        const std::uint64_t seconds = us / 1'000'000;
+        if (seconds < 120) return count(seconds, "second");
+        if (seconds < 120 * 60) return count(seconds / 60, "minute");
+        return seconds < 48 * 3600 ? count(seconds / 3600, "hour") : count(seconds / 86400, "day");
+    }
+
+    bool check_running(NodeId node) {
+        return cluster_.node_slot(node).with([&](auto& member) {
+            const NodeRecord record = cluster_.node_slot(node).record();
+            if (const auto writable = member.engine().state().health.check_writable(); !writable)
+                add(ProblemKind::node_read_only, node,
+                    name_of(node) + " accepts no writes: " + writable.error().subject + if_disk_lost);
+            if (member.engine().writer().device_full())
+                add(ProblemKind::node_full, node,
+                    name_of(node) +
+                        " accepts no writes because its disk is full: make room there, or move the node to "
+                        "a larger disk with replace() or by copying its directory while the store is closed");
+            if (!member.knows_members())
+                add(ProblemKind::node_outdated, node,
+                    name_of(node) + " has missed a change of the nodes, and answers no requests: call maintain() or "
+                                    "continue_moves()");
+            if (member.corruption_errors() > record.settled_corruptions)
+                add(ProblemKind::node_damaged, node,
+                    name_of(node) + " has met damaged data " +
+                        count(member.corruption_errors() - record.settled_corruptions, "time") +
+                        ", and other replicas have answered for it: call maintain() or "
+                        "scrub(), which rebuild the node if its files are damaged");
+            if (const std::uint64_t hints = member.hints().count(); hints != 0)
+                add(ProblemKind::hints_waiting, node,
+                    name_of(node) + " stores " + count(hints, "write") +
+                        " for nodes that were down or cut off: it delivers them when these nodes start, or at the "
+                        "next maintain() or repair()");
+            if (member.hints().dropped() > record.settled_refusals)
+                add(ProblemKind::hints_refused, node,
+                    name_of(node) + " had no room for " +
+                        count(member.hints().dropped() - record.settled_refusals, "write") +
+                        " to other nodes, which lack them: call maintain() or repair() when all nodes are running, "
+                        "and raise hint_bytes_max");
+            if (member.failed_writes() > record.settled_failed_writes)
+                add(ProblemKind::replicas_differ, node,
+                    name_of(node) + " could not store " +
+                        count(member.failed_writes() - record.settled_failed_writes, "write") +
+                        ", which other nodes have: the next maintain() looks for its files and compares it with them" +
+                        if_disk_lost);
+            else if (record.doubts != record.settled_doubts)
+                add(ProblemKind::replicas_differ, node,
+                    name_of(node) + " was down or cut off, or ended without close(), and may lack writes: reads ask "
+                                    "other nodes, too, and the next maintain() or repair() compares it with them");
+        });
+    }
+
+    void check_down(NodeId node) {
+        const NodeRecord record = cluster_.node_slot(node).record();
+        const std::string since = " for " + duration(cluster_.node_slot(node).down_us());
+        if (record.why_down && lost(*record.why_down)) {
+            add(ProblemKind::node_lost, node,
+                name_of(node) + " has lost its data, and has been down" + since + " (" + record.why_down->reason() +
+                    "): " + shards_of(node) + why_not_mended(record));
+        } else if (record.stopped) {
+            add(ProblemKind::node_stopped, node,
+                name_of(node) + " has been stopped" + since + ": other nodes store its writes until you start() it");
+        } else {
+            add(ProblemKind::node_down, node,
+                name_of(node) + " has been down" + since +
+                    (record.why_down ? " (" + record.why_down->message() + ")" : std::string()) +
+                    ": other nodes store its writes until maintain() or start() starts it" +
+                    (record.why_down && is_damage(*record.why_down) ? if_disk_lost : ""));
+        }
+        if (cluster_.upkeep().has_tombstones.load())
+            add(ProblemKind::tombstones_kept, node,
+                "tombstones of erased keys are kept because " + name_of(node) +
+                    " is down: they take space until it is started or rebuilt");
+    }
+
+    // If maintain() has tried in vain to rebuild the node.
+    static std::string why_not_mended(const NodeRecord& record) {
+        if (!record.why_not_mended || record.why_not_mended->reason() == record.why_down->reason()) return {};
+        return "; maintain() could not do that: " + record.why_not_mended->reason();
+    }
+
+    static constexpr const char* if_disk_lost = "; if its disk is lost, mount another one there and rebuild() the node";
+    static bool lost(const Error& why) { return why == Errc::not_found || why == Errc::corruption; }
+
+    // How many shards of a lost node have fewer replicas, or none, and what to do about it.
+    std::string shards_of(NodeId node) const {
+        const auto& placement = cluster_.placement();
+        std::uint64_t all = 0, none = 0;
+        for (ShardId shard = 0; shard < placement.shards(); ++shard) {
+            if (!placement.is_replica(shard, node)) continue;
+            ++all;
+            bool any = false;
+            for (const NodeId replica : placement.replicas(shard))
+                any = any || cluster_.node_slot(replica).is_running();
+            none += !any;
+        }
+        return count(all, "shard") + (all == 1 ? " has" : " have") + " a copy less" +
+               (none == 0 ? "; start() it if the disk comes back, or else rebuild() it"
+                          : ", and " + std::to_string(none) +
+                                " of them no copy at all; try everything to start() one of their nodes, because "
+                                "rebuild({...}) deletes what is left of them");
+    }
+
+    void check_moves() {
+        const std::size_t shards = cluster_.placement().shards_with_dead_replicas();
+        if (shards != 0)
+            add(ProblemKind::copies_missing, no_node,
+                count(shards, "shard") + (shards == 1 ? " has" : " have") +
+                    " too few copies: maintain() makes the others little by little, and continue_moves() at once");
+        else if (cluster_.upkeep().changes.load() == 0)
+            add(ProblemKind::moves_waiting, no_node,
+                "nodes have joined or left, and some shards have yet to move: maintain() moves them little by little, "
+                "and continue_moves() at once");
+        if constexpr (Cluster::Ring::has_member_table)
+            if (cluster_.upkeep().changes.load() == 0)
+                for (std::uint32_t node = 0; node < nodes(); ++node) check_received(NodeId{node});
+    }
+
+    void check_received(NodeId node) {
+        if (!cluster_.known(node)) return;
+        cluster_.node_slot(node).with([&](auto& member) {
+            if (member.receives_shards())
+                add(ProblemKind::node_incomplete, node,
+                    name_of(node) + " lacks the data of " + count(member.received_moves(), "shard") +
+                        " that it has taken over, so reads have one replica less: call continue_moves(), which says "
+                        "what is in the way, or stop() and remove() the node");
+        });
+    }
+
+    void check_links() {
+        for (std::uint32_t a = 0; a < nodes(); ++a)
+            for (std::uint32_t b = a + 1; b < nodes(); ++b)
+                if (cluster_.known(NodeId{a}) && cluster_.known(NodeId{b}) &&
+                    !cluster_.network().connected(NodeId{a}, NodeId{b}))
+                    problems_.push_back(
+                        {ProblemKind::nodes_cut_off, NodeId{a}, NodeId{b},
+                         name_of(NodeId{a}) + " and " + name_of(NodeId{b}) +
+                             " are cut off from each other: their replicas cannot be compared until you "
+                             "mend() the link"});
+    }
+
+    Cluster& cluster_;
+    std::vector<Problem> problems_{};
+};
+
+} // namespace kvilt::cluster

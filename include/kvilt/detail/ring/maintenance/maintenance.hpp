@@ -1,0 +1,382 @@
+// Keeps a ring healthy without an operator, a piece of work at a time.
+// docs/policies/replication.md
+#pragma once
+
+#include <kvilt/detail/env/lifetime.hpp>
+#include <kvilt/detail/ring/maintenance/comparison_round.hpp>
+#include <kvilt/detail/ring/maintenance/file_check.hpp>
+#include <kvilt/detail/ring/maintenance/member_changes.hpp>
+#include <kvilt/detail/ring/maintenance/rebuild.hpp>
+#include <kvilt/detail/ring/node/damage.hpp>
+#include <kvilt/ring/maintain_options.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <utility>
+
+namespace kvilt {
+
+template <class Ring>
+class RingHandle;
+
+} // namespace kvilt
+
+namespace kvilt::cluster {
+
+// Remembers where it was, so that it goes on there. It holds the operator's lock only for one piece of work.
+// Thread-safe under threads::Many.
+template <class Ring>
+class Maintenance {
+public:
+    using P = typename Ring::P;
+
+    explicit Maintenance(Cluster<Ring>& cluster) : cluster_(cluster) {}
+    ~Maintenance() {
+        stopping_.store(true);
+        worker_.reset();
+    }
+
+    MaintainReport run(const MaintainOptions& options) {
+        const std::lock_guard lock(mutex_);
+        options_ = options;
+        report_ = {};
+        senders_ = 0;
+        const std::uint64_t begin_us = now_us();
+        do {
+            const std::lock_guard members(cluster_.upkeep().members_mutex);
+            if (stopping_.load() || !do_next()) return report_;
+        } while (now_us() - begin_us < options.time_us && report_.bytes < options.bytes);
+        report_.more = true;
+        return report_;
+    }
+
+    // Replaces an earlier thread. 0: there is none any more.
+    void run_every(std::uint64_t interval_us, const MaintainOptions& options) {
+        const std::lock_guard lock(worker_mutex_);
+        worker_.reset();
+        if (interval_us == 0) return;
+        worker_ = cluster_.upkeep().environment.executor->start([this, options] { run(options); });
+        worker_->tick_every(interval_us);
+    }
+
+private:
+    using Node = Member<Ring>;
+    static constexpr std::uint64_t second_us = 1'000'000;
+
+    std::uint32_t nodes() const { return static_cast<std::uint32_t>(cluster_.placement().nodes()); }
+    std::uint64_t now_us() const { return cluster_.upkeep().environment.clock->monotonic_us(); }
+    std::uint64_t wall_us() const { return cluster_.upkeep().environment.clock->wall_us(); }
+    std::uint64_t bytes_left() const { return options_.bytes - std::min(options_.bytes, report_.bytes); }
+
+    // Returns false if nothing is due.
+    bool do_next() { return mend_nodes() || deliver_hints() || move_shards() || compare() || purge() || check_files(); }
+
+    // ---- nodes that are down, or accept no writes
+
+    bool mend_nodes() {
+        if (now_us() >= next_look_us_) look_for_files();
+        for (std::uint32_t number = 0; number < nodes(); ++number) {
+            const NodeId node{number};
+            if (!cluster_.known(node)) continue;
+            const NodeRecord record = cluster_.node_slot(node).record();
+            if (record.next_attempt_us > now_us()) continue;
+            bool is_well = true;
+            const bool running = cluster_.node_slot(node).with([&](Node& member) {
+                auto& state = member.engine().state();
+                if (member.failed_writes() > record.settled_failed_writes) (void)state.check_present();
+                is_well = state.health.healthy() && member.knows_members();
+            });
+            if (running ? is_well : record.stopped) continue;
+            note_attempt(node, running ? resume(node) : start(node));
+            return true;
+        }
+        return false;
+    }
+
+    // A node keeps running when its files are removed, and notices that only when it syncs.
+    void look_for_files() {
+        next_look_us_ = now_us() + 60 * second_us;
+        for (std::uint32_t node = 0; node < nodes(); ++node)
+            cluster_.node_slot(NodeId{node}).with([](Node& member) { (void)member.engine().state().check_present(); });
+    }
+
+    // After a failure the next attempt waits twice as long, up to five minutes.
+    void note_attempt(NodeId node, const Result<void>& result) {
+        cluster_.node_slot(node).change_record([&](NodeRecord& record) {
+            if (!result && record.attempts == 0) record.failing_since_us = now_us();
+            record.attempts = result ? 0 : record.attempts + 1;
+            record.why_not_mended = result ? std::optional<Error>() : result.error();
+            const std::uint64_t wait_us = second_us << std::min<std::uint64_t>(record.attempts, 9);
+            record.next_attempt_us = result ? 0 : now_us() + std::min(wait_us, 300 * second_us);
+        });
+    }
+
+    Result<void> resume(NodeId node) {
+        Result<void> resumed;
+        if constexpr (P::on_disk)
+            cluster_.node_slot(node).with([&](Node& member) { resumed = member.engine().resume(); });
+        if constexpr (members_can_change<Ring>)
+            if (resumed) resumed = catch_up_if_behind(cluster_);
+        report_.started += resumed.has_value();
+        if (!resumed && resumed.error() == Errc::corruption && !has_lost_files(node)) return rebuild(node);
+        if (resumed || !has_lost_files(node)) return resumed;
+        const NodeRecord record = cluster_.node_slot(node).record();
+        return refill(node, record.attempts == 0 ? 0 : now_us() - record.failing_since_us, resumed);
+    }
+
+    // Whether the disk of a running node was replaced, or its files were removed.
+    bool has_lost_files(NodeId node) const {
+        if constexpr (P::on_disk) {
+            const auto& opener = cluster_.opener();
+            const auto there = engine::Manifest::exists(opener.files(), opener.directory_of(node));
+            return there && !*there;
+        }
+        return false;
+    }
+
+    Result<void> start(NodeId node) {
+        Result<void> started;
+        bool was_half_rebuilt = false;
+        {
+            const std::lock_guard lock(cluster_.operator_mutex());
+            started = RingHandle<Ring>(kvilt::detail::NodeRef<Cluster<Ring>>::during_call(cluster_))
+                          .start_unless_stopped(node);
+            if (!started) was_half_rebuilt = is_half_rebuilt(node);
+        }
+        senders_ = 0; // there may be hints for it now
+        report_.started += started.has_value();
+        const std::uint64_t down_us = cluster_.node_slot(node).down_us();
+        if (!started && (started.error() == Errc::not_found || started.error() == Errc::corruption))
+            started = refill(node, was_half_rebuilt ? never : down_us, started);
+        return started || down_us < options_.remove_after_us ? started : remove(node);
+    }
+
+    // Its shards move to the other nodes by and by.
+    Result<void> remove(NodeId node) {
+        if constexpr (members_can_change<Ring>) {
+            MoveReport moved;
+            KVILT_TRY(MemberChanges<Ring>(cluster_).move_next(moved, {MemberChange::Kind::remove, node}));
+            ++report_.removed;
+            return {};
+        }
+        return failure(Errc::unavailable, "remove node", "no node can leave this ring");
+    }
+
+    // Whether a rebuild of the node was interrupted. Then nothing can be lost in its directory.
+    bool is_half_rebuilt(NodeId node) const {
+        if constexpr (P::on_disk)
+            if (const auto engine = cluster_.opener().open_engine(node, false))
+                return !NodeMetadata<P>(**engine).is_complete().value_or(true);
+        return false;
+    }
+
+    // For a node that has lost its data `lost_us` ago.
+    Result<void> refill(NodeId node, std::uint64_t lost_us, const Result<void>& why) {
+        return lost_us < options_.rebuild_after_us ? why : rebuild(node, AcceptedLoss::some_writes);
+    }
+
+    // ---- hints
+
+    // Visits each node once in a call, and begins with the one at which the last call has stopped.
+    bool deliver_hints() {
+        for (; senders_ < nodes(); ++senders_, sender_ = (sender_ + 1) % nodes()) {
+            bool any = false;
+            const std::lock_guard lock(cluster_.operator_mutex());
+            cluster_.node_slot(NodeId{sender_}).with([&](Node& member) {
+                for (std::uint32_t to = 0; member.hints().count() != 0 && to < nodes(); ++to)
+                    any = deliver_hints(member, NodeId{to}) || any;
+            });
+            if (any) return true;
+        }
+        return false;
+    }
+
+    bool deliver_hints(Node& from, NodeId to) {
+        if (to == from.coordinator().self() || !cluster_.node_slot(to).is_running() ||
+            !cluster_.network().connected(from.coordinator().self(), to))
+            return false;
+        std::uint64_t delivered = 0;
+        for (int attempt = 0; attempt < 2; ++attempt) { // the node may learn of a fence only by a refusal
+            auto operation = from.deliver_hints_to(to);
+            const bool over = operation.run_part(bytes_left());
+            delivered += operation.hints_delivered();
+            report_.bytes += operation.bytes();
+            if (!over || operation.result() || operation.result().error() != Errc::unavailable) break;
+        }
+        report_.hints_delivered += delivered;
+        return delivered != 0;
+    }
+
+    // ---- shards that have yet to move, because a change was interrupted or the ring gets more copies
+
+    bool move_shards() {
+        if constexpr (members_can_change<Ring>) {
+            const bool is_due = cluster_.upkeep().changes.load() == 0 && members_are_changing(cluster_);
+            if (!is_due || now_us() < next_move_us_) return false;
+            MoveReport moved;
+            const Result<void> done = MemberChanges<Ring>(cluster_).move_next(moved);
+            next_move_us_ = done ? 0 : now_us() + 60 * second_us; // a node may be down, or full
+            report_.shards_moved += moved.shards;
+            report_.cells += moved.cells;
+            report_.bytes += moved.bytes;
+            return true;
+        }
+        return false;
+    }
+
+    // ---- comparisons, and the purge of tombstones that follows them
+
+    bool compare() {
+        const std::uint64_t members_version = cluster_.placement().members_version();
+        if (std::exchange(members_version_, members_version) != members_version) round_.reset();
+        if (!round_) {
+            if (now_us() < next_round_us_) return false;
+            round_.emplace(cluster_, now_us() >= next_full_round_us_ && is_due("compared", options_.compare_every_us));
+            if (!round_->needed()) {
+                round_.reset();
+                return false;
+            }
+        }
+        ComparedPart part;
+        if (!round_->step(bytes_left(), part)) end_round();
+        report_.comparisons += part.comparisons;
+        report_.cells += part.cells;
+        report_.bytes += part.bytes;
+        return true;
+    }
+
+    void end_round() {
+        if (round_->failed()) {
+            next_round_us_ = now_us() + (60 * second_us << std::min(failed_rounds_++, 6U)); // up to an hour
+        } else {
+            failed_rounds_ = 0;
+            if (round_->all_nodes()) {
+                write_all("compared", wall_us());
+                next_full_round_us_ = now_us() + std::min(options_.compare_every_us, never - now_us());
+            }
+            if (round_->all_nodes() || cluster_.upkeep().has_tombstones.load()) purge_from_ = 0;
+        }
+        round_.reset();
+    }
+
+    // Whether `name`, a time that each node has stored, is `interval_us` ago on any running node.
+    bool is_due(const char* name, std::uint64_t interval_us) const {
+        bool due = false;
+        for (std::uint32_t node = 0; node < nodes(); ++node) due = due || is_due(NodeId{node}, name, interval_us);
+        return due;
+    }
+    bool is_due(NodeId node, const char* name, std::uint64_t interval_us) const {
+        if (interval_us == never) return false;
+        bool due = false;
+        cluster_.node_slot(node).with([&](Node& member) {
+            const std::uint64_t last_us = member.metadata().read(name).value_or(0);
+            const std::uint64_t wall = wall_us();
+            due = last_us > wall || wall - last_us >= std::max<std::uint64_t>(interval_us, 1);
+        });
+        return due;
+    }
+    // A node that accepts no writes now is asked again after the next round.
+    void write_all(const char* name, std::uint64_t number) {
+        for (std::uint32_t node = 0; node < nodes(); ++node)
+            cluster_.node_slot(NodeId{node}).with([&](Node& member) { (void)member.metadata().write(name, number); });
+    }
+
+    // In parts, because the nodes read all keys to find tombstones. If a node is down, the next round tries again.
+    bool purge() {
+        const auto shards = static_cast<ShardId>(cluster_.placement().shards());
+        if (purge_from_ >= shards) return false;
+        const ShardId end = std::min(shards, purge_from_ + std::max<ShardId>(shards / 16, 1));
+        const std::lock_guard lock(cluster_.operator_mutex());
+        const auto purged = cluster::purge(cluster_, report_.bytes, purge_from_, end);
+        report_.purged_keys += purged.value_or(0);
+        purge_from_ = purged ? end : shards;
+        return true;
+    }
+
+    // ---- files
+
+    bool check_files() {
+        if constexpr (P::on_disk) {
+            for (std::uint32_t visited = 0; visited < nodes(); ++visited, checked_ = (checked_ + 1) % nodes()) {
+                const NodeId node{checked_};
+                const NodeRecord record = cluster_.node_slot(node).record();
+                if (check_ && record.runs != checked_run_) check_.reset();
+                if (!check_ && !must_check(node, record)) continue;
+                if (!check_) check_.emplace();
+                checked_run_ = record.runs;
+                check_next_file(node);
+                return true;
+            }
+        }
+        return false;
+    }
+
+    bool must_check(NodeId node, const NodeRecord& record) const {
+        if (record.next_attempt_us > now_us()) return false;
+        bool suspected = false;
+        const bool running = cluster_.node_slot(node).with([&](Node& member) {
+            suspected = record.must_be_checked || member.corruption_errors() > record.settled_corruptions;
+        });
+        return running && (suspected || is_due(node, "checked", options_.check_every_us));
+    }
+
+    void check_next_file(NodeId node) {
+        Result<bool> more = false;
+        cluster_.node_slot(node).with([&](Node& member) { more = check_->step(member.engine()); });
+        report_.checked_files += more && *more;
+        if (more && *more) return;
+        check_.reset();
+        Result<void> mended;
+        if (!more) mended = must_rebuild(node, more.error()) ? rebuild(node) : std::unexpected(more.error());
+        if (mended)
+            cluster_.node_slot(node).with([&](Node& member) {
+                mended = member.metadata().write("checked", wall_us());
+                cluster_.node_slot(node).change_record([&](NodeRecord& record) {
+                    record.must_be_checked = false;
+                    record.settled_corruptions = member.corruption_errors();
+                });
+            });
+        note_attempt(node, mended);
+    }
+
+    // A device that fails to read may only be disconnected for a moment, so this must happen twice.
+    bool must_rebuild(NodeId node, const Error& error) const {
+        return error == Errc::corruption || (is_damage(error) && cluster_.node_slot(node).record().attempts != 0);
+    }
+
+    // A damaged node still has data that others may lack, so all others must be running.
+    Result<void> rebuild(NodeId node, AcceptedLoss accepted = AcceptedLoss::none) {
+        const std::lock_guard lock(cluster_.operator_mutex());
+        if (cluster_.node_slot(node).record().stopped) return {}; // in the meantime
+        KVILT_TRY(Rebuild<Ring>(cluster_, accepted).run(node));
+        ++report_.rebuilt;
+        senders_ = 0;
+        return {};
+    }
+
+    Cluster<Ring>& cluster_;
+    [[no_unique_address]] typename P::Threads::Mutex mutex_{};
+    [[no_unique_address]] typename P::Threads::Mutex worker_mutex_{};
+    typename P::Threads::template Atomic<bool> stopping_{false};
+    MaintainOptions options_{};
+    MaintainReport report_{};
+    std::uint64_t next_look_us_ = 0;    // for removed files
+    std::uint32_t sender_ = 0;          // the node whose hints are delivered next
+    std::uint32_t senders_ = 0;         // how many nodes were visited in this call
+    std::uint64_t members_version_ = 0; // with which the round has begun
+    std::uint64_t next_move_us_ = 0;    // not earlier, after a failure
+    std::optional<ComparisonRound<Ring>> round_{};
+    std::uint64_t next_round_us_ = 0; // not earlier, after a failure
+    std::uint64_t next_full_round_us_ = 0;
+    unsigned failed_rounds_ = 0;       // since the last success
+    ShardId purge_from_ = ~ShardId{0}; // all shards from here on are purged next
+    std::uint32_t checked_ = 0;        // the node whose files are checked
+    std::uint64_t checked_run_ = 0;
+    std::optional<FileCheck<P>> check_{};
+    std::unique_ptr<Worker> worker_{}; // the last member: it uses the others
+};
+
+} // namespace kvilt::cluster

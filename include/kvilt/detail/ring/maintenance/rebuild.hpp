@@ -1,0 +1,322 @@
+// Replaces the engine of a lost or damaged node by a new one, and fills it with the data of the other nodes.
+// docs/policies/replication.md
+#pragma once
+
+#include <kvilt/detail/ring/cluster.hpp>
+#include <kvilt/detail/ring/maintenance/replica_rescue.hpp>
+#include <kvilt/detail/ring/repair/fence_operation.hpp>
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt {
+
+// What a rebuild has restored, and what it could not restore. A shard is a range of hashes or keys with the same
+// replicas.
+struct RebuildReport {
+    std::vector<NodeId> rebuilt{};
+    std::vector<NodeId> lost{};     // other nodes whose disks are lost: rebuild them, too
+    std::uint64_t shards = 0;       // whose replicas were rebuilt
+    std::uint64_t shards_short = 0; // of them: so few replicas were left that acknowledged writes may be missing
+    std::uint64_t shards_empty = 0; // of them: no replica was left, and all their keys are lost
+    std::uint64_t cells_saved = 0;  // read from the damaged engine
+    std::uint64_t cells = 0;        // keys that the node has received
+    std::uint64_t bytes = 0;        // of all messages for that
+};
+
+} // namespace kvilt
+
+namespace kvilt::cluster {
+
+// Which losses the operator accepts besides the disk of the node itself.
+enum class AcceptedLoss : std::uint8_t {
+    none,        // none: all other nodes must be running
+    some_writes, // other disks may be lost, but each key must have a replica left
+    everything,  // keys without a replica are lost
+};
+
+// Returns the nodes besides `except` that are down and cannot be started. Errc::unavailable if one could be started: it
+// may have data that others lack. The caller must hold the cluster's operator_mutex().
+template <class Ring>
+Result<std::vector<NodeId>> lost_nodes(Cluster<Ring>& cluster, NodeId except) {
+    std::vector<NodeId> lost;
+    for (std::uint32_t number = 0; number < cluster.placement().nodes(); ++number) {
+        const NodeId other{number};
+        if (other == except || !cluster.known(other) || cluster.node_slot(other).is_running()) continue;
+        const auto there = cluster.check_startable(other);
+        if (there || there.error() == Errc::locked || there.error() == Errc::incompatible)
+            return failure(Errc::unavailable, "find lost nodes",
+                           "node " + std::to_string(number) + " is down, and may have data that others lack: " +
+                               (there ? "start it first" : there.error().message()));
+        lost.push_back(other);
+    }
+    return lost;
+}
+
+// The caller must hold the cluster's operator_mutex().
+template <class Ring>
+class Rebuild {
+public:
+    Rebuild(Cluster<Ring>& cluster, AcceptedLoss accepted) : cluster_(cluster), accepted_(accepted) {}
+
+    // Rebuilds the node in its directory. Errc::unavailable: nothing was changed; first start or rebuild another node.
+    // If the node is down after any other error, it is incomplete: run it again.
+    Result<void> run(NodeId node) { return run(node, nullptr); }
+
+    // With `change_directory` the old files stay, and the node moves to the empty directory that this function
+    // provides. Its argument are the other nodes that are lost.
+    Result<void> run(NodeId node, const std::function<Result<void>(const std::vector<NodeId>&)>& change_directory) {
+        const auto reserve = cluster_.opener().use_reserve();
+        KVILT_TRY_ASSIGN(lost, lost_nodes(cluster_, node));
+        lost_ = std::move(lost);
+        RebuildReport report = report_;
+        count_copies(node, report);
+        KVILT_TRY(check_accepted(node, report));
+        const bool sleeps = Ring::Threads::many && has_spare_copies(node);
+        pauses_.begin(sleeps ? cluster_.upkeep().environment.clock : nullptr, cluster_.upkeep().closing);
+        if constexpr (Ring::has_member_table) {
+            const typename Cluster<Ring>::Gate::Closed closed(cluster_.nodes().gate());
+            KVILT_TRY(catch_up_with_members(cluster_, node));
+        }
+        KVILT_TRY_ASSIGN(unsaved, retire_old_node(node, change_directory, report));
+        auto filled = change_directory ? Result<void>() : cluster_.remove_files(node);
+        if (filled) filled = fill_new_node(node, unsaved.get(), report);
+        if (!filled) return leave_incomplete(node, std::move(filled).error());
+        report.rebuilt.push_back(node);
+        report_ = std::move(report);
+        return cluster_.share_generations();
+    }
+
+    RebuildReport report() const {
+        RebuildReport report = report_;
+        report.lost.clear();
+        for (const NodeId node : lost_)
+            if (!cluster_.node_slot(node).is_running()) report.lost.push_back(node);
+        return report;
+    }
+
+    // For work that follows the rebuild of this node.
+    Pauses& pauses() noexcept { return pauses_; }
+
+private:
+    using Node = Member<Ring>;
+
+    std::uint32_t nodes() const noexcept { return static_cast<std::uint32_t>(cluster_.placement().nodes()); }
+    std::string name_of(NodeId node) const { return "node " + std::to_string(node.number); }
+
+    void count_copies(NodeId node, RebuildReport& report) const {
+        const auto& placement = cluster_.placement();
+        const auto plan = Ring::Replication::write_plan(Level::standard, cluster_.front_coordinator().replication());
+        const std::size_t written = plan ? plan->needed : 1;
+        for (ShardId shard = 0; shard < placement.shards(); ++shard) {
+            if (!placement.holds(shard, node)) continue;
+            std::size_t left = 0;
+            for (const NodeId replica : placement.replicas(shard))
+                left += replica != node && cluster_.node_slot(replica).is_running();
+            ++report.shards;
+            report.shards_short += left != 0 && left + written <= placement.replicas(shard).size();
+            report.shards_empty += left == 0;
+        }
+    }
+
+    // Whether every key of the node has more than one other replica. If not, another loss would be too much, so that
+    // the rebuild must hurry.
+    bool has_spare_copies(NodeId node) const {
+        const auto& placement = cluster_.placement();
+        for (ShardId shard = 0; shard < placement.shards(); ++shard) {
+            if (!placement.holds(shard, node)) continue;
+            std::size_t left = 0;
+            for (const NodeId replica : placement.replicas(shard))
+                left += replica != node && cluster_.node_slot(replica).is_running();
+            if (left < 2) return false;
+        }
+        return true;
+    }
+
+    Result<void> check_accepted(NodeId node, const RebuildReport& report) const {
+        if (accepted_ == AcceptedLoss::none && !lost_.empty())
+            return failure(Errc::unavailable, "rebuild node",
+                           name_of(lost_.front()) + " is lost, too: call rebuild() for it first");
+        if (accepted_ != AcceptedLoss::everything && report.shards_empty != report_.shards_empty)
+            return failure(Errc::unavailable, "rebuild node",
+                           "no other running node has the keys of " +
+                               std::to_string(report.shards_empty - report_.shards_empty) + " shards of " +
+                               name_of(node) +
+                               ": restore a lost disk, or accept that they are lost "
+                               "with rebuild({...}), which deletes what is left of the nodes");
+        return {};
+    }
+
+    // Stops the node and sends what only it has to the other replicas. If they are full and its files stay, it returns
+    // the stopped node, from which the successor must copy instead. After an error a running node runs again, unless
+    // the ring has recorded its new directory.
+    template <class ChangeDirectory>
+    Result<std::unique_ptr<Node>> retire_old_node(NodeId node, const ChangeDirectory& change_directory,
+                                                  RebuildReport& report) {
+        auto& node_slot = cluster_.node_slot(node);
+        const bool was_running = node_slot.is_running();
+        const std::string directory = node_slot.record().directory;
+        KVILT_TRY_ASSIGN(old, take_old_node(node));
+        // In a ring with leaders, what no majority has was never acknowledged, unless other disks are lost.
+        auto done = old == nullptr || Ring::has_leader ? Result<void>() : rescue(node, *old, was_running, report);
+        const bool unsaved = !done && done.error() == Errc::full && change_directory;
+        if (done || unsaved) done = undo_moves_of(node);
+        if (done && change_directory) done = change_directory(lost_);
+        if (done) return unsaved ? std::move(old) : nullptr;
+        if (node_slot.record().directory != directory) return leave_incomplete(node, std::move(done).error());
+        if (was_running) node_slot.attach(std::move(old));
+        return std::unexpected(std::move(done).error());
+    }
+
+    // Lets health() report the node as lost, not merely as down.
+    std::unexpected<Error> leave_incomplete(NodeId node, Error why) {
+        cluster_.node_slot(node).set_down_reason(
+            {Errc::not_found, 0, "rebuild node", "its rebuild did not finish: " + why.message()});
+        return std::unexpected(std::move(why));
+    }
+
+    // Returns null if the node's files cannot be opened.
+    Result<std::unique_ptr<Node>> take_old_node(NodeId node) {
+        auto& node_slot = cluster_.node_slot(node);
+        if (Ring::has_leader && node_slot.is_running() && !lost_.empty() && accepted_ != AcceptedLoss::everything)
+            return failure(Errc::unavailable, "rebuild node",
+                           name_of(node) + " is running, and may have data that others lack: rebuild " +
+                               name_of(lost_.front()) + " first");
+        if (node_slot.is_running()) return node_slot.detach();
+        auto revived = cluster_.open_existing(node);
+        if (revived || revived.error() == Errc::incompatible) return revived; // then the files belong to another node
+        return std::unique_ptr<Node>();
+    }
+
+    Result<void> fill_new_node(NodeId node, Node* unsaved, RebuildReport& report) {
+        KVILT_TRY_ASSIGN(member, cluster_.create_empty(node));
+        // With leaders: from now on the votes that the node has forgotten count for no candidate.
+        KVILT_TRY(fence_old_requests(*member));
+        if (unsaved != nullptr) KVILT_TRY(copy_to_successor(*unsaved, *member, report));
+        KVILT_TRY(gather(node, *member, report));
+        KVILT_TRY(cluster_.mark_complete(node, *member));
+        cluster_.node_slot(node).attach(std::move(member));
+        return {};
+    }
+
+    // Copies the cells, and the hints that other nodes had no room for.
+    Result<void> copy_to_successor(Node& old, Node& successor, RebuildReport& report) {
+        ReplicaRescue<Ring> cells(old, successor, pauses_);
+        KVILT_TRY(cells.run());
+        report.cells_saved += cells.cells();
+        auto& coordinator = successor.coordinator();
+        for (std::uint32_t other = 0; other < nodes(); ++other)
+            for (std::vector<typename Hints<typename Ring::P>::Hint> hints;;) {
+                KVILT_TRY_ASSIGN(next, old.hints().next(NodeId{other}, hints.empty() ? nullptr : &hints.back(), 1_MiB));
+                if (next.empty()) break;
+                hints = std::move(next);
+                for (const auto& hint : hints)
+                    KVILT_TRY(
+                        successor.hints().store_moved({NodeId{other}, hint.shard, hint.key, coordinator.fence_epoch()},
+                                                      hint.cell(), coordinator.wall_us()));
+            }
+        return {};
+    }
+
+    Result<void> rescue(NodeId node, Node& old, bool was_running, RebuildReport& report) {
+        for (std::uint32_t other = 0; other < nodes(); ++other) {
+            if (NodeId{other} == node) continue;
+            const auto delivered = deliver_hints(old, NodeId{other}, [](const auto&) {}, pauses_);
+            if (delivered) continue;
+            if (delivered.error() == Errc::closed) return delivered;
+            const bool refused = delivered.error() == Errc::unavailable || delivered.error() == Errc::full;
+            if (refused && cluster_.node_slot(NodeId{other}).is_running())
+                return delivered; // the hints may be the only copies of acknowledged writes
+        }
+        if (was_running && send_differences(node, old, report)) return {};
+        ReplicaRescue<Ring> cells(old, lost_, pauses_);
+        KVILT_TRY(cells.run());
+        report.cells_saved += cells.cells();
+        return {};
+    }
+
+    // In a ring with leaders neither the node nor a receiver could get what a majority of the others has, if each
+    // lacked the other.
+    Result<void> undo_moves_of(NodeId node) {
+        if constexpr (Ring::has_leader && Ring::has_member_table) {
+            const auto& placement = cluster_.placement();
+            if (!placement.is_moving()) return {};
+            const NodeSpec spec = placement.members().members[node.number].spec;
+            KVILT_TRY(change_members(cluster_, {MemberChange::Kind::replace, node, spec}, 0, lost_));
+        }
+        return {};
+    }
+
+    // Sends only what the other nodes lack, and makes it durable there. Returns false if the node is damaged or another
+    // one does not answer.
+    bool send_differences(NodeId node, Node& old, RebuildReport& report) {
+        if constexpr (!Ring::has_leader)
+            for (std::uint32_t other = 0; other < nodes(); ++other) {
+                if (NodeId{other} == node || !cluster_.node_slot(NodeId{other}).is_running()) continue;
+                auto operation = old.repair_with(NodeId{other});
+                Result<void> sent = run_with_pauses(operation, pauses_);
+                report.cells_saved += operation.sent();
+                cluster_.node_slot(NodeId{other}).with([&](Node& member) {
+                    if (sent) sent = member.metadata().make_durable();
+                });
+                if (!sent) return false;
+            }
+        return true;
+    }
+
+    // Afterwards the acknowledgements of the lost replica count for no write in progress, and the new node has the
+    // latest fence epoch and a clock that is not behind.
+    Result<void> fence_old_requests(Node& member) {
+        auto& front = cluster_.front_coordinator();
+        const typename Cluster<Ring>::Gate::Closed closed(cluster_.nodes().gate()); // no request may run into the fence
+        FenceOperation fence(member.coordinator(), lost_);
+        const Result<void>& fenced = fence.run();
+        front.learn_fence_epoch(fence.new_fence_epoch()); // even if it has failed, some nodes refuse earlier ones now
+        KVILT_TRY(fenced);
+        KVILT_TRY(member.enter_fence_epoch(fence.new_fence_epoch()));
+        KVILT_TRY(front.observe(member.coordinator().stamp().time));
+        return {};
+    }
+
+    Result<void> gather(NodeId node, Node& member, RebuildReport& report) {
+        if constexpr (Ring::has_leader) {
+            auto operation = member.gather(lost_);
+            const Result<void>& gathered = operation.run();
+            report.cells += operation.cells_sent();
+            report.bytes += operation.bytes();
+            return gathered;
+        } else {
+            for (std::uint32_t other = 0; other < nodes(); ++other) {
+                if (NodeId{other} == node || !cluster_.node_slot(NodeId{other}).is_running()) continue;
+                const auto run = [&](auto operation) -> Result<void> {
+                    Result<void> done = run_with_pauses(operation, pauses_);
+                    report.cells += operation.received();
+                    report.bytes += operation.bytes();
+                    return done;
+                };
+                Result<void> gathered = run(member.repair_with(NodeId{other}));
+                if (!gathered && gathered.error() == Errc::full) gathered = run(member.receive_from(NodeId{other}));
+                if (gathered) continue;
+                const bool unreadable = gathered.error() == Errc::corruption || gathered.error() == Errc::io;
+                if (!unreadable || accepted_ == AcceptedLoss::none) return gathered;
+                Result<void> saved; // reads what it can from the damaged node, which must be rebuilt next
+                cluster_.node_slot(NodeId{other}).with([&](Node& damaged) {
+                    saved = ReplicaRescue<Ring>(damaged, member, pauses_).run();
+                });
+                KVILT_TRY(saved);
+            }
+            return {};
+        }
+    }
+
+    Cluster<Ring>& cluster_;
+    AcceptedLoss accepted_;
+    Pauses pauses_{};
+    std::vector<NodeId> lost_{}; // other nodes that could not be started at the last rebuild
+    RebuildReport report_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,209 @@
+// Digests of what a node stores, by which two nodes find the keys that differ (Merkle 1987; Dynamo, 4.7).
+#pragma once
+
+#include <kvilt/core/bytes.hpp>
+#include <kvilt/core/node_id.hpp>
+#include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/prefetch.hpp>
+
+#include <algorithm>
+#include <bit>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Each shard has several leaves. A leaf's digest is the sum over its records of mix(hash of the key, digest of the
+// cell), so the order of the records does not matter. A write only marks its leaf as dirty; a comparison first rebuilds
+// dirty leaves from the stored records. Any thread may call `mark_dirty`; the other members are for one thread at a
+// time.
+template <ThreadsTag Threads>
+class DigestTree {
+public:
+    // All nodes must have the same number of leaves for each shard, so it depends on nothing else.
+    explicit DigestTree(std::size_t shards)
+        : leaves_per_shard_(std::clamp<std::size_t>(std::bit_floor(leaves_wanted / shards), 1, 1024)),
+          digests_(shards * leaves_per_shard_), sums_(shards), rebuilt_(shards),
+          dirty_(std::make_unique<Flag[]>(shards * leaves_per_shard_)) {
+        for (std::size_t leaf = 0; leaf < digests_.size(); ++leaf) dirty_[leaf].store(true);
+    }
+
+    // Some keys of `shard` now belong to a new shard, with the next number. Not while others use the tree.
+    void split(ShardId shard) {
+        DigestTree next(leaves() / leaves_per_shard_ + 1);
+        if (next.leaves_per_shard_ == leaves_per_shard_)
+            for (std::size_t leaf = 0; leaf < leaves(); ++leaf) {
+                next.set_digest(leaf, digests_[leaf]);
+                next.dirty_[leaf].store(dirty_[leaf].load() || leaf / leaves_per_shard_ == shard);
+                next.rebuilt_[leaf / leaves_per_shard_] = rebuilt_[leaf / leaves_per_shard_];
+            }
+        *this = std::move(next);
+    }
+
+    std::size_t leaves_per_shard() const noexcept { return leaves_per_shard_; }
+    std::size_t leaves() const noexcept { return digests_.size(); }
+    [[gnu::always_inline]] std::size_t leaf_of(ShardId shard, Bytes key) const noexcept {
+        return shard * leaves_per_shard_ + (mix(hash_key(key), 1) & (leaves_per_shard_ - 1));
+    }
+
+    // Returns the leaf of a key that is about to be written, and prefetches it: the tree is larger than the fast
+    // caches.
+    std::size_t prefetch(ShardId shard, Bytes key) const noexcept {
+        const std::size_t leaf = leaf_of(shard, key);
+        prefetch_line(&dirty_[leaf]);
+        return leaf;
+    }
+
+    // Call it when readers can see the write.
+    void mark_dirty(std::size_t leaf) noexcept {
+        Flag& flag = dirty_[leaf];
+        if (!flag.load(std::memory_order_relaxed)) flag.store(true, std::memory_order_release);
+    }
+    void mark_dirty(ShardId shard, Bytes key) noexcept { mark_dirty(leaf_of(shard, key)); }
+
+    bool dirty(ShardId shard) const noexcept {
+        for (std::size_t leaf = first(shard); leaf < first(shard + 1); ++leaf)
+            if (dirty_[leaf].load(std::memory_order_acquire)) return true;
+        return false;
+    }
+    // Whether rebuild() has succeeded since the node started. Before that, dirty leaves look as if they were empty.
+    bool was_rebuilt(ShardId shard) const noexcept { return rebuilt_[shard]; }
+
+    // Rebuilds the dirty leaves of a shard. walk(visit) must call visit(key, digest of the cell) for each record of the
+    // shard, including those written before this call. If it fails, the leaves stay dirty.
+    template <class Walk>
+    auto rebuild(ShardId shard, Walk walk) {
+        std::vector<std::uint64_t> sums(leaves_per_shard_);
+        std::vector<bool> wanted(leaves_per_shard_);
+        for (std::size_t at = 0; at < leaves_per_shard_; ++at)
+            wanted[at] = dirty_[first(shard) + at].exchange(false, std::memory_order_acq_rel);
+        auto walked = walk([&](Bytes key, std::uint64_t cell) {
+            sums[leaf_of(shard, key) - first(shard)] += mix(hash_key(key), cell);
+        });
+        for (std::size_t at = 0; at < leaves_per_shard_; ++at) {
+            if (!wanted[at]) continue;
+            if (walked)
+                set_digest(first(shard) + at, sums[at]);
+            else
+                dirty_[first(shard) + at].store(true);
+        }
+        if (walked) rebuilt_[shard] = true;
+        return walked;
+    }
+
+    std::uint64_t digest(std::size_t leaf) const noexcept { return digests_[leaf]; }
+    std::uint64_t sum_of(ShardId shard) const noexcept { return sums_[shard]; } // of the digests of its leaves
+
+    // Encodes the digests of all clean leaves, for a tree that starts with the same records. Not while others write.
+    //
+    // u64 number of leaves | one bit for each leaf, from the lowest: 1 if it is clean | one bit for each leaf: 1 if its
+    // digest follows | u64 digest of each such leaf
+    std::string text() const {
+        std::string text;
+        coding::append(text, static_cast<std::uint64_t>(leaves()));
+        append_bits(text, [this](std::size_t leaf) { return !dirty_[leaf].load(); });
+        append_bits(text, [this](std::size_t leaf) { return has_known_digest(leaf); });
+        for (std::size_t leaf = 0; leaf < leaves(); ++leaf)
+            if (has_known_digest(leaf)) coding::append(text, digests_[leaf]);
+        return text;
+    }
+
+    // Returns false, and leaves all leaves dirty, if `text` does not belong to a tree of this size.
+    bool read(Bytes text) noexcept {
+        const std::size_t head = sizeof(std::uint64_t), bits = (leaves() + 7) / 8;
+        if (text.size() < head + 2 * bits || coding::load<std::uint64_t>(text.data()) != leaves()) return false;
+        const auto bit = [](Bytes of, std::size_t leaf) { return (of[leaf / 8] >> leaf % 8 & 1) != 0; };
+        const Bytes clean = text.substr(head, bits), told = text.substr(head + bits, bits);
+        Bytes digests = text.substr(head + 2 * bits);
+        std::size_t expected = 0;
+        for (std::size_t leaf = 0; leaf < leaves(); ++leaf) expected += bit(told, leaf);
+        if (digests.size() != expected * sizeof(std::uint64_t)) return false;
+        for (std::size_t leaf = 0; leaf < leaves(); ++leaf) {
+            dirty_[leaf].store(!bit(clean, leaf));
+            if (!bit(told, leaf)) continue;
+            set_digest(leaf, coding::load<std::uint64_t>(digests.data()));
+            digests.remove_prefix(sizeof(std::uint64_t));
+        }
+        return true;
+    }
+
+private:
+    static constexpr std::size_t leaves_wanted = std::size_t{1} << 16;
+    using Flag = typename Threads::template Atomic<bool>;
+
+    bool has_known_digest(std::size_t leaf) const noexcept { return digests_[leaf] != 0 && !dirty_[leaf].load(); }
+    template <class Bit>
+    void append_bits(std::string& to, Bit bit) const {
+        for (std::size_t leaf = 0; leaf < leaves(); ++leaf) {
+            if (leaf % 8 == 0) to.push_back('\0');
+            if (bit(leaf)) to.back() = static_cast<char>(to.back() | 1 << leaf % 8);
+        }
+    }
+
+    std::size_t first(ShardId shard) const noexcept { return shard * leaves_per_shard_; }
+    void set_digest(std::size_t leaf, std::uint64_t digest) noexcept {
+        sums_[leaf / leaves_per_shard_] += digest - digests_[leaf];
+        digests_[leaf] = digest;
+    }
+
+    std::size_t leaves_per_shard_;
+    std::vector<std::uint64_t> digests_;
+    std::vector<std::uint64_t> sums_; // for each shard
+    std::vector<bool> rebuilt_;       // for each shard
+    std::unique_ptr<Flag[]> dirty_;
+};
+
+// The leaves of all shards that two nodes have in common, as a tree in which each node has `fan` children. Both nodes
+// see the same tree, so a number is enough to name a tree node. Level 0 is the root. The digest of a tree node is the
+// sum of its leaves: so nothing is stored, and two equal nodes find that out from the sums of their shards. Refers to
+// its arguments.
+template <class Tree>
+class SharedDigestTree {
+public:
+    static constexpr std::size_t fan = 16;
+
+    // `shards` are the shards of which both nodes are replicas, ascending.
+    SharedDigestTree(const Tree& tree, const std::vector<ShardId>& shards)
+        : tree_(tree), shards_(shards), leaves_(shards.size() * tree.leaves_per_shard()) {
+        for (std::size_t width = 1; width < leaves_; width *= fan) ++levels_;
+    }
+
+    std::size_t levels() const noexcept { return levels_; }
+    std::size_t width(std::size_t level) const noexcept {
+        return (leaves_ + leaves_below(level) - 1) / leaves_below(level);
+    }
+    bool is_leaf_level(std::size_t level) const noexcept { return level + 1 == levels_; }
+
+    std::uint64_t digest(std::size_t level, std::size_t node) const noexcept {
+        const std::size_t per_shard = tree_.leaves_per_shard();
+        const std::size_t end = std::min((node + 1) * leaves_below(level), leaves_);
+        std::uint64_t sum = 0;
+        for (std::size_t leaf = node * leaves_below(level); leaf < end;) {
+            const ShardId shard = shards_[leaf / per_shard];
+            const std::size_t in_shard = leaf % per_shard;
+            const bool whole = in_shard == 0 && leaf + per_shard <= end;
+            sum += whole ? tree_.sum_of(shard) : tree_.digest(shard * per_shard + in_shard);
+            leaf += whole ? per_shard : 1;
+        }
+        return sum;
+    }
+    std::uint64_t root() const noexcept { return digest(0, 0); }
+
+private:
+    std::size_t leaves_below(std::size_t level) const noexcept {
+        std::size_t leaves = 1;
+        for (std::size_t at = level + 1; at < levels_; ++at) leaves *= fan;
+        return leaves;
+    }
+
+    const Tree& tree_;
+    const std::vector<ShardId>& shards_;
+    std::size_t leaves_;
+    std::size_t levels_ = 1;
+};
+
+} // namespace kvilt::cluster

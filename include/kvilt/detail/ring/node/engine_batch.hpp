@@ -1,0 +1,66 @@
+// Several records for one node's engine that are written together: after a crash all of them are there, or none.
+#pragma once
+
+#include <kvilt/detail/engine/engine.hpp>
+
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Like Batch, but for the keys of the engine, which are longer than those of a user. Copies what it is given.
+class EngineBatch {
+public:
+    void add(Bytes stored_key, const Cell& cell) {
+        grows_ |= !cell.value.empty();
+        append(stored_key, cell);
+    }
+    void remove(Bytes stored_key) { append(stored_key, {.kind = Kind::tombstone}); }
+    // See Engine::put_metadata.
+    void put_metadata(Bytes stored_key, Bytes value) {
+        append(stored_key, {.kind = Kind::put, .value = value});
+        ++metadata_count_;
+    }
+
+    Bytes bytes() const noexcept { return {bytes_.data(), bytes_.size()}; }
+    std::size_t count() const noexcept { return count_; }
+    bool grows() const noexcept { return grows_; } // whether a cell with a value makes the data larger
+    bool is_metadata() const noexcept { return metadata_count_ == count_; }
+
+private:
+    void append(Bytes stored_key, const Cell& cell) {
+        const Record record{.key = stored_key, .cell = cell};
+        const std::size_t at = bytes_.size();
+        bytes_.resize(at + LogRecord::bytes_for(record));
+        LogRecord::write(bytes_.data() + at, record);
+        ++count_;
+    }
+
+    std::vector<char> bytes_{};
+    std::size_t count_ = 0;
+    std::size_t metadata_count_ = 0;
+    bool grows_ = false;
+};
+
+// Readers see the records when it returns. The caller must sync where the log syncs every write: it may hold a lock
+// here for which other threads must not wait during a sync.
+template <class P>
+Result<void> write_batch(engine::Engine<P>& engine, const EngineBatch& records) {
+    const Bytes body = records.bytes();
+    if (body.size() > batch_bytes_max)
+        return failure(Errc::invalid_argument, "write", "more than 2 GiB were to be written as one");
+    bool had_room = false;
+    const auto append = [&] {
+        had_room = true;
+        return engine.writer().append(FrameKind::records, body.size(), records.count(), [&](char* at, Sequence first) {
+            engine::Writer<P>::copy_numbered(at, body, first);
+        });
+    };
+    auto written = engine.template commit_frame<engine::SyncBy::caller>(body.size(), records.grows(), engine::Always(),
+                                                                        append, {});
+    if (!had_room && records.is_metadata()) [[unlikely]]
+        written = engine.or_in_reserve(std::move(written), body.size(), append);
+    return written;
+}
+
+} // namespace kvilt::cluster

@@ -1,0 +1,63 @@
+// What a node of a ring with leaders keeps about its groups, while the groups change.
+// docs/decisions/0045-groups-only-split.md
+#pragma once
+
+#include <kvilt/detail/ring/node/engine_batch.hpp>
+#include <kvilt/detail/ring/node/node_metadata.hpp>
+#include <kvilt/detail/ring/placement/grouped_shard_placement.hpp>
+
+#include <map>
+#include <string>
+#include <utility>
+
+namespace kvilt::cluster {
+
+// The names of a node's records about a group: see GroupState. An empty record is like none.
+inline std::string vote_record(GroupId group) { return "vote/" + std::to_string(group); }
+inline std::string position_record(GroupId group) { return "position/" + std::to_string(group); }
+inline std::string terms_record(GroupId group) { return "terms/" + std::to_string(group); }
+
+// Collects changes of these records, to write them together. For one thread, while the node serves no requests.
+template <class P>
+class GroupRecords {
+public:
+    explicit GroupRecords(const NodeMetadata<P>& metadata) : metadata_(metadata) {}
+
+    // A part of a group begins with the vote, the position and the terms of that group: what the node has of the writes
+    // to all shards of a group, in their order, is also what it has of the writes to some of them.
+    Result<void> begin(GroupId group, GroupId former) {
+        for (const auto name_of : {vote_record, position_record, terms_record}) {
+            KVILT_TRY_ASSIGN(text, read(name_of(former)));
+            KVILT_TRY(replace(name_of(group), std::move(text)));
+        }
+        return {};
+    }
+    // The node has no write of the group any more. It remembers its vote.
+    Result<void> forget_writes(GroupId group) {
+        KVILT_TRY(replace(position_record(group), {}));
+        return replace(terms_record(group), {});
+    }
+
+    // A crash may undo it until the engine is synced.
+    Result<void> write(engine::Engine<P>& engine) const {
+        EngineBatch records;
+        for (const auto& [name, text] : changed_) records.put_metadata(StoredKey::own(name), text);
+        return records.count() == 0 ? Result<void>() : write_batch(engine, records);
+    }
+
+private:
+    Result<std::string> read(const std::string& name) const {
+        const auto at = changed_.find(name);
+        return at == changed_.end() ? metadata_.read_text(name) : at->second;
+    }
+    Result<void> replace(const std::string& name, std::string text) {
+        KVILT_TRY_ASSIGN(present, read(name));
+        if (present != text) changed_[name] = std::move(text);
+        return {};
+    }
+
+    const NodeMetadata<P>& metadata_;
+    std::map<std::string, std::string> changed_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,250 @@
+// Hints: writes that a node stores for another node that is down, and delivers later (Dynamo, 4.6).
+#pragma once
+
+#include <kvilt/detail/ring/node/long_stamps.hpp>
+#include <kvilt/detail/ring/node/replica_store.hpp>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// One joined cell for each node and key, with the original stamps. A hint may be the only copy of an acknowledged
+// write. So it is removed only when its node has it, and never because of its age. When hints exceed `bytes_max`, new
+// ones are refused and counted in dropped(), and do not count for their writes. Thread-safe under threads::Many.
+template <class P>
+class Hints {
+public:
+    using C = typename P::Conflict;
+    template <class T>
+    using Atomic = typename P::Threads::template Atomic<T>;
+
+    Hints(engine::Engine<P>& engine, NodeMetadata<P>& metadata, std::size_t bytes_max)
+        : engine_(engine), updater_(engine), metadata_(metadata), bytes_max_(bytes_max) {}
+
+    // Counts the hints that are stored already.
+    Result<void> open() {
+        return walk(prefix(StoredKey::all_hints()), [&](Bytes stored, const Cell& cell) {
+            add(stored_bytes(stored, cell));
+            has_long_stamps_ = has_long_stamps_ || has_long_stamp<C>(cell);
+            return true;
+        });
+    }
+
+    struct HintKey {
+        NodeId node{};
+        ShardId shard = 0;
+        Bytes key{};
+        std::uint64_t fence_epoch = 0; // of the message that brings the hint
+        StoredKey stored() const { return StoredKey::hint(node, shard, key); }
+    };
+
+    // Joins `cell` with the hint that is stored for this key. `now_us` is the wall clock's time. Errc::full;
+    // Errc::unavailable if there was a fence after the message was sent.
+    Result<void> store_hint(const HintKey& hint_key, const Cell& cell, std::uint64_t now_us, bool sync) {
+        std::string scratch;
+        return put(hint_key, now_us, sync, cell.stamp.size() + cell.value.size(), joined(cell, scratch), bytes_max_);
+    }
+
+    // Stores the cell that make(const Cell* present, std::string& scratch) -> Result<Cell> returns, like
+    // ReplicaStore::update.
+    template <class Make>
+    Result<void> update(const HintKey& hint_key, Make make, std::uint64_t now_us, bool sync, CellBuffer& result) {
+        std::string scratch;
+        const auto choose = [&](const Cell* here, Cell& kept) -> engine::Decision {
+            KVILT_TRY_ASSIGN(cell, make(here, scratch));
+            result.assign(cell);
+            kept = *result.cell();
+            return true;
+        };
+        return put(hint_key, now_us, sync, 0, choose, bytes_max_);
+    }
+
+    // Calls use(const Cell&) with the hint for `node`, if there is one.
+    template <class Use>
+    Result<bool> read(NodeId node, ShardId shard, Bytes key, Use use) const {
+        return engine_.view_record(StoredKey::hint(node, shard, key),
+                                   [&](const Record& record) { use(unpack(record.cell).cell); });
+    }
+
+    struct Hint {
+        ShardId shard = 0;
+        std::string key{};
+        std::string stamp{};
+        std::string value{};
+        Cell cell() const noexcept { return {Kind::put, stamp, value}; }
+    };
+
+    // Returns the hints for `node` after the hint `after`, or from the first one on; about `bytes_max` bytes.
+    Result<std::vector<Hint>> next(NodeId node, const Hint* after, std::size_t bytes_max) const {
+        std::vector<Hint> found;
+        std::size_t bytes = 0;
+        Range range = prefix(StoredKey::hints(node));
+        if (after != nullptr) range.from = std::string(StoredKey::hint(node, after->shard, after->key)) + '\0';
+        KVILT_TRY(walk(std::move(range), [&](Bytes stored, const Cell& cell) {
+            found.push_back(hint_of(stored, cell));
+            bytes += stored_bytes(stored, cell);
+            return bytes < bytes_max;
+        }));
+        return found;
+    }
+
+    // Removes a delivered hint, unless its cell has changed in the meantime.
+    Result<void> remove_delivered(NodeId node, const Hint& hint) {
+        const StoredKey stored = StoredKey::hint(node, hint.shard, hint.key);
+        std::size_t bytes = 0;
+        KVILT_TRY_ASSIGN(
+            gone, updater_.update(
+                      stored, {}, [] { return true; },
+                      [&](const Record* present, Cell& made) -> engine::Decision {
+                          if (present == nullptr) return false;
+                          const Cell here = unpack(present->cell).cell;
+                          if (digest_of(here) != digest_of(hint.cell())) return false;
+                          bytes = stored_bytes(stored, here);
+                          metadata_.end_fallback_incarnation();
+                          made = Cell{.kind = Kind::tombstone};
+                          return true;
+                      },
+                      engine::SyncBy::caller)); // nobody syncs it: after a power loss the hint is delivered again
+        if (gone) remove(bytes);
+        return {};
+    }
+
+    // Calls take(NodeId, const Hint&) -> Result<void> for each hint for which is_stray(NodeId, shard, key), and removes
+    // it.
+    template <class IsStray, class Take>
+    Result<void> take_strays(IsStray is_stray, Take take) {
+        for (std::vector<std::pair<NodeId, Hint>> found;; found.clear()) {
+            KVILT_TRY(walk(prefix(StoredKey::all_hints()), [&](Bytes stored, const Cell& cell) {
+                const NodeId node = StoredKey::node_of_hint(stored);
+                if (is_stray(node, StoredKey::shard_of_hint(stored), StoredKey::key_of_hint(stored)))
+                    found.emplace_back(node, hint_of(stored, cell));
+                return found.size() < 1'000;
+            }));
+            if (found.empty()) return {};
+            for (const auto& [node, hint] : found) {
+                KVILT_TRY(take(node, hint));
+                KVILT_TRY(remove_delivered(node, hint));
+            }
+        }
+    }
+    // Like store_hint(), for a hint that was stored for another node. It may exceed the limit.
+    Result<void> store_moved(const HintKey& hint_key, const Cell& cell, std::uint64_t now_us) {
+        std::string scratch;
+        return put(hint_key, now_us, false, 0, joined(cell, scratch), ~std::size_t{0});
+    }
+
+    // Whether open() found a hint with a long stamp.
+    bool has_long_stamps() const noexcept { return has_long_stamps_; }
+    std::uint64_t count() const noexcept { return count_.load(); }
+    std::uint64_t bytes() const noexcept { return bytes_.load(); }
+    std::uint64_t dropped() const noexcept { return dropped_.load(); }
+
+private:
+    static Hint hint_of(Bytes stored, const Cell& cell) {
+        return {StoredKey::shard_of_hint(stored), std::string(StoredKey::key_of_hint(stored)), std::string(cell.stamp),
+                std::string(cell.value)};
+    }
+
+    // Chooses the join of `cell` and the present hint.
+    static auto joined(const Cell& cell, std::string& scratch) {
+        return [&cell, &scratch](const Cell* here, Cell& kept) -> engine::Decision {
+            kept = cell;
+            if (here == nullptr || C::covers(cell, *here)) return true;
+            if (C::covers(*here, cell)) return false;
+            kept = C::join(*here, cell, scratch);
+            return true;
+        };
+    }
+
+    template <class Choose>
+    Result<void> put(const HintKey& hint_key, std::uint64_t now_us, bool sync, std::size_t bytes_about, Choose choose,
+                     std::size_t bytes_max) {
+        if (bytes_.load() > bytes_max || bytes_max - bytes_.load() < bytes_about) {
+            dropped_.fetch_add(1);
+            return failure(Errc::full, "store hint",
+                           "this node stores as many bytes of hints as it may: start the nodes that are down, or raise "
+                           "hint_bytes_max");
+        }
+        const StoredKey stored = hint_key.stored();
+        std::size_t before = 0;
+        std::size_t after = 0;
+        std::string scratch;
+        const auto decide = [&](const Record* present, Cell& made) -> engine::Decision {
+            const TimedCell here = present == nullptr ? TimedCell{{}, now_us} : unpack(present->cell);
+            KVILT_TRY(metadata_.admit(hint_key.fence_epoch));
+            before = present == nullptr ? 0 : stored_bytes(stored, here.cell);
+            Cell kept;
+            KVILT_TRY_ASSIGN(wanted, choose(present == nullptr ? nullptr : &here.cell, kept));
+            if (!wanted) return false;
+            after = stored_bytes(stored, kept);
+            made = pack(kept, std::min(here.since_us, now_us), scratch);
+            return true;
+        };
+        KVILT_TRY_ASSIGN(written, updater_.update(stored, {.sync = sync}, [] { return true; }, decide));
+        if (written) {
+            add(after);
+            if (before != 0) remove(before);
+        } else if constexpr (P::durable) {
+            if (engine_.syncs({.sync = sync}))
+                return engine_.sync(); // the present hint says as much, but it may not be durable yet
+        }
+        return {};
+    }
+
+    struct TimedCell {
+        Cell cell;
+        std::uint64_t since_us;
+    };
+
+    // A stored hint has eight more bytes than its cell: the time at which it was stored. Version 0.1.0 drops old hints
+    // by it.
+    static Cell pack(const Cell& cell, std::uint64_t since_us, std::string& scratch) {
+        scratch.clear();
+        coding::append(scratch, since_us);
+        scratch.append(cell.stamp);
+        const std::size_t stamp = scratch.size();
+        scratch.append(cell.value);
+        return {Kind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
+    }
+    static TimedCell unpack(const Cell& cell) noexcept {
+        if (cell.stamp.size() < 8) return {cell, 0};
+        return {{Kind::put, cell.stamp.substr(8), cell.value}, coding::load<std::uint64_t>(cell.stamp.data())};
+    }
+
+    static std::size_t stored_bytes(Bytes stored, const Cell& cell) noexcept {
+        return LogRecord::bytes_for(cell.stamp.size() + 8, stored.size(), cell.value.size());
+    }
+
+    template <class Visit>
+    Result<void> walk(Range range, Visit visit) const {
+        auto scan = engine_.scan(std::move(range), std::nullopt);
+        for (typename engine::Scan<P>::Verified verified; scan.next();) {
+            KVILT_TRY(scan.verify_current(verified)); // the receiver gives the hint a new checksum
+            if (!visit(scan.key(), unpack(scan.cell()).cell)) return {};
+        }
+        return scan.status();
+    }
+
+    void add(std::size_t bytes) noexcept {
+        bytes_.fetch_add(bytes);
+        count_.fetch_add(1);
+    }
+    void remove(std::size_t bytes) noexcept {
+        bytes_.fetch_sub(bytes);
+        count_.fetch_sub(1);
+    }
+
+    engine::Engine<P>& engine_;
+    engine::Updater<P> updater_;
+    NodeMetadata<P>& metadata_;
+    std::size_t bytes_max_;
+    bool has_long_stamps_ = false;
+    Atomic<std::uint64_t> bytes_{0};
+    Atomic<std::uint64_t> count_{0};
+    Atomic<std::uint64_t> dropped_{0};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,220 @@
+// What a node knows about the members of its ring, and which shards it still receives from other nodes.
+// docs/decisions/0042-a-shard-moves-by-a-fence.md
+#pragma once
+
+#include <kvilt/detail/ring/node/group_records.hpp>
+#include <kvilt/detail/ring/node/hints.hpp>
+#include <kvilt/detail/ring/node/node_metadata.hpp>
+#include <kvilt/detail/ring/node/replica_store.hpp>
+
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// In a ring whose members cannot change.
+template <class Placement>
+class FixedMembers {
+public:
+    explicit FixedMembers(const Placement& placement) : placement_(placement) {}
+    PlacementVersion version() const noexcept { return placement_.placement_version(); }
+    static bool lacks(ShardId) noexcept { return false; }
+
+private:
+    const Placement& placement_;
+};
+
+// The node keeps two records about itself:
+//   members    the latest MemberTable, once the members have changed
+//   received   MemberTable::moves_version of the last moves by which it has received everything
+// In a ring with leaders a node that has received a shard goes on to refuse all requests for it until it records the
+// next table: docs/decisions/0045-groups-only-split.md.
+// `placement` may belong to this node, or to all nodes of a process. No other thread may use the ring during open() and
+// adopt(); otherwise thread-safe under threads::Many.
+template <class P, class Placement>
+class NodeMembers {
+public:
+    NodeMembers(NodeId self, Placement& placement, NodeMetadata<P>& metadata, ReplicaStore<P>& replica_store,
+                Hints<P>& hints)
+        : self_(self), placement_(placement), metadata_(metadata), replica_store_(replica_store), hints_(hints),
+          version_(placement.placement_version()) {}
+
+    // Takes the newer table: that of this node, or that of the placement. In a ring whose members have never changed
+    // there is neither.
+    Result<void> open(std::uint64_t now_us) {
+        KVILT_TRY_ASSIGN(own, read_own(metadata_));
+        KVILT_TRY_ASSIGN(received, metadata_.read("received"));
+        received_version_ = received;
+        if (own && !placement_.accepts(*own)) return of_another_ring();
+        if (own) placement_.adopt(*own);
+        replica_store_.follow(placement_.splits());
+        const MemberTable table = placement_.members();
+        if (table.version == 0) return {};
+        if (!own || own->version < table.version) return adopt(table, now_us);
+        KVILT_TRY(metadata_.set_fence_epoch(table.version));
+        for (ShardId shard = 0; shard < table.shards(); ++shard)
+            if (!table.holds(shard, self_)) given_up_.push_back(shard);
+        return enter(table, now_us);
+    }
+
+    // The table that a node has recorded, if there is one. Errc::corruption if it is malformed.
+    static Result<std::optional<MemberTable>> read_own(const NodeMetadata<P>& metadata) {
+        KVILT_TRY_ASSIGN(text, metadata.read_text("members"));
+        if (text.empty()) return std::optional<MemberTable>();
+        auto table = MemberTable::read(text);
+        if (!table) return failure(Errc::corruption, "open node", "its record of the ring's members is malformed");
+        return table;
+    }
+
+    PlacementVersion version() const noexcept { return version_; } // of the table that this node has recorded
+
+    // The table that this node has recorded, as text; empty if there is none, or if all nodes of a process share the
+    // placement and this one has yet to record its table.
+    std::string table_text() const {
+        const bool recorded = placement_.members_version() != 0 && version_ == placement_.placement_version();
+        return recorded ? placement_.members().text() : std::string();
+    }
+
+    // Records the table durably and follows it. Shards that the node is to receive are emptied first: an old value
+    // could be left there whose tombstone has been purged since.
+    Result<void> adopt(const MemberTable& table, std::uint64_t now_us) {
+        if (!placement_.accepts(table)) return of_another_ring();
+        replica_store_.follow(placement_.splits()); // another node of this process may have changed the placement
+        KVILT_TRY_ASSIGN(own, read_own(metadata_));
+        const std::size_t shards_before = own ? own->shards() : table.shards() - table.splits.size();
+        const auto held = [&](ShardId shard) {
+            const ShardId before = table.origin(shard, shards_before);
+            return own ? own->holds(before, self_) : placement_.was_first_replica(before, self_);
+        };
+        for (const ShardMove& move : table.moves)
+            if (move.to == self_ && !held(move.shard))
+                KVILT_TRY(replica_store_.erase_shard(table.origin(move.shard, replica_store_.shards())));
+        std::vector<ShardId> given_up; // also new shards of which an earlier table had taken the keys
+        for (ShardId shard = 0; shard < table.shards(); ++shard)
+            if (!table.holds(shard, self_) && (shard >= shards_before || held(shard))) given_up.push_back(shard);
+        if constexpr (has_groups) KVILT_TRY(enter_groups(table, own ? &*own : nullptr, held));
+        KVILT_TRY(metadata_.write_own("members", table.text()));
+        KVILT_TRY(metadata_.set_fence_epoch(table.version));
+        KVILT_TRY(metadata_.make_durable());
+        given_up_.insert(given_up_.end(), given_up.begin(), given_up.end());
+        placement_.adopt(table);
+        replica_store_.follow(placement_.splits());
+        return enter(table, now_us);
+    }
+
+    // Follows the placement if this node has not recorded its table. That happens in one process, where all nodes share
+    // the placement, if a change has told only some of them.
+    Result<void> catch_up(std::uint64_t now_us) {
+        if (version_ == placement_.placement_version()) return {};
+        return adopt(placement_.members(), now_us);
+    }
+
+    // ---- shards that this node receives
+
+    // Whether this node may lack data of the shard, and so must not show it.
+    [[gnu::always_inline]] bool lacks(ShardId shard) const noexcept {
+        if constexpr (has_groups)
+            return !moves_.empty() && is_received(shard);
+        else
+            return receives_.load(std::memory_order_acquire) && is_received(shard);
+    }
+    bool receives() const noexcept { return receives_.load(std::memory_order_acquire); }
+    const std::vector<ShardMove>& received_moves() const noexcept { return moves_; }
+
+    std::uint64_t moves_version() const noexcept { return moves_version_; }
+
+    // Call it when the node has everything that the others had of the shards of these moves. Does nothing if other
+    // shards are moving by now.
+    Result<void> finish_receiving(std::uint64_t version) {
+        if (version != moves_version_ || !receives()) return {};
+        KVILT_TRY(metadata_.write_durably("received", version)); // and, before it, all that was received
+        received_version_ = version;
+        receives_.store(false, std::memory_order_release);
+        return {};
+    }
+    std::uint64_t received_version() const noexcept { return received_version_; }
+
+    // Erases the data of shards that other nodes have taken over. If the node stops before, it does so after it has
+    // opened again.
+    Result<void> erase_given_up() {
+        while (!given_up_.empty()) {
+            if (!placement_.holds(given_up_.back(), self_)) KVILT_TRY(replica_store_.erase_shard(given_up_.back()));
+            given_up_.pop_back();
+        }
+        return {};
+    }
+
+private:
+    static constexpr bool has_groups = requires(const Placement& placement) { placement.begin_group(); };
+
+    // In a ring with leaders. The node has nothing of the groups that it will receive.
+    template <class Held>
+    Result<void> enter_groups(const MemberTable& table, const MemberTable* before, Held held) {
+        GroupRecords<P> records(metadata_);
+        for (const auto& [group, of] : placement_.new_groups(table, before)) KVILT_TRY(records.begin(group, of));
+        for (const ShardMove& move : table.moves)
+            if (move.to == self_ && !held(move.shard))
+                KVILT_TRY(records.forget_writes(placement_.movable_group_of(move.shard)));
+        return records.write(replica_store_.engine());
+    }
+
+    static Result<void> of_another_ring() {
+        return failure(Errc::incompatible, "adopt members", "the table of members belongs to another ring");
+    }
+
+    bool is_received(ShardId shard) const noexcept {
+        const auto at = std::lower_bound(moves_.begin(), moves_.end(), shard,
+                                         [](const ShardMove& move, ShardId wanted) { return move.shard < wanted; });
+        return at != moves_.end() && at->shard == shard;
+    }
+
+    // The table is durable. This is done again after a crash.
+    Result<void> enter(const MemberTable& table, std::uint64_t now_us) {
+        version_ = Placement::version_of(table);
+        moves_.clear();
+        for (const ShardMove& move : table.moves)
+            if (move.to == self_) moves_.push_back(move);
+        moves_version_ = table.moves_version;
+        receives_.store(!moves_.empty() && received_version_ != moves_version_, std::memory_order_release);
+        if (hints_.count() == 0) return {};
+        KVILT_TRY(readdress_hints(table, now_us));
+        return metadata_.make_durable();
+    }
+
+    // Hints for a node that is no replica of their shard any more go to all that are: this node may have missed the
+    // table that said who took its place. The keys of hints may belong to another shard after a split.
+    Result<void> readdress_hints(const MemberTable& table, std::uint64_t now_us) {
+        const std::uint64_t fence_epoch = metadata_.fence_epoch();
+        const auto is_stray = [&](NodeId node, ShardId shard, Bytes key) {
+            return !table.is_replica(shard, node) || (!table.splits.empty() && placement_.shard_of(key) != shard);
+        };
+        return hints_.take_strays(is_stray, [&](NodeId node, const auto& hint) -> Result<void> {
+            const ShardId shard = placement_.shard_of(hint.key);
+            const bool stays = table.is_replica(shard, node);
+            for (const NodeId replica : table.replicas_of(shard)) {
+                if (stays && replica != node) continue;
+                if (replica == self_)
+                    KVILT_TRY(replica_store_.write(shard, hint.key, hint.cell(), false, fence_epoch));
+                else
+                    KVILT_TRY(hints_.store_moved({replica, shard, hint.key, fence_epoch}, hint.cell(), now_us));
+            }
+            return {};
+        });
+    }
+
+    NodeId self_;
+    Placement& placement_;
+    NodeMetadata<P>& metadata_;
+    ReplicaStore<P>& replica_store_;
+    Hints<P>& hints_;
+    PlacementVersion version_;
+    std::vector<ShardMove> moves_{}; // to this node, ascending by shard
+    std::uint64_t moves_version_ = 0;
+    std::uint64_t received_version_ = 0;
+    std::vector<ShardId> given_up_{};
+    typename P::Threads::template Atomic<bool> receives_{false};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,64 @@
+// Answers another node that compares its replicas with those of this node.
+#pragma once
+
+#include <kvilt/detail/ring/node/replica_store.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
+
+#include <algorithm>
+#include <mutex>
+#include <string>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Both nodes use it, and so build the same tree over the shards that they have in common. Thread-safe under
+// threads::Many.
+template <class P>
+class ReplicaComparer {
+public:
+    explicit ReplicaComparer(ReplicaStore<P>& replica_store) : replica_store_(replica_store) {}
+
+    // Returns the digests (u64) of the tree nodes (u32) in `nodes` on `level`. Level 0 first brings the tree up to
+    // date. So does any level if this node has restarted since level 0, or the other one would find nothing here.
+    Result<std::string> digests(const std::vector<ShardId>& common, std::uint64_t level, Bytes nodes) {
+        const std::lock_guard lock(mutex_);
+        for (const ShardId shard : common)
+            if (level == 0 || !replica_store_.tree().was_rebuilt(shard)) KVILT_TRY(replica_store_.refresh(shard));
+        const SharedDigestTree tree(replica_store_.tree(), common);
+        if (level >= tree.levels()) return failure(Errc::invalid_argument, "compare", "the tree has no such level");
+        std::vector<std::uint64_t> digests;
+        for (const std::uint32_t node : payload::decode_numbers<std::uint32_t>(nodes))
+            digests.push_back(node < tree.width(level) ? tree.digest(level, node) : 0);
+        return payload::encode_numbers(digests);
+    }
+
+    // Returns keys and digests of the cells in `leaves`, in the order of shards and keys. `leaves` must ascend.
+    Result<std::string> key_digests(const std::vector<ShardId>& common, const std::vector<std::uint32_t>& leaves) {
+        std::string key_digests;
+        const std::size_t per_shard = replica_store_.tree().leaves_per_shard();
+        for (std::size_t begin = 0, end = 0; begin < leaves.size(); begin = end) {
+            const std::size_t index = leaves[begin] / per_shard;
+            if (index >= common.size()) return failure(Errc::invalid_argument, "compare", "the tree has no such leaf");
+            std::vector<std::size_t> wanted;
+            for (end = begin; end < leaves.size() && leaves[end] / per_shard == index; ++end)
+                wanted.push_back(common[index] * per_shard + leaves[end] % per_shard);
+            KVILT_TRY(append_key_digests(common[index], wanted, key_digests));
+        }
+        return key_digests;
+    }
+
+private:
+    Result<void> append_key_digests(ShardId shard, const std::vector<std::size_t>& leaves,
+                                    std::string& key_digests) const {
+        return replica_store_.walk(shard, {}, false, [&](Bytes key, const Cell& cell) {
+            if (std::binary_search(leaves.begin(), leaves.end(), replica_store_.tree().leaf_of(shard, key)))
+                payload::append_key_digest(key_digests, shard, key, digest_of(cell));
+            return true;
+        });
+    }
+
+    ReplicaStore<P>& replica_store_;
+    [[no_unique_address]] typename P::Threads::Mutex mutex_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,262 @@
+// The keys that a node is a replica of: one joined cell for each key.
+#pragma once
+
+#include <kvilt/detail/engine/write/update.hpp>
+#include <kvilt/detail/ring/node/digest_tree.hpp>
+#include <kvilt/detail/ring/node/node_metadata.hpp>
+#include <kvilt/detail/ring/node/unsynced_writes.hpp>
+#include <kvilt/detail/ring/protocol/cell_buffer.hpp>
+#include <kvilt/detail/shards/stored_shards.hpp>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// A walk for a client's scan checks only what every read checks.
+enum class WalkFor : bool { copy, client };
+
+// Every write is joined with the stored cell, under the engine's writer lock. So the newest record of a key is the join
+// of all that this node was ever told about it, and neither reads nor compaction join anything. Thread-safe under
+// threads::Many.
+template <class P>
+class ReplicaStore {
+public:
+    using C = typename P::Conflict;
+    using Tree = DigestTree<typename P::Threads>;
+
+    ReplicaStore(engine::Engine<P>& engine, NodeMetadata<P>& metadata, std::size_t shards)
+        : engine_(engine), updater_(engine), metadata_(metadata), shards_(shards), tree_(shards),
+          newest_(metadata.time()) {}
+
+    // Takes over what is new in the list. Not while others use this object.
+    void follow(const std::vector<ShardSplit>& splits) {
+        for (; splits_ < splits.size(); ++splits_) {
+            shards_.split(splits[splits_]);
+            tree_.split(splits[splits_].shard);
+        }
+    }
+    std::size_t shards() const noexcept { return shards_.count(); }
+
+    // Calls use(const Cell&) if the key has a cell. Its bytes are valid during the call.
+    template <class Use>
+    [[gnu::always_inline]] Result<bool> read(ShardId shard, Bytes key, Use use) const {
+        return engine_.view_record(stored(shard, key), [&](const Record& record) { use(record.cell); });
+    }
+
+    // Joins `cell` with the stored cell. Returns true if that changes the stored cell. In either case the cell is as
+    // durable as `sync` asks when the call returns. Errc::unavailable if there was a fence after `fence_epoch`, that of
+    // the message that brings the cell.
+    [[gnu::always_inline]] Result<bool> write(ShardId shard, Bytes key, const Cell& cell, bool sync,
+                                              std::uint64_t fence_epoch,
+                                              engine::SyncBy sync_by = engine::SyncBy::commit) {
+        const std::uint64_t time = C::time(cell);
+        KVILT_TRY(metadata_.reserve_time(time, time_step));
+        const std::size_t leaf = tree_.prefetch(shard, key);
+        std::string scratch;
+        const auto join = [&](const Record* present, Cell& made) __attribute__((always_inline)) -> engine::Decision {
+            KVILT_TRY(metadata_.admit(fence_epoch));
+            newest_ = std::max(newest_, time);
+            made = cell;
+            if (present == nullptr) return true;
+            const Cell& here = present->cell;
+            if (C::covers(here, cell)) return false;
+            if (!C::covers(cell, here)) made = C::join(here, cell, scratch);
+            return true;
+        };
+        const bool syncs = sync_by == engine::SyncBy::commit && begin_synced(sync, leaf);
+        auto written = updater_.update(
+            stored(shard, key), {.sync = sync}, [&] { return !newest_wins || time <= newest_; }, join, sync_by);
+        if (syncs) end_synced(Unsynced::slot_of(leaf));
+        if (written.value_or(true)) // after an error, too: the cell may be stored although its sync failed
+            tree_.mark_dirty(leaf);
+        else if (sync_by == engine::SyncBy::commit)
+            KVILT_TRY(sync_if_needed(sync));
+        return written;
+    }
+
+    // Stores the cell that make(const Cell* present, std::string& scratch) -> Result<Cell> returns, and copies it to
+    // `result`. `fence_epoch` as above.
+    template <class Make>
+    Result<bool> update(ShardId shard, Bytes key, Make make, bool sync, CellBuffer& result, std::uint64_t fence_epoch) {
+        std::string scratch;
+        const auto decide = [&](const Record* present, Cell& made) -> engine::Decision {
+            KVILT_TRY(metadata_.admit(fence_epoch));
+            KVILT_TRY_ASSIGN(cell, make(present == nullptr ? nullptr : &present->cell, scratch));
+            result.assign(cell);
+            made = *result.cell();
+            return true;
+        };
+        const std::size_t leaf = tree_.leaf_of(shard, key);
+        const bool syncs = begin_synced(sync, leaf);
+        auto written = updater_.update(stored(shard, key), {.sync = sync}, [] { return true; }, decide);
+        if (syncs) end_synced(Unsynced::slot_of(leaf));
+        tree_.mark_dirty(leaf); // after an error, too
+        return written;
+    }
+
+    // write_many() -> Result<void> calls write() with SyncBy::caller. One sync at the end makes all its writes as
+    // durable as `sync` asks.
+    template <class WriteMany>
+    Result<void> write_and_sync(bool sync, WriteMany write_many) {
+        const bool syncs = P::durable && engine_.syncs({.sync = sync});
+        if (syncs) unsynced_.begin(Unsynced::every_slot);
+        Result<void> written = write_many();
+        auto safe = sync_if_needed(sync);
+        if (syncs) end_synced(Unsynced::every_slot);
+        return written ? std::move(safe) : std::move(written);
+    }
+
+    // Call it after a read whose result must survive power loss. It syncs if a durable write to this key is still in
+    // progress.
+    Result<void> sync_before_read(ShardId shard, Bytes key) {
+        if (!unsynced_.any() || !unsynced_.any_in(Unsynced::slot_of(tree_.leaf_of(shard, key)))) return {};
+        return sync_if_needed(true);
+    }
+    Result<void> sync_before_read() { return unsynced_.any() ? sync_if_needed(true) : Result<void>{}; }
+
+    // Syncs if the log syncs every write, or if `sync` asks for it. Another call may have written the cell and not
+    // synced it yet.
+    Result<void> sync_if_needed(bool sync) {
+        if constexpr (P::durable)
+            if (engine_.syncs({.sync = sync})) return engine_.sync();
+        return {};
+    }
+
+    // Whether `cell` is a tombstone, or has a stamp that can be pruned. Both may happen once all replicas have the same
+    // cell.
+    static bool can_forget(const Cell& cell) {
+        if (C::values(cell) == 0) return true;
+        if constexpr (prunes<C>)
+            return C::needs_pruning(cell);
+        else
+            return false;
+    }
+
+    // Removes a tombstone, or prunes the stamp of a cell with values, if the cell still has this digest. All replicas
+    // must have confirmed it, after every node had entered `fence_epoch`.
+    Result<void> forget(ShardId shard, Bytes key, std::uint64_t digest, std::uint64_t fence_epoch) {
+        std::string scratch;
+        KVILT_TRY_ASSIGN(gone, updater_.update(
+                                   stored(shard, key), {}, [] { return true; },
+                                   [&](const Record* present, Cell& made) -> engine::Decision {
+                                       if (present == nullptr || digest_of(present->cell) != digest) return false;
+                                       made = Cell{.kind = Kind::tombstone};
+                                       if constexpr (prunes<C>)
+                                           if (C::values(present->cell) != 0)
+                                               made = pruned(present->cell, fence_epoch, scratch);
+                                       return true;
+                                   }));
+        if (gone) tree_.mark_dirty(shard, key);
+        return {};
+    }
+
+    // Removes everything that the node has of a shard, of which it is no replica.
+    Result<void> erase_shard(ShardId shard) {
+        constexpr std::size_t keys_at_once = 1'000;
+        for (std::vector<std::string> keys;; keys.clear()) {
+            KVILT_TRY(walk(shard, {}, false, [&](Bytes key, const Cell&) {
+                keys.emplace_back(key);
+                return keys.size() < keys_at_once;
+            }));
+            for (const std::string& key : keys) {
+                KVILT_TRY(updater_.update(
+                    stored(shard, key), {}, [] { return true; },
+                    [&](const Record* present, Cell& made) -> engine::Decision {
+                        made = Cell{.kind = Kind::tombstone};
+                        return present != nullptr;
+                    },
+                    engine::SyncBy::caller));
+                tree_.mark_dirty(shard, key);
+            }
+            if (keys.size() < keys_at_once) return {};
+        }
+    }
+
+    // Calls visit(key, cell) -> bool for the records of a shard until it returns false: upwards from `from`, or in
+    // reverse downwards from the last key below `from` (empty: from the last key).
+    // Repair, rebuild and catch-up give the cells new checksums on other nodes, so each cell is verified first.
+    template <class Visit>
+    Result<void> walk(ShardId shard, Bytes from, bool reverse, Visit visit, WalkFor purpose = WalkFor::copy) const {
+        Range range = reverse ? range_below(shard, from) : range_from(shard, from);
+        if (range.empty()) return {};
+        auto scan = engine_.scan(std::move(range), std::nullopt);
+        if (reverse) scan.reverse();
+        for (typename engine::Scan<P>::Verified verified; scan.next();) {
+            if (purpose == WalkFor::copy) KVILT_TRY(scan.verify_current(verified));
+            if (!visit(StoredKey::key_of_data(scan.key()), scan.cell())) return {};
+        }
+        return scan.status();
+    }
+
+    Result<void> refresh(ShardId shard) {
+        if (!tree_.dirty(shard)) return {};
+        return tree_.rebuild(shard, [&](auto add) {
+            return walk(shard, {}, false, [&](Bytes key, const Cell& cell) {
+                add(key, digest_of(cell));
+                return true;
+            });
+        });
+    }
+
+    // The key of the engine that has the cell.
+    [[gnu::always_inline]] StoredKey stored(ShardId shard, Bytes key) const {
+        return StoredKey::data(shards_.number(shard), key);
+    }
+    engine::Engine<P>& engine() noexcept { return engine_; }
+    Tree& tree() noexcept { return tree_; }
+    const Tree& tree() const noexcept { return tree_; }
+
+private:
+    // If only the time decides, a cell that is newer than everything here replaces the present one, which need not be
+    // read.
+    static constexpr bool newest_wins = C::total_order && !C::needs_present;
+    // A node that restarts makes stamps up to this far ahead of its clock. A fifth of the default `drift_us_max`, so
+    // that other nodes do not refuse them.
+    static constexpr std::uint64_t time_step = std::uint64_t{100'000} << 12; // us, shifted as in a hybrid clock
+
+    Range range_from(ShardId shard, Bytes from) const {
+        const ShardId number = shards_.number(shard);
+        const Bytes end = shards_.to(shard);
+        return {std::string(Bytes(StoredKey::data(number, std::max(from, shards_.from(shard))))),
+                std::string(Bytes(end.empty() ? StoredKey::shard(number + 1) : StoredKey::data(number, end)))};
+    }
+    Range range_below(ShardId shard, Bytes end) const {
+        Range range = range_from(shard, {});
+        if (!end.empty()) range.to = std::min(*range.to, std::string(Bytes(stored(shard, end))));
+        return range;
+    }
+
+    static Cell pruned(const Cell& cell, [[maybe_unused]] std::uint64_t fence_epoch, std::string& scratch) {
+        if constexpr (requires { C::pruned(cell, scratch, fence_epoch); })
+            return C::pruned(cell, scratch, fence_epoch);
+        else
+            return C::pruned(cell, scratch);
+    }
+
+    using Unsynced = UnsyncedWrites<typename P::Threads>;
+
+    // Returns false if the write need not be durable when its call returns.
+    [[gnu::always_inline]] bool begin_synced(bool sync, std::size_t leaf) {
+        const bool syncs = P::durable && engine_.syncs({.sync = sync});
+        if (syncs) unsynced_.begin(Unsynced::slot_of(leaf));
+        return syncs;
+    }
+    // After a failed sync the write stays counted, so that readers ask for another sync.
+    [[gnu::always_inline]] void end_synced(std::size_t slot) {
+        if (engine_.state().health.healthy()) unsynced_.end(slot);
+    }
+
+    engine::Engine<P>& engine_;
+    engine::Updater<P> updater_;
+    NodeMetadata<P>& metadata_;
+    StoredShards shards_;
+    std::size_t splits_ = 0; // in shards_
+    Tree tree_;
+    Unsynced unsynced_{};
+    std::uint64_t newest_; // not below the time of any cell here; under the engine's writer lock
+};
+
+} // namespace kvilt::cluster

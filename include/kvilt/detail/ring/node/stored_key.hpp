@@ -1,0 +1,79 @@
+// The keys under which a node stores records in its engine: a prefix for the kind of record, then its name or key.
+#pragma once
+
+#include <kvilt/core/bytes.hpp>
+#include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/core/coding.hpp>
+
+#include <array>
+#include <cstring>
+#include <memory>
+
+namespace kvilt::cluster {
+
+// All kinds of records are in one engine, and so in one log that is synced as a whole. Part of the file format.
+//   own    0 | name                          what the node keeps about itself: see NodeMetadata
+//   data   1 | u32 shard | key               big-endian, so that the keys of a shard are adjacent and in order. If it
+//                                            was split, this is the number that it had before: see StoredShards
+//   hints  2 | u32 node | u32 shard | key    writes that are stored for another node
+class StoredKey {
+public:
+    static StoredKey own(Bytes name) { return StoredKey(prefix('\0'), name); }
+    [[gnu::always_inline]] static StoredKey data(ShardId shard, Bytes key) {
+        return StoredKey(prefix('\1', shard), key);
+    }
+    static StoredKey hint(NodeId node, ShardId shard, Bytes key) {
+        return StoredKey(prefix('\2', node.number, shard), key);
+    }
+    // Prefixes: of all keys of a shard, of all hints for a node, and of all hints.
+    static StoredKey shard(ShardId shard) { return data(shard, {}); }
+    static StoredKey hints(NodeId node) { return StoredKey(prefix('\2', node.number), {}); }
+    static StoredKey all_hints() { return StoredKey(prefix('\2'), {}); }
+
+    static constexpr std::size_t data_prefix_bytes = 5;
+    static constexpr std::size_t hint_prefix_bytes = 9;
+    static Bytes key_of_data(Bytes stored) noexcept { return stored.substr(data_prefix_bytes); }
+    static Bytes key_of_hint(Bytes stored) noexcept { return stored.substr(hint_prefix_bytes); }
+    static ShardId shard_of_hint(Bytes stored) noexcept { return number_at(stored, 5); }
+    static NodeId node_of_hint(Bytes stored) noexcept { return {number_at(stored, 1)}; }
+
+    StoredKey(const StoredKey&) = delete;
+    StoredKey& operator=(const StoredKey&) = delete;
+
+    operator Bytes() const noexcept { return {long_ == nullptr ? short_ : long_.get(), bytes_}; }
+
+private:
+    template <std::size_t numbers>
+    using Prefix = std::array<char, 1 + sizeof(std::uint32_t) * numbers>;
+
+    template <class... Number>
+    static Prefix<sizeof...(Number)> prefix(char space, Number... numbers) noexcept {
+        Prefix<sizeof...(Number)> text{space};
+        [[maybe_unused]] char* at = text.data() + 1;
+        ((coding::store(at, __builtin_bswap32(numbers)), at += sizeof(std::uint32_t)), ...);
+        return text;
+    }
+    static_assert(hint_prefix_bytes <= key_prefix_bytes_max);
+
+    template <std::size_t prefix_bytes>
+    [[gnu::always_inline]] StoredKey(const std::array<char, prefix_bytes>& prefix, Bytes key)
+        : bytes_(prefix_bytes + key.size()) {
+        char* to = short_;
+        if (bytes_ > sizeof short_) [[unlikely]] {
+            long_ = std::make_unique_for_overwrite<char[]>(bytes_);
+            to = long_.get();
+        }
+        std::memcpy(to, prefix.data(), prefix_bytes);
+        if (!key.empty()) std::memcpy(to + prefix_bytes, key.data(), key.size());
+    }
+
+    static std::uint32_t number_at(Bytes stored, std::size_t at) noexcept {
+        return __builtin_bswap32(coding::load<std::uint32_t>(stored.data() + at));
+    }
+
+    std::size_t bytes_;
+    std::unique_ptr<char[]> long_{};
+    char short_[128];
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,194 @@
+// Detects directories that were exchanged between nodes, that belong to another ring, or that are old backups.
+// docs/formats/stamps.md
+#pragma once
+
+#include <kvilt/detail/ring/node/node_metadata.hpp>
+
+#include <algorithm>
+#include <limits>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// What each node records about its ring. Version 0.1.0 recorded nothing.
+struct RingRecord {
+    std::uint64_t ring = 0; // a random number, drawn when the ring was created
+    std::uint32_t node = 0; // the node to which this directory belongs
+    std::uint32_t copies = 0;
+    std::uint32_t written = 0;                // how many replicas each acknowledged write has at least
+    std::vector<std::uint64_t> generations{}; // the latest generation of each node that this one knows
+
+    std::string text() const {
+        std::string text;
+        coding::append(text, ring);
+        coding::append(text, node);
+        coding::append(text, copies);
+        coding::append(text, written);
+        for (const std::uint64_t generation : generations) coding::append(text, generation);
+        return text;
+    }
+    // `nodes` is the least number of nodes that the ring has had. Nodes that joined later have generations, too.
+    static std::optional<RingRecord> read(Bytes text, std::size_t nodes) {
+        coding::Reader reader(text);
+        RingRecord record{.ring = reader.fixed<std::uint64_t>(),
+                          .node = reader.fixed<std::uint32_t>(),
+                          .copies = reader.fixed<std::uint32_t>(),
+                          .written = reader.fixed<std::uint32_t>()};
+        while (reader.ok() && (record.generations.size() < nodes || !reader.rest().empty()))
+            record.generations.push_back(reader.fixed<std::uint64_t>());
+        if (!reader.done() || record.copies == 0) return std::nullopt;
+        return record;
+    }
+};
+
+// A node begins a new generation when it opens, when it closes and at each repair(). It records that durably before
+// other nodes hear of it. So a node whose generation is older than the others know was restored from a backup: it lacks
+// writes that it had acknowledged, and still has keys whose tombstones were purged. For one thread at a time.
+template <class P>
+class RingIdentity {
+public:
+    using Engine = engine::Engine<P>;
+
+    // `nodes` is the number of the first nodes. If `copies_can_change`, the ring may have been made with another number
+    // of replicas.
+    RingIdentity(std::size_t nodes, std::size_t copies, bool copies_can_change)
+        : first_nodes_(nodes), copies_can_change_(copies_can_change),
+          present_{.copies = static_cast<std::uint32_t>(copies),
+                   .written = std::numeric_limits<std::uint32_t>::max(),
+                   .generations = std::vector<std::uint64_t>(nodes)},
+          own_(nodes) {}
+
+    // The least number of replicas that any write was acknowledged with. Valid after load() of all nodes.
+    std::size_t written() const noexcept { return present_.written; }
+    // Call it before the first write with fewer replicas, or when all earlier writes are on all their replicas.
+    void set_written(std::size_t written) noexcept { present_.written = static_cast<std::uint32_t>(written); }
+
+    // The number of replicas of each key, if the ring has no table of members. Valid after load() of any node.
+    std::size_t copies() const noexcept { return present_.copies; }
+    void set_copies(std::size_t copies) noexcept { present_.copies = static_cast<std::uint32_t>(copies); }
+
+    // Makes room for nodes that have joined.
+    void grow(std::size_t nodes) {
+        if (nodes <= own_.size()) return;
+        own_.resize(nodes);
+        present_.generations.resize(nodes);
+    }
+
+    // Whether an engine belongs to a node of this ring that `has_left(NodeId)`, so that its files can be removed.
+    template <class HasLeft>
+    Result<bool> is_left_over(const Engine& engine, HasLeft has_left) const {
+        bool left_over = false;
+        KVILT_TRY(engine.view(StoredKey::own(name), std::nullopt, [&](Bytes text) {
+            const auto kept = RingRecord::read(text, first_nodes_);
+            left_over = kept && kept->ring == present_.ring && has_left(NodeId{kept->node});
+        }));
+        return left_over;
+    }
+
+    // Reads what a node has recorded. Errc::incompatible: its directory belongs to another node or another ring.
+    Result<void> load(NodeId node, const Engine& engine, const std::string& directory) {
+        own_[node.number] = 0;
+        std::optional<RingRecord> kept;
+        KVILT_TRY_ASSIGN(there, engine.view(StoredKey::own(name), std::nullopt,
+                                            [&](Bytes text) { kept = RingRecord::read(text, first_nodes_); }));
+        if (!there) return {};
+        if (!kept) return failure(Errc::corruption, "open node", directory + ": its record of the ring is malformed");
+        if (present_.ring == 0) {
+            present_.ring = kept->ring;
+            named_by_ = directory;
+        }
+        if (kept->ring != present_.ring)
+            return failure(Errc::incompatible, "open node",
+                           directory + " and " + named_by_ +
+                               " are of different rings: name the directories that belong together, or empty the wrong "
+                               "one and rebuild its node");
+        if (kept->node != node.number)
+            return failure(Errc::incompatible, "open node",
+                           directory + " is the directory of node " + std::to_string(kept->node) +
+                               " and was named for node " + std::to_string(node.number) +
+                               ": mount the disks where they were, and name the directories in the order in which the "
+                               "ring was made");
+        if (copies_can_change_) present_.copies = kept->copies;
+        if (kept->copies != present_.copies) return refuse_copies(directory, kept->copies, present_.copies);
+        grow(kept->generations.size());
+        kept->generations.resize(own_.size());
+        present_.written = std::min(present_.written, kept->written);
+        own_[node.number] = kept->generations[node.number];
+        for (std::size_t other = 0; other < own_.size(); ++other)
+            present_.generations[other] = std::max(present_.generations[other], kept->generations[other]);
+        return {};
+    }
+
+    static Result<void> refuse_copies(const std::string& directory, std::size_t kept, std::size_t wanted) {
+        return failure(Errc::incompatible, "open node",
+                       directory + " is of a ring with " + std::to_string(kept) +
+                           " copies of each key, and this program wants " + std::to_string(wanted) +
+                           ": only a ring with partition::Slots and replication::Quorum can get another number; open "
+                           "this one with its own, or copy() it into a new one");
+    }
+
+    // Checks a node against what the others know. Call it after load() of all nodes that can be opened.
+    Result<void> check_current(NodeId node) const {
+        if (own_[node.number] >= present_.generations[node.number]) return {};
+        std::size_t outdated = 0;
+        for (std::size_t other = 0; other < own_.size(); ++other)
+            outdated += own_[other] != 0 && own_[other] < present_.generations[other];
+        const char* const advice = outdated < std::max<std::size_t>(present_.copies, 2)
+                                       ? "put its newest directory back, or else rebuild it"
+                                       : "so are too many others, which may hold the only copies of keys. Open the "
+                                         "newest copy of the ring; if "
+                                         "there is none, close the store and move the directories of the nodes that "
+                                         "are running out of the way";
+        return failure(Errc::not_found, "open node",
+                       "node " + std::to_string(node.number) +
+                           " is older than the others know it, as if restored from a backup: " + advice);
+    }
+
+    void assign_ring_id(Random& random) {
+        if (present_.ring == 0) present_.ring = random.next() | 1;
+    }
+
+    // Begins a new generation durably. Afterwards the caller must save() it on all running nodes.
+    Result<void> advance_generation(NodeId node, Engine& engine, std::uint64_t by = 1) {
+        KVILT_TRY(write_generation(node, engine, by));
+        KVILT_TRY(NodeMetadata<P>(engine).make_durable());
+        publish_generation(node);
+        return {};
+    }
+    // The two halves of that. The caller must make the engine durable in between.
+    Result<void> write_generation(NodeId node, Engine& engine, std::uint64_t by = 1) {
+        RingRecord record = present_;
+        record.node = node.number;
+        record.generations[node.number] = std::max(own_[node.number], present_.generations[node.number]) + by;
+        KVILT_TRY(engine.put_metadata(StoredKey::own(name), record.text()));
+        own_[node.number] = record.generations[node.number];
+        return {};
+    }
+    void publish_generation(NodeId node) noexcept { present_.generations[node.number] = own_[node.number]; }
+    // For a rebuilt node. It skips so many generations that no backup of the former directory can pass for the present
+    // one, even if the other nodes have missed some generations.
+    Result<void> replace_node(NodeId node, Engine& engine) {
+        return advance_generation(node, engine, std::uint64_t{1} << 20);
+    }
+
+    // As durable as any write.
+    Result<void> save(NodeId node, Engine& engine) const {
+        RingRecord record = present_;
+        record.node = node.number;
+        return engine.put_metadata(StoredKey::own(name), record.text());
+    }
+
+private:
+    static constexpr const char* name = "ring";
+
+    std::size_t first_nodes_;
+    bool copies_can_change_;
+    RingRecord present_;
+    std::vector<std::uint64_t> own_; // the generation that each node has recorded about itself
+    std::string named_by_{};         // the directory from which the ring's number was read
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,183 @@
+// Groups the shards of a ring by their replicas. In a ring with leaders, each group has one leader.
+// docs/decisions/0045-groups-only-split.md
+#pragma once
+
+#include <kvilt/detail/ring/placement/shard_placement.hpp>
+
+#include <algorithm>
+#include <map>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+using GroupId = std::uint32_t;
+
+// At first the shards with the same replicas are a group. When the members of the ring change for the first time, each
+// group splits into smaller ones, which then move between nodes as a whole. Both kinds are computed from the partition
+// policy alone. If a shard is split later, the new shard is a group of its own. So every node gives the groups the same
+// numbers. Like ShardPlacement, it is thread-safe except for adopt().
+template <PartitionPolicy Partition>
+class GroupedShardPlacement : public ShardPlacement<Partition> {
+public:
+    using Base = ShardPlacement<Partition>;
+    using typename Base::Map;
+
+    GroupedShardPlacement(typename Partition::Map map, std::size_t copies) : Base(std::move(map), copies) {
+        std::map<std::vector<NodeId>, GroupId> known;
+        for (ShardId shard = 0; shard < this->shards(); ++shard) {
+            const auto replicas = this->replicas(shard);
+            const auto next = static_cast<GroupId>(groups_.size());
+            const auto [at, fresh] = known.try_emplace(std::vector<NodeId>(replicas.begin(), replicas.end()), next);
+            if (fresh) groups_.push_back({next, {}});
+            groups_[at->second].shards.push_back(shard);
+            group_of_.push_back(at->second);
+        }
+        end_ = static_cast<GroupId>(groups_.size());
+        if constexpr (SplittingMap<Map> || requires(const Map& of) { of.table(); }) split_groups();
+    }
+
+    // The present groups have the numbers from begin_group() to before end_group(). All numbers that groups can ever
+    // have are below groups_max().
+    GroupId begin_group() const noexcept { return begin_; }
+    GroupId end_group() const noexcept { return end_; }
+    std::size_t groups_max() const noexcept {
+        return groups_.size() + (SplittingMap<Map> ? std::max(shards_max, this->shards()) - this->shards() : 0);
+    }
+
+    GroupId group_of(ShardId shard) const noexcept { return group_of_[shard]; }
+    std::span<const ShardId> shards_of(GroupId group) const noexcept { return groups_[group].shards; } // ascending
+    // Messages about a group carry this shard.
+    ShardId first_shard(GroupId group) const noexcept { return groups_[group].shards.front(); }
+    std::span<const NodeId> replicas_of(GroupId group) const noexcept { return this->replicas(first_shard(group)); }
+    // The group that a group was a part of, or the group itself.
+    GroupId former_group(GroupId group) const noexcept { return groups_[group].former; }
+
+    // ---- rings whose members change
+
+    struct Part {
+        GroupId group;
+        GroupId of;
+    };
+    // The groups of `table` that `before` does not have yet; it is null if a node has recorded no table. Whatever a
+    // group is a part of comes before it.
+    std::vector<Part> new_groups(const MemberTable& table, const MemberTable* before) const {
+        std::vector<Part> parts;
+        if (before == nullptr)
+            for (GroupId group = first_movable_; group < first_movable_ + first_units_; ++group)
+                parts.push_back({group, groups_[group].former});
+        for (std::size_t at = before == nullptr ? 0 : before->splits.size(); at < table.splits.size(); ++at)
+            parts.push_back(
+                {static_cast<GroupId>(first_movable_ + first_units_ + at), movable_group_of(table.splits[at].shard)});
+        return parts;
+    }
+    // Of rings whose members have changed.
+    GroupId movable_group_of(ShardId shard) const noexcept { return first_movable_ + unit_of(shard); }
+
+    // Units are the groups that move between nodes, numbered from 0. These convert a table to one in which each unit is
+    // a shard, and back.
+    MemberTable by_group(const MemberTable& table) const {
+        MemberTable groups = table;
+        groups.replicas.clear();
+        groups.moves.clear();
+        for (ShardId unit = 0; unit < first_units_ + table.splits.size(); ++unit) {
+            const ShardId shard = first_shard_of_unit(unit);
+            const auto replicas = table.replicas_of(shard);
+            groups.replicas.insert(groups.replicas.end(), replicas.begin(), replicas.end());
+            if (const ShardMove* const move = table.move_of(shard))
+                groups.moves.push_back({unit, move->from, move->to});
+        }
+        return groups;
+    }
+    MemberTable by_shard(const MemberTable& groups) const {
+        MemberTable table = groups;
+        table.replicas.clear();
+        table.moves.clear();
+        for (ShardId shard = 0; shard < this->first_shards() + groups.splits.size(); ++shard) {
+            const ShardId unit = unit_of(shard);
+            const auto replicas = groups.replicas_of(unit);
+            table.replicas.insert(table.replicas.end(), replicas.begin(), replicas.end());
+            if (const ShardMove* const move = groups.move_of(unit))
+                table.moves.push_back({shard, move->from, move->to});
+        }
+        return table;
+    }
+
+    ShardId unit_of(ShardId shard) const noexcept {
+        const auto first_shards = static_cast<ShardId>(this->first_shards());
+        return shard < first_shards ? unit_of_[shard] : static_cast<ShardId>(first_units_) + shard - first_shards;
+    }
+    ShardId first_shard_of_unit(ShardId unit) const noexcept {
+        const auto units = static_cast<ShardId>(first_units_);
+        return unit < units ? first_shard(first_movable_ + unit)
+                            : static_cast<ShardId>(this->first_shards()) + unit - units;
+    }
+    std::size_t shards_in_unit(ShardId unit) const noexcept {
+        return unit < first_units_ ? groups_[first_movable_ + unit].shards.size() : 1;
+    }
+
+    bool accepts(const MemberTable& table) const {
+        if (!Base::accepts(table) || table.copies != this->copies()) return false;
+        const MemberTable whole = by_shard(by_group(table));
+        return whole.replicas == table.replicas && whole.moves == table.moves;
+    }
+    void adopt(const MemberTable& table) {
+        if (table.version <= this->members_version()) return;
+        const auto known = static_cast<ShardId>(this->shards());
+        Base::adopt(table);
+        for (ShardId shard = known; shard < this->shards(); ++shard) {
+            const ShardId former = table.splits[shard - this->first_shards()].shard;
+            groups_.push_back({movable_group_of(former), {shard}});
+        }
+        group_of_.resize(this->shards());
+        for (ShardId shard = 0; shard < this->shards(); ++shard) group_of_[shard] = movable_group_of(shard);
+        begin_ = first_movable_;
+        end_ = static_cast<GroupId>(groups_.size());
+    }
+
+private:
+    // A node that joins gets its share to within one group, but each group needs a vote after a restart. Tests have few
+    // shards, and want still fewer groups.
+    static constexpr std::size_t units_wanted = [] {
+        if constexpr (requires { Partition::units; })
+            return Partition::units;
+        else
+            return 256;
+    }();
+
+    struct Group {
+        GroupId former = 0;
+        std::vector<ShardId> shards{}; // ascending
+    };
+
+    void split_groups() {
+        first_movable_ = end_;
+        unit_of_.resize(this->shards());
+        const std::size_t size_max = (this->shards() + units_wanted - 1) / units_wanted;
+        for (GroupId former = 0; former < first_movable_; ++former) {
+            const std::vector<ShardId> shards = groups_[former].shards;
+            const std::size_t parts = (shards.size() + size_max - 1) / size_max;
+            for (std::size_t part = 0; part < parts; ++part) {
+                Group group{former, {}};
+                for (std::size_t at = part * shards.size() / parts; at < (part + 1) * shards.size() / parts; ++at) {
+                    group.shards.push_back(shards[at]);
+                    unit_of_[shards[at]] = static_cast<ShardId>(groups_.size()) - first_movable_;
+                }
+                groups_.push_back(std::move(group));
+            }
+        }
+        first_units_ = groups_.size() - first_movable_;
+    }
+
+    std::vector<Group> groups_{}; // the first ones, then the movable ones, and then one for each split
+    std::vector<GroupId> group_of_{};
+    std::vector<ShardId> unit_of_{}; // for the shards that the ring was made with
+    GroupId begin_ = 0;
+    GroupId end_ = 0;
+    GroupId first_movable_ = 0;
+    std::size_t first_units_ = 0; // how many there are without splits
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,231 @@
+// The replicas of each shard, computed once from the partition policy, or taken from a table of the ring's members.
+#pragma once
+
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/ring/placement/member_table.hpp>
+#include <kvilt/partition/concept.hpp>
+
+#include <concepts>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Whether shards can be split while a ring is in use.
+template <class Map>
+concept SplittingMap = requires(Map& map, std::string key, std::size_t place) {
+    map.split(std::move(key));
+    { map.shard_at(place) } -> std::same_as<ShardId>;
+};
+
+// Thread-safe except for adopt(), during which no other thread may use the placement.
+template <PartitionPolicy Partition>
+class ShardPlacement {
+public:
+    using Map = typename Partition::Map;
+    // Whether a ring may be opened with another number of replicas than before: its layout must tell its first nodes.
+    static constexpr bool copies_can_change = requires(std::string_view layout) { Map::nodes_of(layout); };
+
+    ShardPlacement(Map map, std::size_t copies)
+        : map_(std::move(map)), stored_shards_(map_.shards()), placement_version_(map_.placement_version()) {
+        table_.copies = std::min(copies, map_.nodes().size()); // the ring may have fewer nodes than a program wants
+        std::vector<NodeId> order;
+        for (ShardId shard = 0; shard < map_.shards(); ++shard) {
+            map_.preference_list(shard, order);
+            table_.replicas.insert(table_.replicas.end(), order.begin(),
+                                   order.begin() + static_cast<std::ptrdiff_t>(table_.copies));
+        }
+    }
+
+    const Map& map() const noexcept { return map_; }
+    std::size_t shards() const noexcept { return map_.shards(); }
+    PlacementVersion placement_version() const noexcept { return placement_version_; }
+    ShardId shard_of(Bytes key) const { return map_.shard_of(placed_part(key)); }
+    // Replicas of each shard. Only while a ring is opened, these may be others than the program wants.
+    std::size_t copies() const noexcept { return table_.copies; }
+
+    // All node numbers are below this one. In a ring whose members have changed, some belong to no node: ask
+    // is_member().
+    std::size_t nodes() const noexcept { return table_.version == 0 ? map_.nodes().size() : table_.members.size(); }
+    bool is_member(NodeId node) const noexcept {
+        return table_.version == 0 ? node.number < map_.nodes().size() : table_.is_member(node);
+    }
+
+    // The number that the stored keys of a shard begin with.
+    ShardId stored_number(ShardId shard) const noexcept { return stored_shards_.number(shard); }
+
+    // The nodes that hold a copy of the shard, the first choice first.
+    std::span<const NodeId> replicas(ShardId shard) const noexcept { return table_.replicas_of(shard); }
+    bool is_replica(ShardId shard, NodeId node) const noexcept { return table_.is_replica(shard, node); }
+
+    // Whether shards are moving, whether the node has the data of a shard, and whether it may still lack some.
+    bool is_moving() const noexcept { return !table_.moves.empty(); }
+    bool holds(ShardId shard, NodeId node) const noexcept { return table_.holds(shard, node); }
+    bool may_lack(ShardId shard, NodeId node) const noexcept {
+        if (!is_moving()) [[likely]]
+            return false;
+        const ShardMove* const move = table_.move_of(shard);
+        return move != nullptr && move->to == node;
+    }
+
+    // How many replicas have all data of the shard, as far as they are running. The others died, or still receive it.
+    std::size_t complete_replicas(ShardId shard) const noexcept {
+        std::size_t count = 0;
+        for (const NodeId replica : replicas(shard)) count += is_member(replica) && !may_lack(shard, replica);
+        return count;
+    }
+    // How many shards have a dead replica, or one that takes the place of a dead one and may lack data.
+    std::size_t shards_with_dead_replicas() const noexcept {
+        std::size_t count = 0;
+        for (ShardId shard = 0; table_.version != 0 && shard < shards(); ++shard) {
+            const ShardMove* const move = table_.move_of(shard);
+            bool any = move != nullptr && !is_member(move->from);
+            for (const NodeId replica : replicas(shard)) any = any || !is_member(replica);
+            count += any;
+        }
+        return count;
+    }
+
+    // All other nodes, in the order in which they take the place of a replica that cannot be reached. A node that
+    // leaves takes no more hints.
+    std::vector<NodeId> fallback_nodes(ShardId shard) const {
+        std::vector<NodeId> order;
+        if (table_.version == 0) {
+            map_.preference_list(shard, order);
+            std::erase_if(order, [&](NodeId node) { return is_replica(shard, node); });
+            return order;
+        }
+        const std::size_t count = nodes();
+        for (std::size_t n = 0; n < count; ++n) {
+            const NodeId node{static_cast<std::uint32_t>((shard + n) % count)};
+            const bool stays = table_.members[node.number].state == MemberState::present;
+            if (stays && !is_replica(shard, node)) order.push_back(node);
+        }
+        return order;
+    }
+
+    // The shards whose data both nodes have, ascending.
+    std::vector<ShardId> common(NodeId a, NodeId b) const {
+        std::vector<ShardId> shards;
+        for (ShardId shard = 0; shard < map_.shards(); ++shard)
+            if (holds(shard, a) && holds(shard, b)) shards.push_back(shard);
+        return shards;
+    }
+
+    // ---- shards in the order of their keys, if the partition policy keeps that order
+
+    // Places count from 0. A shard that is split keeps its first key and its number.
+    ShardId shard_at(std::size_t place) const noexcept {
+        if constexpr (SplittingMap<Map>)
+            return map_.shard_at(place);
+        else
+            return static_cast<ShardId>(place);
+    }
+    std::size_t place_of(ShardId shard) const noexcept {
+        if constexpr (SplittingMap<Map>) {
+            std::size_t place = 0;
+            while (map_.shard_at(place) != shard) ++place;
+            return place;
+        } else {
+            return shard;
+        }
+    }
+    // The first and the last place at which there can be keys from `from` on, and below `to`. An empty `to` is above
+    // all keys.
+    std::size_t first_place(Bytes from) const noexcept {
+        if constexpr (SplittingMap<Map>) {
+            std::size_t place = map_.place_of(from);
+            // A row is placed by the first bytes of its key. These may be below the first key of a shard although the
+            // whole key is above it. Only the options can have such splits.
+            while (map_.first_key_at(place).starts_with(table_marker) && map_.is_of_options(map_.shard_at(place)))
+                --place;
+            return place;
+        } else {
+            return 0;
+        }
+    }
+    std::size_t last_place(Bytes to) const noexcept {
+        std::size_t place = shards() - 1;
+        if constexpr (SplittingMap<Map>)
+            if (!to.empty()) {
+                place = map_.place_of(to);
+                if (place != 0 && map_.first_key_at(place) == to) --place;
+            }
+        return place;
+    }
+
+    // ---- rings whose members change
+
+    std::uint64_t members_version() const noexcept { return table_.version; }
+    // The present table; its version is 0 if the members have never changed.
+    MemberTable members() const {
+        MemberTable table = table_;
+        if (table.version == 0)
+            for (const NodeSpec& node : map_.nodes()) table.members.push_back({node, MemberState::present});
+        return table;
+    }
+    // Whether the partition policy had given the shard to this node, before the first table.
+    bool was_first_replica(ShardId shard, NodeId node) const {
+        std::vector<NodeId> order;
+        map_.preference_list(shard, order);
+        const auto end = order.begin() + static_cast<std::ptrdiff_t>(table_.copies);
+        return std::find(order.begin(), end, node) != end;
+    }
+    // Whether the table can belong to this ring.
+    bool accepts(const MemberTable& table) const noexcept {
+        return (copies_can_change || table.copies == table_.copies) && table.members.size() >= map_.nodes().size() &&
+               table.shards() - table.splits.size() == first_shards() && (SplittingMap<Map> || table.splits.empty());
+    }
+    // Takes the table if it is newer than the present one.
+    void adopt(const MemberTable& table) {
+        if (table.version <= table_.version) return;
+        for (std::size_t at = table_.splits.size(); at < table.splits.size(); ++at) {
+            if constexpr (SplittingMap<Map>) map_.split(table.splits[at].key);
+            stored_shards_.split(table.splits[at]);
+        }
+        table_ = table;
+        placement_version_ = version_of(table);
+    }
+    // Differs from the versions of partition policies, which count from 0.
+    static PlacementVersion version_of(const MemberTable& table) noexcept {
+        return table.version | PlacementVersion{1} << 63;
+    }
+
+    // How many shards the ring was made with, and the splits since then, the oldest first.
+    std::size_t first_shards() const noexcept { return shards() - table_.splits.size(); }
+    const std::vector<ShardSplit>& splits() const noexcept { return table_.splits; }
+    // What must be split, beginning with this table, so that a shard begins with each of the keys.
+    std::vector<ShardSplit> splits_at(const MemberTable& table, const std::vector<std::string>& keys) const
+        requires SplittingMap<Map>
+    {
+        Map map = map_;
+        for (std::size_t at = table_.splits.size(); at < table.splits.size(); ++at) map.split(table.splits[at].key);
+        std::vector<ShardSplit> splits;
+        for (const std::string& key : keys) {
+            const std::size_t place = map.place_of(key);
+            if (map.first_key_at(place) == key) continue;
+            splits.push_back({map.shard_at(place), key});
+            map.split(key);
+        }
+        return splits;
+    }
+
+protected:
+    // With other replicas than the first nodes of the partition policy: `copies` for each shard.
+    ShardPlacement(Map map, std::size_t copies, std::vector<NodeId> replicas)
+        : map_(std::move(map)), stored_shards_(map_.shards()), placement_version_(map_.placement_version()) {
+        table_.copies = copies;
+        table_.replicas = std::move(replicas);
+    }
+
+private:
+    Map map_;
+    StoredShards stored_shards_;
+    MemberTable table_{}; // version 0, with no members, if the partition policy has computed the replicas
+    PlacementVersion placement_version_;
+};
+
+} // namespace kvilt::cluster

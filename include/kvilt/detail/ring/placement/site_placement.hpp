@@ -1,0 +1,88 @@
+// The replicas of each shard in a ring with several sites that accept writes on their own.
+// docs/decisions/0048-each-site-accepts-writes.md
+#pragma once
+
+#include <kvilt/detail/ring/protocol/coordinator.hpp>
+
+#include <algorithm>
+#include <cassert>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Each shard has equally many replicas at each site: first those of site 0, then those of site 1, and so on. Sites are
+// numbered in the order in which the list of nodes names them. At each site, the replicas are those that come first in
+// the order of the partition policy, in different racks if there are enough.
+template <PartitionPolicy Partition, std::size_t sites>
+class SitePlacement : public ShardPlacement<Partition> {
+public:
+    using Base = ShardPlacement<Partition>;
+    using typename Base::Map;
+
+    SitePlacement(const Map& map, std::size_t copies) : SitePlacement(map, copies, number_sites(map.nodes())) {}
+
+    // `of_others` is the site of coordinators that are no nodes; empty: site 0.
+    std::size_t site_of(NodeId node, const std::string& of_others = {}) const noexcept {
+        if (node.number < site_of_.size()) return site_of_[node.number];
+        std::uint32_t number = 0;
+        for (const NodeSpec& spec : this->map().nodes()) {
+            if (spec.site == of_others) return site_of_[number];
+            ++number;
+        }
+        return 0;
+    }
+
+private:
+    SitePlacement(const Map& map, std::size_t copies, std::vector<std::size_t> site_of)
+        : Base(map, copies, choose_replicas(map, copies / sites, site_of)), site_of_(std::move(site_of)) {}
+
+    static std::vector<std::size_t> number_sites(const NodeList& nodes) {
+        std::vector<std::string> known;
+        std::vector<std::size_t> numbers;
+        for (const NodeSpec& node : nodes) {
+            const auto at = std::find(known.begin(), known.end(), node.site);
+            numbers.push_back(static_cast<std::size_t>(at - known.begin()));
+            if (at == known.end()) known.push_back(node.site);
+        }
+        return numbers;
+    }
+
+    static std::vector<NodeId> choose_replicas(const Map& map, std::size_t at_each_site,
+                                               const std::vector<std::size_t>& site_of) {
+        std::vector<NodeId> replicas, order;
+        for (ShardId shard = 0; shard < map.shards(); ++shard) {
+            map.preference_list(shard, order);
+            for (std::size_t site = 0; site < sites; ++site) {
+                const auto first = static_cast<std::ptrdiff_t>(replicas.size());
+                for (std::size_t count = 0; count < at_each_site; ++count) {
+                    const auto in_rack = [&](NodeId node) {
+                        return std::count_if(replicas.begin() + first, replicas.end(), [&](NodeId replica) {
+                            return map.nodes()[replica].rack == map.nodes()[node].rack;
+                        });
+                    };
+                    NodeId best = no_node;
+                    for (const NodeId node : order)
+                        if (site_of[node.number] == site &&
+                            std::find(replicas.begin() + first, replicas.end(), node) == replicas.end() &&
+                            (best == no_node || in_rack(node) < in_rack(best)))
+                            best = node;
+                    assert(best != no_node); // MultiLeader::check_sites
+                    replicas.push_back(best);
+                }
+            }
+        }
+        return replicas;
+    }
+
+    std::vector<std::size_t> site_of_; // for each node
+};
+
+template <PartitionPolicy Partition, ReplicationPolicy Replication>
+    requires(sites_of<Replication> > 1)
+struct PlacementOf<Partition, Replication> {
+    using type = SitePlacement<Partition, sites_of<Replication>>;
+};
+
+} // namespace kvilt::cluster

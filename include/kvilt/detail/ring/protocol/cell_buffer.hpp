@@ -1,0 +1,96 @@
+// A buffer that owns the bytes of a cell, so that the cell outlives the message that brought it.
+#pragma once
+
+#include <kvilt/conflict/concept.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+
+#include <cstring>
+#include <memory>
+#include <optional>
+#include <string>
+
+namespace kvilt::cluster {
+
+// Small cells need no allocation, and the memory of a large cell is reused. Not copyable, because cell() points into
+// the buffer.
+class CellBuffer {
+public:
+    CellBuffer() noexcept {} // leaves the bytes uninitialised
+    CellBuffer(const CellBuffer&) = delete;
+    CellBuffer& operator=(const CellBuffer&) = delete;
+
+    // Copies `cell`, which must not point into this buffer.
+    void assign(const Cell& cell) {
+        const std::size_t needed = cell.stamp.size() + cell.value.size();
+        char* to = short_;
+        if (needed > sizeof short_) {
+            if (needed > room_) {
+                long_ = std::make_unique_for_overwrite<char[]>(needed);
+                room_ = needed;
+            }
+            to = long_.get();
+        }
+        if (!cell.stamp.empty()) std::memcpy(to, cell.stamp.data(), cell.stamp.size());
+        if (!cell.value.empty()) std::memcpy(to + cell.stamp.size(), cell.value.data(), cell.value.size());
+        cell_ = Cell{cell.kind, {to, cell.stamp.size()}, {to + cell.stamp.size(), cell.value.size()}};
+    }
+    void clear() noexcept { cell_.reset(); }
+
+    const std::optional<Cell>& cell() const noexcept { return cell_; }
+
+private:
+    std::optional<Cell> cell_{};
+    std::unique_ptr<char[]> long_{};
+    std::size_t room_ = 0;
+    char short_[256];
+};
+
+// Joins the cells that it is given. A cell equals the final join if add() returned for it what version() returns at the
+// end.
+template <ConflictPolicy C>
+class JoinedCell {
+public:
+    static constexpr std::size_t nothing = 0;
+    static constexpr std::size_t outdated = ~std::size_t{0};
+
+    JoinedCell() noexcept {} // leaves the bytes uninitialised
+
+    // Returns version() if the join now equals `cell`, and `outdated` if it says more than `cell`.
+    std::size_t add(const Cell& cell) {
+        if (!present().cell()) {
+            present().assign(cell);
+            return ++version_;
+        }
+        const Cell& so_far = *present().cell();
+        if (same(so_far, cell)) return version_;
+        if (C::covers(so_far, cell)) return outdated;
+        spare().assign(C::covers(cell, so_far) ? cell : C::join(so_far, cell, room_));
+        second_ = !second_;
+        ++version_;
+        return same(*present().cell(), cell) ? version_ : outdated;
+    }
+    const std::optional<Cell>& cell() const noexcept { return second_ ? b_.cell() : a_.cell(); }
+
+    // Grows with each change of the join, so that no two different joins have the same version.
+    std::size_t version() const noexcept { return version_; }
+
+private:
+    // Compares values, too: two writes may have the same stamp if a clock or a policy is wrong.
+    static bool same(const Cell& a, const Cell& b) noexcept { return a.stamp == b.stamp && a.value == b.value; }
+
+    CellBuffer& present() noexcept { return second_ ? b_ : a_; }
+    CellBuffer& spare() noexcept { return second_ ? a_ : b_; }
+
+    CellBuffer a_{};
+    CellBuffer b_{};
+    std::string room_{};
+    std::size_t version_ = nothing;
+    bool second_ = false;
+};
+
+// The digest by which replicas compare cells during a repair. It covers the value, because a stamp may be wrong.
+inline std::uint64_t digest_of(const Cell& cell) noexcept {
+    return checksum64(cell.value, checksum64(cell.stamp, cell.value.size()));
+}
+
+} // namespace kvilt::cluster

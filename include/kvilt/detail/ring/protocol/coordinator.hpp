@@ -1,0 +1,199 @@
+// What an operation needs from the node that coordinates it: placement, clocks, network and failure detector.
+#pragma once
+
+#include <kvilt/conflict/concept.hpp>
+#include <kvilt/core/hybrid_clock.hpp>
+#include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/ring/placement/grouped_shard_placement.hpp>
+#include <kvilt/detail/ring/protocol/failure_detector.hpp>
+#include <kvilt/detail/ring/protocol/leader_cache.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
+#include <kvilt/env/environment.hpp>
+#include <kvilt/env/network.hpp>
+#include <kvilt/replication/concept.hpp>
+
+#include <atomic>
+#include <string>
+#include <type_traits>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Ignores every reply.
+class IgnoredReplies final : public ReplySink {
+public:
+    void reply(const Message&) override {}
+};
+
+// The clock of a conflict policy's stamps. Policies without times in their stamps get a hybrid clock.
+template <ConflictPolicy C>
+struct ClockOf {
+    using type = clocks::Hybrid;
+    static clocks::Options options(const typename C::Options&) noexcept { return {}; }
+};
+template <ConflictPolicy C>
+    requires requires { typename C::Clock; }
+struct ClockOf<C> {
+    using type = typename C::Clock;
+    static const clocks::Options& options(const typename C::Options& options) noexcept { return options; }
+};
+
+// The placement of a ring. <kvilt/ring/multi_leader.hpp> adds that of rings with several sites.
+template <PartitionPolicy Partition, ReplicationPolicy Replication>
+struct PlacementOf {
+    static_assert(sites_of<Replication> == 1,
+                  "kvilt: a store with several sites needs one more header: #include <kvilt/ring/multi_leader.hpp>");
+    using type = std::conditional_t<Replication::kind == ReplicationKind::leader, GroupedShardPlacement<Partition>,
+                                    ShardPlacement<Partition>>;
+};
+
+// Thread-safe under threads::Many. `self` is a node, or the number after the last node: that is the store's own front,
+// which no network cut separates from the nodes.
+template <ThreadsTag Threads, PartitionPolicy Partition_, ReplicationPolicy Replication_, ConflictPolicy Conflict_>
+class Coordinator {
+public:
+    using Partition = Partition_;
+    using Replication = Replication_;
+    using Conflict = Conflict_;
+    using Mutex = typename Threads::Mutex;
+    static constexpr bool has_leader = Replication::kind == ReplicationKind::leader;
+    using Placement = typename PlacementOf<Partition, Replication>::type;
+
+    // Whether all present replicas can be replaced, one after the other. With Ack::async only the leader may have a
+    // write. Where all nodes elect the leaders, a new node would change what a majority is. The moves of shards know no
+    // sites.
+    static constexpr bool replicas_can_move = [] {
+        if constexpr (has_leader)
+            return !Replication::all_nodes_vote && Replication::provides.has(Capability::reads_see_writes);
+        else
+            return sites_of<Replication> == 1;
+    }();
+    // Whether shards can be split while the ring is in use.
+    static constexpr bool shards_can_split = replicas_can_move && SplittingMap<typename Partition::Map>;
+    // Whether nodes can join and leave. Other partitions have too few shards to move, or shards of unequal sizes.
+    static constexpr bool members_can_change =
+        shards_can_split || (replicas_can_move && requires(const typename Partition::Map& map) { map.table(); });
+    // Whether its nodes are prepared for that.
+    static constexpr bool has_member_table = !has_leader || members_can_change;
+
+    using StampClock = typename ClockOf<Conflict>::type::template Source<Threads>;
+
+    Coordinator(NodeId self, std::uint32_t incarnation, const Placement& placement, Network& network, Clock& wall,
+                StampClock& clock, const typename Replication::Options& replication)
+        : self_(self), incarnation_(incarnation), placement_(placement), network_(network), wall_(wall), clock_(clock),
+          replication_(replication), operations_(mix(self.number + 1, incarnation) >> 20), leader_cache_(placement) {}
+
+    NodeId self() const noexcept { return self_; }
+    const Placement& placement() const noexcept { return placement_; }
+    const typename Replication::Options& replication() const noexcept { return replication_; }
+
+    void set_failure_detector(const FailureDetector* failure_detector) noexcept {
+        failure_detector_ = failure_detector;
+    }
+
+    bool alive(NodeId node) const {
+        if (node == self_) return true;
+        if (!network_.connected(self_, node)) return false;
+        return failure_detector_ == nullptr || !failure_detector_->suspects(node);
+    }
+
+    WriteStamp stamp() { return {self_, incarnation_, clock_.now(wall_us())}; } // never returns the same stamp twice
+
+    // Makes all later stamps greater than that of `cell`, which another node has just made. Errc::clock_ahead if that
+    // node's clock is too far ahead.
+    [[gnu::always_inline]] Result<void> observe(const Cell& cell) { return observe(Conflict::time(cell)); }
+    [[gnu::always_inline]] Result<void> observe(std::uint64_t time) {
+        if (time <= clock_.last()) return {};
+        if (clock_.observe(time, wall_seen_us_.load(std::memory_order_relaxed)))
+            return {}; // the wall clock has moved on since it was last read
+        return clock_.observe(time, wall_us());
+    }
+
+    // Like observe(), for cells that some node has stored already: they are never refused.
+    void adopt(const Cell& cell) noexcept { adopt(Conflict::time(cell)); }
+    void adopt(std::uint64_t time) noexcept { clock_.adopt(time); }
+
+    std::uint64_t wall_us() {
+        const std::uint64_t now_us = wall_.wall_us();
+        wall_seen_us_.store(now_us, std::memory_order_relaxed);
+        return now_us;
+    }
+    // A node that restarts does not reuse the numbers of its former operations, whose replies may still arrive.
+    std::uint64_t next_operation() noexcept { return operations_.fetch_add(1, std::memory_order_relaxed); }
+
+    std::uint64_t fence_epoch() const noexcept { return fence_epoch_.load(std::memory_order_acquire); }
+    void learn_fence_epoch(std::uint64_t fence_epoch) noexcept {
+        if (fence_epoch > fence_epoch_.load(std::memory_order_acquire))
+            fence_epoch_.store(fence_epoch, std::memory_order_release);
+    }
+
+    // A refusal may tell of a fence that this coordinator has not seen yet, and of a time after everything that was
+    // purged before that fence. Both are taken over.
+    void learn_from(const Message& reply) {
+        if (reply.error) learn_from_refusal(reply);
+    }
+
+    // A time after all that this coordinator has given or observed, as refusals and replies to fences carry it. Empty
+    // if stamps have no times.
+    std::string encode_latest_time() {
+        if constexpr (requires { typename Conflict::Clock; })
+            return payload::encode_numbers(std::vector<std::uint64_t>{stamp().time});
+        else
+            return {};
+    }
+    void adopt_times(Bytes times) {
+        for (const std::uint64_t time : payload::decode_numbers<std::uint64_t>(times)) adopt(time);
+    }
+
+    // The leader of each group, as far as this coordinator knows.
+    LeaderCache<Threads>& leader_cache() noexcept
+        requires has_leader
+    {
+        return leader_cache_;
+    }
+    // For operations that bring followers up to date page by page.
+    Mutex& catch_up_mutex() noexcept
+        requires has_leader
+    {
+        return catch_up_mutex_;
+    }
+
+    // Returns false if no reply will come. The message must name the placement version with which its operation has
+    // chosen the receivers: this node may have adopted another one since.
+    bool send(Message& message, NodeId to, ReplySink& sink) {
+        message.from = self_;
+        message.to = to;
+        return network_.send(message, sink);
+    }
+
+private:
+    void learn_from_refusal(const Message& reply) {
+        if (*reply.error != Errc::unavailable || reply.number <= fence_epoch()) return;
+        adopt_times(reply.context);
+        learn_fence_epoch(reply.number);
+    }
+
+    struct NoLeaderCache {
+        explicit NoLeaderCache(const Placement&) noexcept {}
+    };
+    struct GroupLeaderCache : LeaderCache<Threads> {
+        explicit GroupLeaderCache(const Placement& placement) : LeaderCache<Threads>(placement.groups_max()) {}
+    };
+
+    NodeId self_;
+    std::uint32_t incarnation_;
+    const Placement& placement_;
+    Network& network_;
+    Clock& wall_;
+    StampClock& clock_;
+    typename Replication::Options replication_;
+    const FailureDetector* failure_detector_ = nullptr;
+    typename Threads::template Atomic<std::uint64_t> wall_seen_us_{0};
+    typename Threads::template Atomic<std::uint64_t> fence_epoch_{0};
+    typename Threads::template Atomic<std::uint64_t> operations_; // below 2^48: see Operation::phases
+    [[no_unique_address]] std::conditional_t<has_leader, GroupLeaderCache, NoLeaderCache> leader_cache_;
+    [[no_unique_address]] std::conditional_t<has_leader, Mutex, threads::One::Mutex> catch_up_mutex_{};
+};
+
+} // namespace kvilt::cluster

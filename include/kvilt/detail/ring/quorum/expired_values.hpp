@@ -1,0 +1,52 @@
+// Which tombstones a read gives to the replicas before it leaves out a value that has expired.
+// docs/decisions/0033-expired-values-on-a-ring-become-its-tombstones.md
+#pragma once
+
+#include <kvilt/conflict/concept.hpp>
+#include <kvilt/detail/ring/protocol/cell_buffer.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
+#include <kvilt/replication/concept.hpp>
+
+#include <algorithm>
+#include <map>
+#include <string>
+
+namespace kvilt::cluster {
+
+// How many replicas must have a tombstone before the read returns: as many as an erase needs. So no later read returns
+// the value, even if its coordinator has a slow clock. A read of fewer replicas than usual waits for one. A sloppy
+// quorum waits for none, because its reads may miss any write.
+template <ReplicationPolicy R>
+constexpr std::size_t tombstones_needed(const ReadPlan& plan) noexcept {
+    if (plan.uses_fallback_nodes) return 0;
+    return plan.needed < R::reads ? 1 : plan.write_back_needed;
+}
+
+// Joins pages with cells of one shard, as several replicas have sent them. Returns, as such a page, the tombstones that
+// one of the replicas may lack. What has expired at `now` counts as a tombstone.
+template <ConflictPolicy C, class Pages>
+std::string missing_tombstones(const Pages& pages, ShardId shard, Deadline now) {
+    struct Row {
+        JoinedCell<C> joined{};
+        std::size_t replicas = 0; // that have the joined cell
+    };
+    std::map<Bytes, Row> rows;
+    const auto visit = [&pages](auto use) {
+        for (const auto& page : pages) payload::for_each_cell(page.cells, use);
+    };
+    visit([&](const payload::Entry& entry) { rows[entry.key].joined.add(entry.cell); });
+    std::string scratch;
+    for (auto& [key, row] : rows)
+        if (C::deadline(*row.joined.cell()) <= now) row.joined.add(C::expired(*row.joined.cell(), scratch));
+    visit([&](const payload::Entry& entry) {
+        Row& row = rows[entry.key];
+        row.replicas += row.joined.cell()->stamp == entry.cell.stamp;
+    });
+    std::string missing;
+    for (const auto& [key, row] : rows)
+        if (C::values(*row.joined.cell()) == 0 && row.replicas < pages.size())
+            payload::append_cell(missing, shard, key, *row.joined.cell());
+    return missing;
+}
+
+} // namespace kvilt::cluster

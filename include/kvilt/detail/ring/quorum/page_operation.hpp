@@ -1,0 +1,177 @@
+// Reads one page of a scan over a shard, from as many replicas as a read asks.
+#pragma once
+
+#include <kvilt/detail/ring/protocol/cell_buffer.hpp>
+#include <kvilt/detail/ring/protocol/coordinator.hpp>
+#include <kvilt/detail/ring/protocol/operation.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
+#include <kvilt/detail/ring/quorum/expired_values.hpp>
+#include <kvilt/detail/ring/quorum/replica_set.hpp>
+
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+struct PageRequest {
+    ShardId shard = 0;
+    std::string from{}; // the first key of the page; in reverse the key after the first one, and empty for the end
+    bool reverse = false;
+    std::size_t bytes = 64 * 1024;
+    Level level = Level::standard;
+};
+
+// The keys of a page with their values, and where the next page begins, if there is one.
+struct KeyPage {
+    std::vector<std::pair<std::string, std::string>> pairs{};
+    std::optional<std::string> next{};
+};
+
+// Joins the replies, up to the last key that all of them have reached. If values may expire, the replicas get the
+// tombstones of those that have, before the operation is done.
+template <class Coordinator>
+class PageOperation final : public Operation {
+public:
+    using C = typename Coordinator::Conflict;
+    using R = typename Coordinator::Replication;
+    static constexpr std::size_t copies = R::copies;
+
+    PageOperation(Coordinator& coordinator, PageRequest request)
+        : Operation(coordinator.next_operation()), coordinator_(coordinator), request_(std::move(request)),
+          replicas_(coordinator, request_.shard, request_.level),
+          placement_version_(coordinator.placement().placement_version()), fence_epoch_(coordinator.fence_epoch()) {}
+
+    void start() override {
+        auto plan = R::read_plan(request_.level, coordinator_.replication());
+        if (!plan) return finish(std::unexpected(std::move(plan).error()));
+        needed_ = plan->needed;
+        syncs_ = plan->write_back;
+        ask(replicas_.to_ask(needed_));
+    }
+    void retry() override { ask(copies); }
+    void expire() override {
+        fail(Errc::unavailable, "scan",
+             std::to_string(replicas_.counted(replies_.size())) + " of " + std::to_string(needed_) +
+                 " needed nodes have answered");
+    }
+
+    void reply(const Message& message) override {
+        coordinator_.learn_from(message);
+        if constexpr (has_deadlines<C>)
+            if (phase_of(message) != (tells_tombstones_ ? 1 : 0)) return;
+        if (done() || replicas_.record_reply(message.from, !message.error) == nullptr || message.error) return;
+        if constexpr (has_deadlines<C>)
+            if (tells_tombstones_) return conclude_tombstones();
+        replies_.push_back({std::string(message.payload), message.number != 0});
+        if (replicas_.counted(replies_.size()) != needed_) return;
+        if constexpr (has_deadlines<C>)
+            if (tell_tombstones()) return;
+        finish();
+    }
+
+    // Call it after success. value_of(const Cell&) returns a Result with the value, or with nothing for a tombstone.
+    using Page = KeyPage;
+    template <class ValueOf>
+    Result<Page> page(ValueOf value_of) const {
+        std::map<std::string, JoinedCell<C>, std::less<>> joined;
+        std::optional<std::string> horizon;
+        for (const Reply& reply : replies_) {
+            Bytes last;
+            const bool read = payload::for_each_cell(reply.cells, [&](const payload::Entry& entry) {
+                joined[std::string(entry.key)].add(entry.cell);
+                last = entry.key;
+            });
+            if (!read) return failure(Errc::corruption, "scan", "an answer is malformed");
+            if (reply.more && (!horizon || (request_.reverse ? last > *horizon : last < *horizon)))
+                horizon = std::string(last);
+        }
+        Page page;
+        const auto add = [&](const std::string& key, const JoinedCell<C>& cell) -> Result<void> {
+            if (horizon && (request_.reverse ? key < *horizon : key > *horizon)) return {};
+            KVILT_TRY_ASSIGN(value, value_of(*cell.cell()));
+            if (value) page.pairs.emplace_back(key, std::move(*value));
+            return {};
+        };
+        if (request_.reverse)
+            for (auto at = joined.rbegin(); at != joined.rend(); ++at) KVILT_TRY(add(at->first, at->second));
+        else
+            for (const auto& [key, cell] : joined) KVILT_TRY(add(key, cell));
+        if (horizon) page.next = request_.reverse ? *horizon : *horizon + '\0';
+        return page;
+    }
+
+private:
+    using Replicas = typename ReplicaSetsOf<R>::ForRead;
+    using State = typename Replicas::State;
+
+    // Asks more replicas until `count` have answered or are expected to.
+    void ask(std::size_t count) {
+        for (auto& target : replicas_.targets()) {
+            if constexpr (has_deadlines<C>)
+                if (tells_tombstones_) return;
+            if (done() || replicas_.count(State::asked) + replicas_.count(State::answered) >= count) return;
+            if (target.state != State::idle || !coordinator_.alive(target.replica)) continue;
+            Message page{.kind = MessageKind::read_page,
+                         .placement_version = placement_version_,
+                         .fence_epoch = fence_epoch_,
+                         .operation = tag(0),
+                         .number = request_.bytes,
+                         .shard = request_.shard,
+                         .reverse = request_.reverse,
+                         .sync = syncs_, // makes what is returned durable
+                         .key = request_.from};
+            replicas_.ask(target, target.replica);
+            if (!coordinator_.send(page, target.replica, *this) && target.state == State::asked)
+                target.state = State::failed;
+        }
+    }
+
+    // ---- tombstones that a replica may lack
+
+    // Sends them, and adds them to the replies. Returns false if there are none.
+    bool tell_tombstones() {
+        std::string tombstones = missing_tombstones<C>(replies_, request_.shard, coordinator_.wall_us());
+        if (tombstones.empty()) return false;
+        replies_.push_back({std::move(tombstones), false});
+        needed_ = tombstones_needed<R>(*R::read_plan(request_.level, coordinator_.replication()));
+        tells_tombstones_ = true;
+        replicas_.reset();
+        for (auto& target : replicas_.targets()) {
+            if (!coordinator_.alive(target.replica)) continue;
+            Message cells{.kind = MessageKind::exchange,
+                          .placement_version = placement_version_,
+                          .fence_epoch = fence_epoch_,
+                          .operation = tag(1),
+                          .shard = request_.shard,
+                          .sync = syncs_,
+                          .payload = replies_.back().cells};
+            replicas_.ask(target, target.replica);
+            coordinator_.send(cells, target.replica, *this);
+        }
+        conclude_tombstones();
+        return true;
+    }
+    void conclude_tombstones() {
+        if (replicas_.counted(replicas_.count(State::answered)) >= needed_) finish();
+    }
+
+    struct Reply {
+        std::string cells;
+        bool more;
+    };
+
+    Coordinator& coordinator_;
+    PageRequest request_;
+    Replicas replicas_;
+    PlacementVersion placement_version_; // of the placement that has named the replicas
+    std::uint64_t fence_epoch_;
+    std::size_t needed_ = 1;
+    bool syncs_ = false;
+    bool tells_tombstones_ = false; // the second phase, which only values that expire need
+    std::vector<Reply> replies_{};
+};
+
+} // namespace kvilt::cluster

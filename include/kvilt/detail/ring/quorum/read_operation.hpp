@@ -1,0 +1,251 @@
+// Reads one key from its replicas.
+#pragma once
+
+#include <kvilt/detail/ring/protocol/cell_buffer.hpp>
+#include <kvilt/detail/ring/protocol/coordinator.hpp>
+#include <kvilt/detail/ring/protocol/operation.hpp>
+#include <kvilt/detail/ring/quorum/expired_values.hpp>
+#include <kvilt/detail/ring/quorum/replica_set.hpp>
+
+#include <algorithm>
+#include <array>
+#include <string>
+
+namespace kvilt::cluster {
+
+// How many nodes took part in a read.
+struct ReadSummary {
+    std::size_t replies = 0;
+    std::size_t repaired = 0; // replicas to which the read sent a newer cell
+};
+
+// Phases: `read` asks as many replicas as must answer, and more if some do not. If the plan wants it, `write_back`
+// sends the join to enough replicas before the read returns; so does a read that finds that a value has expired. At the
+// end, replicas that answered with less get the join as well.
+template <class Coordinator>
+class ReadOperation final : public Operation {
+public:
+    using C = typename Coordinator::Conflict;
+    using R = typename Coordinator::Replication;
+    static constexpr std::size_t copies = R::copies;
+
+    // `key` must stay valid until the operation is done.
+    ReadOperation(Coordinator& coordinator, Bytes key, Level level)
+        : ReadOperation(coordinator, key, level, coordinator.placement().shard_of(key)) {}
+    // For callers that know the shard of the key.
+    ReadOperation(Coordinator& coordinator, Bytes key, Level level, ShardId shard)
+        : Operation(coordinator.next_operation()), coordinator_(coordinator), key_(key), shard_(shard),
+          replicas_(coordinator, shard, level), placement_version_(coordinator.placement().placement_version()),
+          fence_epoch_(coordinator.fence_epoch()), plan_(R::read_plan(level, coordinator.replication())) {}
+
+    void start() override {
+        if (!plan_) return finish(std::unexpected(plan_.error()));
+        const std::size_t alive = replicas_.count_alive(coordinator_);
+        if (alive < plan_->needed && !plan_->uses_fallback_nodes)
+            return fail(Errc::unavailable, "read",
+                        std::to_string(alive) + " of " + replicas_.text() + " can be reached, " +
+                            std::to_string(plan_->needed) + " are needed");
+        asking_ = true; // replies may come within send()
+        Message read = read_message();
+        std::size_t expected = 0;
+        for (auto& target : replicas_.targets())
+            if (target.replica == coordinator_.self()) expected += ask(read, target, target.replica);
+        for (auto& target : replicas_.targets())
+            if (expected < replicas_.to_ask(plan_->needed) && target.state == State::idle && target.alive)
+                expected += ask(read, target, target.replica);
+        asking_ = false;
+        proceed();
+    }
+
+    void reply(const Message& message) override {
+        coordinator_.learn_from(message);
+        if (phase_ == Phase::read && phase_of(message) == 0)
+            on_reply(message);
+        else if (phase_ == Phase::write_back && phase_of(message) == 1)
+            take_acknowledgement(message);
+    }
+
+    // Asks all replicas that have not been asked yet, and then fallback nodes if the plan allows them.
+    void retry() override {
+        if (done() || phase_ != Phase::read) return;
+        asking_ = true;
+        Message read = read_message();
+        for (auto& target : replicas_.targets())
+            if (target.state == State::idle && coordinator_.alive(target.replica)) ask(read, target, target.replica);
+        if (plan_->uses_fallback_nodes)
+            for (auto& target : replicas_.targets())
+                if (target.state != State::answered && !asked_fallback(target)) ask_fallback(read, target);
+        asking_ = false;
+        proceed();
+    }
+
+    void expire() override {
+        if (done()) return;
+        if (damage_ && summary_.replies == 0)
+            return fail(Errc::corruption, "read", "every replica that has answered has damaged data: repair the nodes");
+        fail(Errc::unavailable, "read",
+             std::to_string(replicas_.counted(summary_.replies)) + " of " + std::to_string(plan_->needed) +
+                 " needed nodes have answered");
+    }
+
+    // Once the operation is done: the join of all replies, or nothing if the key is unknown.
+    const std::optional<Cell>& cell() const noexcept { return joined_.cell(); }
+    const ReadSummary& summary() const noexcept { return summary_; }
+
+private:
+    enum class Phase : std::uint8_t { read, write_back };
+    using Replicas = typename ReplicaSetsOf<R>::ForRead;
+    using State = typename Replicas::State;
+    using Target = typename Replicas::Target;
+
+    static bool asked_fallback(const Target& target) noexcept {
+        return target.asked != no_node && target.asked != target.replica;
+    }
+
+    Message message(MessageKind kind, Phase phase) const {
+        return {.kind = kind,
+                .placement_version = placement_version_,
+                .fence_epoch = fence_epoch_,
+                .operation = tag(static_cast<unsigned>(phase)),
+                .shard = shard_,
+                .key = key_};
+    }
+
+    // If later reads must not return an older value, the replicas sync the cell before they answer.
+    Message read_message() const {
+        Message read = message(MessageKind::read, Phase::read);
+        read.sync = plan_->write_back;
+        return read;
+    }
+
+    // Returns false if no reply will come.
+    bool ask(Message& read, Target& target, NodeId node) {
+        read.hinted_for = node == target.replica ? no_node : target.replica;
+        replicas_.ask(target, node);
+        if (!coordinator_.send(read, node, *this) && target.state == State::asked) target.state = State::failed;
+        return target.state != State::failed;
+    }
+    void ask_fallback(Message& read, Target& target) {
+        for (const NodeId node : coordinator_.placement().fallback_nodes(shard_))
+            if (!replicas_.includes(node) && coordinator_.alive(node)) return void(ask(read, target, node));
+    }
+
+    void on_reply(const Message& message) {
+        Target* target = replicas_.record_reply(message.from, !message.error);
+        if (target == nullptr) return;
+        if (message.error) {
+            damage_ = damage_ || *message.error == Errc::corruption;
+            if (!asking_) retry();
+            return;
+        }
+        ++summary_.replies;
+        auto& version = versions_[static_cast<std::size_t>(target - replicas_.targets().data())];
+        version = JoinedCell<C>::nothing;
+        if (message.cell) {
+            coordinator_.adopt(*message.cell);
+            version = joined_.add(*message.cell);
+        }
+        if (!asking_) proceed();
+    }
+
+    void proceed() {
+        if (done() || phase_ != Phase::read || replicas_.counted(summary_.replies) < plan_->needed) return;
+        if constexpr (has_deadlines<C>) replace_expired();
+        joined_version_ = joined_.version();
+        const bool all_agree = count_agreeing() == summary_.replies;
+        if constexpr (has_deadlines<C>)
+            if (!all_agree && !plan_->write_back && C::values(*joined_.cell()) == 0) {
+                plan_->write_back_needed = tombstones_needed<R>(*plan_);
+                return write_back();
+            }
+        if (plan_->write_back && joined_version_ != JoinedCell<C>::nothing &&
+            !(all_agree && plan_->agreement_is_enough))
+            return write_back();
+        finish();
+        if (plan_->repair && !all_agree) repair();
+    }
+
+    // A value that has expired counts as a tombstone, which no replica has yet.
+    void replace_expired() {
+        const std::optional<Cell>& cell = joined_.cell();
+        if (!cell || C::deadline(*cell) == no_deadline || C::deadline(*cell) > coordinator_.wall_us()) return;
+        std::string scratch;
+        joined_.add(C::expired(*cell, scratch));
+    }
+
+    std::size_t count_agreeing() {
+        std::size_t agreeing = 0;
+        for (std::size_t at = 0; at < replicas_.targets().size(); ++at)
+            agreeing += replicas_.targets()[at].state == State::answered && versions_[at] == joined_version_;
+        return agreeing;
+    }
+
+    // ---- write-back: enough replicas must have the result before the read returns
+
+    void write_back() {
+        phase_ = Phase::write_back;
+        for (std::size_t at = 0; at < replicas_.targets().size(); ++at)
+            has_[at] = replicas_.targets()[at].state == State::answered && versions_[at] == joined_version_;
+        replicas_.reset();
+        asking_ = true;
+        for (std::size_t at = 0; at < replicas_.targets().size(); ++at) {
+            Target& target = replicas_.targets()[at];
+            if (has_[at]) {
+                replicas_.ask(target, target.replica);
+                replicas_.record_reply(target.replica, true);
+            } else if (coordinator_.alive(target.replica)) {
+                replicas_.ask(target, target.replica);
+                ++summary_.repaired;
+                tell(target.replica, *this, tag(1), plan_->write_back);
+            }
+        }
+        asking_ = false;
+        conclude_write_back();
+    }
+
+    void take_acknowledgement(const Message& message) {
+        if (replicas_.record_reply(message.from, !message.error) != nullptr && !asking_) conclude_write_back();
+    }
+    void conclude_write_back() {
+        if (replicas_.counted(replicas_.count(State::answered)) >= plan_->write_back_needed) finish();
+    }
+
+    // ---- read repair: replicas that answered with less get the result afterwards
+
+    void repair() {
+        IgnoredReplies ignored;
+        for (std::size_t at = 0; at < replicas_.targets().size(); ++at) {
+            const Target& target = replicas_.targets()[at];
+            if (target.state != State::answered || versions_[at] == joined_version_) continue;
+            if (target.asked != target.replica) continue; // a fallback node delivers its hint itself
+            ++summary_.repaired;
+            tell(target.replica, ignored, 0, false);
+        }
+    }
+
+    void tell(NodeId node, ReplySink& sink, std::uint64_t operation, bool sync) {
+        Message write = message(MessageKind::write, Phase::write_back);
+        write.operation = operation;
+        write.cell = joined_.cell();
+        write.sync = sync;
+        coordinator_.send(write, node, sink);
+    }
+
+    Coordinator& coordinator_;
+    Bytes key_;
+    ShardId shard_;
+    Replicas replicas_;
+    PlacementVersion placement_version_; // of the placement that has named the replicas
+    std::uint64_t fence_epoch_;
+    Result<ReadPlan> plan_;
+    Phase phase_ = Phase::read;
+    bool asking_ = false;
+    bool damage_ = false;
+    JoinedCell<C> joined_{};
+    std::size_t joined_version_ = JoinedCell<C>::nothing; // of joined_
+    std::array<std::size_t, copies> versions_{};          // what JoinedCell::add returned for each target
+    std::array<bool, copies> has_{};
+    ReadSummary summary_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,98 @@
+// The replicas of one key and the state of an operation at each: asked, replaced by a fallback node, answered.
+#pragma once
+
+#include <kvilt/core/consistency_level.hpp>
+#include <kvilt/core/node_id.hpp>
+#include <kvilt/replication/concept.hpp>
+
+#include <array>
+#include <span>
+#include <string>
+
+namespace kvilt::cluster {
+
+template <std::size_t N>
+class ReplicaSet {
+public:
+    enum class State : std::uint8_t { idle, asked, answered, failed };
+
+    struct Target {
+        NodeId replica{};
+        NodeId asked = no_node; // the replica itself, or the fallback node in its place
+        State state = State::idle;
+        bool alive = false; // what the coordinator believed when the operation began
+    };
+
+    explicit ReplicaSet(std::span<const NodeId> replicas) {
+        for (std::size_t at = 0; at < N; ++at) targets_[at].replica = replicas[at];
+    }
+    template <class Coordinator>
+    ReplicaSet(const Coordinator& coordinator, ShardId shard, Level)
+        : ReplicaSet(coordinator.placement().replicas(shard)) {}
+
+    // Prepares the next phase: no replica has been asked.
+    void reset() noexcept {
+        for (Target& target : targets_) {
+            target.asked = no_node;
+            target.state = State::idle;
+        }
+    }
+
+    std::array<Target, N>& targets() noexcept { return targets_; }
+
+    // Asks `coordinator` which replicas are alive, and returns how many.
+    template <class Coordinator>
+    std::size_t count_alive(const Coordinator& coordinator) {
+        std::size_t alive = 0;
+        for (Target& target : targets_) alive += target.alive = coordinator.alive(target.replica);
+        return alive;
+    }
+
+    // How many of `answers` count for the level of the request, and how many replicas to ask for `needed` that do. With
+    // several sites it depends on who answers: see SiteReplicaSet.
+    static constexpr std::size_t counted(std::size_t answers) noexcept { return answers; }
+    static constexpr std::size_t to_ask(std::size_t needed) noexcept { return needed; }
+
+    // For messages.
+    static std::string text() { return std::to_string(N) + " replicas of the key"; }
+
+    void ask(Target& target, NodeId node) noexcept {
+        target.asked = node;
+        target.state = State::asked;
+    }
+
+    // Returns the target that `from` answers for, or null if no reply of that node is expected: a reply that comes
+    // twice counts once.
+    Target* record_reply(NodeId from, bool well) noexcept {
+        for (Target& target : targets_) {
+            if (target.asked != from || target.state != State::asked) continue;
+            target.state = well ? State::answered : State::failed;
+            return &target;
+        }
+        return nullptr;
+    }
+
+    std::size_t count(State state) const noexcept {
+        std::size_t count = 0;
+        for (const Target& target : targets_) count += target.state == state;
+        return count;
+    }
+
+    bool includes(NodeId node) const noexcept {
+        for (const Target& target : targets_)
+            if (target.asked == node || target.replica == node) return true;
+        return false;
+    }
+
+private:
+    std::array<Target, N> targets_{};
+};
+
+// What the operations of a ring use. <kvilt/ring/multi_leader.hpp> adds that of rings with several sites.
+template <ReplicationPolicy R>
+struct ReplicaSetsOf {
+    using ForRead = ReplicaSet<R::copies>;
+    using ForWrite = ReplicaSet<R::copies>;
+};
+
+} // namespace kvilt::cluster

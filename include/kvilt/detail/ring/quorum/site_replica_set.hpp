@@ -1,0 +1,82 @@
+// The replicas of one key in a ring with several sites, seen from the site of a coordinator.
+// docs/decisions/0048-each-site-accepts-writes.md
+#pragma once
+
+#include <kvilt/detail/ring/quorum/replica_set.hpp>
+#include <kvilt/replication/concept.hpp>
+
+#include <algorithm>
+#include <array>
+#include <span>
+#include <string>
+
+namespace kvilt::cluster {
+
+// The replicas at the coordinator's site come first. Depending on the level, only they count, or as many at every site
+// must answer. A read asks only those that count, a write all.
+template <ReplicationPolicy R, bool reads>
+class SiteReplicaSet : public ReplicaSet<R::copies> {
+public:
+    using Base = ReplicaSet<R::copies>;
+    using typename Base::State;
+    using typename Base::Target;
+
+    template <class Coordinator>
+    SiteReplicaSet(const Coordinator& coordinator, ShardId shard, Level level)
+        : Base(own_site_first(coordinator, shard)), counted_(R::asks_every_site(level) ? R::copies : at_each_site) {}
+
+    std::span<Target> targets() noexcept {
+        return std::span<Target>(Base::targets()).first(reads ? counted_ : R::copies);
+    }
+
+    template <class Coordinator>
+    std::size_t count_alive(const Coordinator& coordinator) {
+        Base::count_alive(coordinator);
+        return least([](const Target& target) { return target.alive; });
+    }
+    // The least number of answers at a site that counts. The parameter is that of all answers.
+    std::size_t counted(std::size_t) noexcept {
+        return least([](const Target& target) { return target.state == State::answered; });
+    }
+    // A request to other sites takes long, so it goes to all replicas at once.
+    std::size_t to_ask(std::size_t needed) const noexcept { return counted_ == at_each_site ? needed : counted_; }
+
+    std::string text() const {
+        return std::to_string(at_each_site) + " replicas of the key at " +
+               (counted_ == at_each_site ? "the site of the coordinator" : "one of the sites");
+    }
+
+private:
+    static constexpr std::size_t at_each_site = R::copies / R::sites;
+
+    template <class Coordinator>
+    static std::array<NodeId, R::copies> own_site_first(const Coordinator& coordinator, ShardId shard) {
+        const auto& placement = coordinator.placement();
+        const std::span<const NodeId> replicas = placement.replicas(shard);
+        const std::size_t own = placement.site_of(coordinator.self(), coordinator.replication().site) * at_each_site;
+        std::array<NodeId, R::copies> order;
+        std::rotate_copy(replicas.begin(), replicas.begin() + static_cast<std::ptrdiff_t>(own), replicas.end(),
+                         order.begin());
+        return order;
+    }
+
+    // The least number of replicas at a site that counts for which `has` is true.
+    template <class Has>
+    std::size_t least(Has has) noexcept {
+        std::size_t least = at_each_site;
+        for (auto site = Base::targets().begin(); site != Base::targets().begin() + counted_; site += at_each_site)
+            least = std::min(least, static_cast<std::size_t>(std::count_if(site, site + at_each_site, has)));
+        return least;
+    }
+
+    std::size_t counted_; // of the targets, the first ones
+};
+
+template <ReplicationPolicy R>
+    requires(sites_of<R> > 1)
+struct ReplicaSetsOf<R> {
+    using ForRead = SiteReplicaSet<R, true>;
+    using ForWrite = SiteReplicaSet<R, false>;
+};
+
+} // namespace kvilt::cluster

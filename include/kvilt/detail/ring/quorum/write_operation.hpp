@@ -1,0 +1,313 @@
+// Writes one key to its replicas.
+#pragma once
+
+#include <kvilt/detail/ring/protocol/cell_buffer.hpp>
+#include <kvilt/detail/ring/protocol/coordinator.hpp>
+#include <kvilt/detail/ring/protocol/operation.hpp>
+#include <kvilt/detail/ring/quorum/replica_set.hpp>
+
+#include <string>
+#include <vector>
+
+namespace kvilt {
+
+// How far a write has come when it returns. More replicas may get it later.
+struct WriteSummary {
+    std::size_t copies = 0; // replicas that have the write
+    std::size_t hints = 0;  // nodes that store it for a replica that is down
+};
+
+} // namespace kvilt
+
+namespace kvilt::cluster {
+
+// The bytes must stay valid until the operation is done.
+struct WriteRequest {
+    Bytes key{};
+    Kind kind = Kind::put;
+    Bytes value{};
+    Bytes context{}; // of the fetch whose values this write replaces
+    Level level = Level::standard;
+    bool sync = false;
+};
+
+// For those who need not know the written cell.
+struct IgnoredCell {
+    void operator()(const std::optional<Cell>&) const noexcept {}
+};
+
+// Phases: `versions` reads the newest version, if the plan wants that; `update` lets one replica make the cell, if the
+// conflict policy must see the present one; `write` sends the cell to every replica. A failure in `versions` means that
+// nothing was written. Later, if too few replicas answer, the result is unknown.
+template <class Coordinator>
+class WriteOperation final : public Operation {
+public:
+    using C = typename Coordinator::Conflict;
+    using R = typename Coordinator::Replication;
+    static constexpr std::size_t copies = R::copies;
+
+    WriteOperation(Coordinator& coordinator, const WriteRequest& request)
+        : WriteOperation(coordinator, request, coordinator.placement().shard_of(request.key)) {}
+    // For callers that know the shard of the key.
+    WriteOperation(Coordinator& coordinator, const WriteRequest& request, ShardId shard)
+        : Operation(coordinator.next_operation()), coordinator_(coordinator), request_(request), shard_(shard),
+          replicas_(coordinator, shard, request.level), placement_version_(coordinator.placement().placement_version()),
+          fence_epoch_(coordinator.fence_epoch()), plan_(R::write_plan(request.level, coordinator.replication())) {}
+
+    void start() override {
+        if (!plan_) return finish(std::unexpected(plan_.error()));
+        const std::size_t alive = replicas_.count_alive(coordinator_);
+        if (!plan_->uses_fallback_nodes) {
+            const std::size_t needed = std::max(plan_->needed, plan_->versions_needed);
+            if (alive < needed) return refuse(alive, needed);
+        }
+        if constexpr (C::needs_present)
+            begin_update();
+        else if (plan_->version_first)
+            begin_versions();
+        else
+            stamp_and_write();
+    }
+
+    void reply(const Message& message) override {
+        coordinator_.learn_from(message);
+        switch (static_cast<Phase>(phase_of(message))) {
+        case Phase::versions:
+            return take_version(message);
+        case Phase::update:
+            return take_update(message);
+        case Phase::write:
+            return take_acknowledgement(message);
+        }
+    }
+
+    // Sends the write to fallback nodes for replicas that have not answered, if the plan allows that.
+    void retry() override {
+        if (done() || phase_ != Phase::write || !plan_->uses_fallback_nodes) return;
+        Message write = write_message();
+        for (auto& target : replicas_.targets())
+            if (target.state != State::answered && target.asked == target.replica) write_to_fallback(write, target);
+    }
+
+    void expire() override {
+        if (done()) return;
+        // A refusal with Errc::unavailable is reported as Errc::unknown, because `unavailable` promises that nothing
+        // was written. But a request that arrived twice may have been carried out before its second copy was refused,
+        // and a hint may have been stored.
+        if (phase_ == Phase::write && refusal_ && *refusal_ != Errc::unavailable && written_.copies == 0 &&
+            replicas_.count(State::asked) == 0)
+            return fail(*refusal_, "write", "every replica that was reached refuses the write: " + why_refused_);
+        const std::string so_far = std::to_string(replicas_.counted(written_.copies)) + " of " +
+                                   std::to_string(plan_->needed) + " needed nodes have answered";
+        if (phase_ == Phase::write ? !sent_ : phase_ == Phase::versions || !sent_)
+            return fail(Errc::unavailable, "write",
+                        so_far + "; nothing was written: try again when more nodes are running");
+        fail(Errc::unknown, "write",
+             so_far + (refusal_ ? ", and one refuses: " + why_refused_ : "") +
+                 "; the write may have taken effect or may still do so: read before you repeat it");
+    }
+
+    const WriteSummary& written() const noexcept { return written_; }
+    // Once the operation is done: the written cell. It may point into the request.
+    const std::optional<Cell>& cell() const noexcept { return cell_; }
+
+private:
+    enum class Phase : std::uint8_t { versions, update, write };
+    using Replicas = typename ReplicaSetsOf<R>::ForWrite;
+    using State = typename Replicas::State;
+    using Target = typename Replicas::Target;
+
+    Message message(MessageKind kind, Phase phase) {
+        return {.kind = kind,
+                .placement_version = placement_version_,
+                .fence_epoch = fence_epoch_,
+                .operation = tag(static_cast<unsigned>(phase)),
+                .shard = shard_,
+                .sync = request_.sync,
+                .key = request_.key};
+    }
+
+    void refuse(std::size_t alive, std::size_t needed) {
+        fail(Errc::unavailable, "write",
+             std::to_string(alive) + " of " + replicas_.text() + " can be reached, " + std::to_string(needed) +
+                 " are needed; nothing was written");
+    }
+
+    // ---- versions
+
+    void begin_versions() {
+        phase_ = Phase::versions;
+        asking_ = true; // replies may come within send()
+        Message ask = message(MessageKind::read, Phase::versions);
+        ask.sync = false; // a version is only compared, so it need not be durable
+        for (auto& target : replicas_.targets()) {
+            if (!target.alive) continue;
+            replicas_.ask(target, target.replica);
+            coordinator_.send(ask, target.replica, *this);
+        }
+        asking_ = false;
+        if (versions_known()) stamp_and_write();
+    }
+
+    bool versions_known() const { return !done() && replicas_.count(State::answered) >= plan_->versions_needed; }
+
+    [[gnu::noinline]] void take_version(const Message& message) {
+        if (phase_ != Phase::versions || done()) return;
+        if (replicas_.record_reply(message.from, !message.error) == nullptr || message.error) return;
+        if (message.cell) coordinator_.adopt(*message.cell);
+        if (!asking_ && versions_known()) stamp_and_write();
+    }
+
+    // ---- update
+
+    // Asks only one replica, because a second one might make a different cell.
+    void begin_update() {
+        phase_ = Phase::update;
+        NodeId chosen = no_node;
+        for (const bool complete : {true, false}) // a replica that is still receiving the shard refuses
+            for (const auto& target : replicas_.targets())
+                if (target.alive && coordinator_.placement().may_lack(shard_, target.replica) != complete &&
+                    (chosen == no_node || (complete && target.replica == coordinator_.self())))
+                    chosen = target.replica;
+        NodeId hinted_for = no_node;
+        if (chosen == no_node && plan_->uses_fallback_nodes) {
+            hinted_for = replicas_.targets().front().replica;
+            chosen = first_fallback();
+        }
+        if (chosen == no_node) return refuse(0, plan_->needed);
+        Message ask = message(MessageKind::update, Phase::update);
+        ask.hinted_for = hinted_for;
+        ask.write_kind = request_.kind;
+        ask.context = request_.context;
+        ask.payload = request_.value;
+        updater_ = chosen;
+        sent_ = true; // even if the reply is lost
+        coordinator_.send(ask, chosen, *this);
+    }
+
+    [[gnu::noinline]] void take_update(const Message& message) {
+        if (phase_ != Phase::update || done() || message.from != updater_) return;
+        if (message.error) return finish_with(message, "write");
+        if (!message.cell) return fail(Errc::corruption, "write", "a replica has answered an update without a cell");
+        answered_.assign(*message.cell);
+        cell_ = answered_.cell();
+        write_to_all();
+    }
+
+    // ---- write
+
+    void stamp_and_write() {
+        auto cell = C::write(nullptr, request_.context, coordinator_.stamp(), request_.kind, request_.value, scratch_);
+        if (!cell) return finish(std::unexpected(std::move(cell).error()));
+        cell_ = *cell;
+        write_to_all();
+    }
+
+    void write_to_all() {
+        phase_ = Phase::write;
+        replicas_.reset();
+        Message write = write_message();
+        for (auto& target : replicas_.targets()) {
+            if (target.replica == updater_) {
+                replicas_.ask(target, target.replica);
+                replicas_.record_reply(target.replica, true);
+                ++written_.copies;
+            } else if (target.alive) {
+                write_to(write, target, target.replica);
+            } else {
+                write_to_fallback(write, target);
+            }
+        }
+        conclude();
+    }
+
+    Message write_message() {
+        Message write = message(MessageKind::write, Phase::write);
+        write.cell = cell_;
+        return write;
+    }
+
+    void write_to(Message& write, Target& target, NodeId node) {
+        write.hinted_for = node == target.replica ? no_node : target.replica;
+        replicas_.ask(target, node);
+        sent_ = true;
+        if (!coordinator_.send(write, node, *this) && target.state == State::asked) target.state = State::failed;
+    }
+
+    // Sends the write to a healthy node in the place of a replica that is down. It counts only in a sloppy quorum,
+    // whose plan allows that; otherwise it is just a hint.
+    void write_to_fallback(Message& write, Target& target) {
+        const NodeId node = first_fallback();
+        if (plan_->uses_fallback_nodes)
+            node == no_node ? void() : write_to(write, target, node);
+        else
+            send_hint(target, node == no_node ? first_alive_replica() : node);
+    }
+
+    // Whoever takes the place of a dead replica gets the write from the others.
+    void send_hint(const Target& target, NodeId keeper) {
+        if (keeper == no_node || !coordinator_.placement().is_member(target.replica)) return;
+        Message hint = write_message();
+        hint.operation = 0;
+        hint.hinted_for = target.replica;
+        IgnoredReplies ignored;
+        sent_ = true; // the hint may be delivered later
+        written_.hints += coordinator_.send(hint, keeper, ignored);
+    }
+
+    NodeId first_alive_replica() {
+        for (const auto& target : replicas_.targets())
+            if (target.alive) return target.replica;
+        return no_node;
+    }
+
+    NodeId first_fallback() {
+        if (coordinator_.placement().nodes() == copies) return no_node;
+        for (const NodeId node : coordinator_.placement().fallback_nodes(shard_))
+            if (!replicas_.includes(node) && coordinator_.alive(node)) return node;
+        return no_node;
+    }
+
+    void take_acknowledgement(const Message& message) {
+        if (phase_ != Phase::write) return;
+        const Target* target = replicas_.record_reply(message.from, !message.error);
+        if (target == nullptr) return;
+        if (message.error) {
+            if (!refusal_) why_refused_ = message.payload;
+            if (!refusal_) refusal_ = message.error;
+            return;
+        }
+        const bool hint = target->asked != target->replica;
+        written_.hints += hint;
+        if (!hint || plan_->uses_fallback_nodes) ++written_.copies;
+        conclude();
+    }
+
+    void conclude() {
+        if (replicas_.counted(written_.copies) >= plan_->needed) finish();
+    }
+
+    void finish_with(const Message& message, const char* operation) {
+        finish(failure(*message.error, operation, std::string(message.payload)));
+    }
+
+    Coordinator& coordinator_;
+    WriteRequest request_;
+    ShardId shard_;
+    Replicas replicas_;
+    PlacementVersion placement_version_; // of the placement that has named the replicas
+    std::uint64_t fence_epoch_;
+    Result<WritePlan> plan_;
+    Phase phase_ = Phase::versions;
+    NodeId updater_ = no_node;
+    bool sent_ = false;
+    bool asking_ = false;
+    std::optional<Errc> refusal_{}; // the first one
+    std::string why_refused_{};
+    std::string scratch_{}; // memory for the cell
+    CellBuffer answered_{}; // the cell that a replica made in `update`
+    std::optional<Cell> cell_{};
+    WriteSummary written_{};
+};
+
+} // namespace kvilt::cluster

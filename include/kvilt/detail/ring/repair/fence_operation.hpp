@@ -1,0 +1,51 @@
+// Makes all other nodes refuse every request that was sent before now, by raising their fence epoch.
+#pragma once
+
+#include <kvilt/detail/ring/repair/sequential_operation.hpp>
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// For a node that has lost its data, before it collects it from the other replicas. Its former acknowledgements may
+// still count for writes in progress; without a fence such a write could reach its quorum although one of its copies is
+// gone. Call Member::enter_fence_epoch(new_fence_epoch()) after success.
+// The operation fails if a node does not answer: run it again, since some nodes may have the new fence epoch already.
+// It does not ask the nodes in `lost`, which have lost their data, too. Run one at a time in a ring, and none during a
+// purge.
+template <class Coordinator>
+class FenceOperation final : public SequentialOperation<Coordinator> {
+public:
+    explicit FenceOperation(Coordinator& coordinator, std::vector<NodeId> lost = {})
+        : SequentialOperation<Coordinator>(coordinator, "fence"), lost_(std::move(lost)) {}
+
+    std::uint64_t new_fence_epoch() const noexcept { return this->fence_epoch() + 1; }
+
+private:
+    Result<void> send_next() override {
+        const auto is_asked = [this](NodeId node) {
+            return node != this->coordinator().self() && this->coordinator().placement().is_member(node) &&
+                   std::find(lost_.begin(), lost_.end(), node) == lost_.end();
+        };
+        while (node_ < this->coordinator().placement().nodes() && !is_asked(NodeId{node_})) ++node_;
+        if (node_ >= this->coordinator().placement().nodes())
+            this->finish();
+        else
+            this->ask(NodeId{node_}, {.kind = MessageKind::fence, .number = new_fence_epoch()});
+        return {};
+    }
+
+    // This node's clock may be new, and behind tombstones that some replicas have purged already.
+    Result<void> handle_reply(const Message& reply) override {
+        this->coordinator().adopt_times(reply.context);
+        ++node_;
+        return {};
+    }
+
+    std::vector<NodeId> lost_;
+    std::uint32_t node_ = 0;
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,215 @@
+// Changes the members of a ring, and moves shards to them, a few at a time.
+// docs/decisions/0042-a-shard-moves-by-a-fence.md
+#pragma once
+
+#include <kvilt/detail/ring/placement/member_plan.hpp>
+#include <kvilt/detail/ring/repair/sequential_operation.hpp>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// How to change a ring: run this operation with the change until it is applied(), and then without one until it is
+// settled(). After each run, each node for which Member::receives() is true runs Member::receive_shards(), followed by
+// Member::finish_receiving() if that has succeeded; and any node may call Member::erase_given_up(). Any node may run
+// any of these operations at any time, also after crashes and failures: they begin with what the nodes have recorded.
+// Two at a time do no harm, but may make each other fail.
+//
+// 1. Every member promises, durably, to ignore older tables, and tells the latest table that it has.
+// 2. If all nodes have received the moving shards, the next table lists other moves. Every member records it and then
+// refuses messages of the former one. The sources of the moves learn it first and their receivers last: so while a
+// receiver takes writes, no majority of the former replicas answers any more.
+// If a node does not answer, the operation fails, and must be run again when that node is back. Only a node that is
+// removed or replaced is not asked, and those in `lost`, which have lost their disks, too.
+//
+// In a ring with leaders a receiver counts for nothing until the next table, which ends its move:
+// docs/decisions/0045-groups-only-split.md
+template <class Coordinator>
+class MemberTableOperation final : public SequentialOperation<Coordinator> {
+public:
+    // Lists up to `moves_max` moves at once.
+    explicit MemberTableOperation(Coordinator& coordinator, MemberChange change = {}, std::size_t moves_max = 64,
+                                  std::vector<NodeId> lost = {})
+        : SequentialOperation<Coordinator>(coordinator, "change members"), change_(std::move(change)),
+          moves_max_(moves_max), lost_(std::move(lost)), table_(coordinator.placement().members()),
+          table_known_by_all_(true), number_(std::max(coordinator.fence_epoch(), table_.version) + 1) {}
+
+    // After success.
+    const MemberTable& table() const noexcept { return table_; } // the latest one
+    bool applied() const noexcept { return applied_; }           // the change is part of it
+    bool settled() const noexcept { return settled_; }           // no shard moves, and none has to
+
+private:
+    Result<void> send_next() override {
+        if (!tells_) {
+            for (std::uint32_t node = 0; node < table_.members.size(); ++node)
+                if (must_know(table_, NodeId{node}) && !contains(asked_, NodeId{node})) {
+                    asking_ = NodeId{node};
+                    times_ = this->coordinator().encode_latest_time();
+                    this->ask(asking_, {.kind = MessageKind::read_members, .number = number_, .context = times_});
+                    return {};
+                }
+            KVILT_TRY(make_next_table());
+            if (this->done()) return {};
+        }
+        asking_ = next_to_tell();
+        if (asking_ == no_node) {
+            this->finish();
+            return {};
+        }
+        times_ = this->coordinator().encode_latest_time();
+        this->ask(asking_,
+                  {.kind = MessageKind::adopt_members, .number = table_.version, .context = times_, .payload = text_});
+        return {};
+    }
+
+    // The receiver of shards may have a new clock, which must not be behind tombstones that were purged.
+    Result<void> handle_reply(const Message& reply) override {
+        this->coordinator().adopt_times(reply.context);
+        this->coordinator().learn_fence_epoch(tells_ ? table_.version : number_); // this node refuses earlier ones now
+        if (tells_) {
+            std::erase(untold_, asking_);
+            return {};
+        }
+        asked_.push_back(asking_);
+        received_.resize(std::max<std::size_t>(received_.size(), asking_.number + 1));
+        received_[asking_.number] = reply.number;
+        if (reply.hinted_for != no_node) with_hints_.push_back(asking_);
+        std::uint64_t version = 0;
+        if (!reply.payload.empty()) {
+            auto table = MemberTable::read(reply.payload);
+            if (!table) return failure(Errc::corruption, "change members", "an answer is malformed");
+            version = table->version;
+            if (version > table_.version) {
+                table_ = std::move(*table);
+                table_known_by_all_ = asked_.size() == 1;
+            }
+        }
+        table_known_by_all_ = table_known_by_all_ && version == table_.version;
+        return {};
+    }
+
+    bool must_know(const MemberTable& table, NodeId node) const noexcept {
+        return table.is_member(node) && !(is_urgent() && change_.node == node) && !contains(lost_, node);
+    }
+    // Whether the node of the change is down. It cannot finish what it receives, so the change does not wait for that.
+    bool is_urgent() const noexcept {
+        return change_.kind == MemberChange::Kind::remove || change_.kind == MemberChange::Kind::replace;
+    }
+    static bool contains(const std::vector<NodeId>& nodes, NodeId node) noexcept {
+        return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
+    }
+
+    Result<void> make_next_table() {
+        MemberTable next = table_;
+        const bool received = std::all_of(next.moves.begin(), next.moves.end(), [&](const ShardMove& move) {
+            return move.to.number < received_.size() && received_[move.to.number] == next.moves_version;
+        });
+        if (received) end_moves(next);
+        keep_hints(next);
+        if (Coordinator::has_leader && is_urgent()) undo_moves(next, change_.node);
+        // With other replicas at once, nodes without a table could not tell what to give up.
+        const bool needs_first_table = next.version == 0 && change_.kind == MemberChange::Kind::copies;
+        if ((received || is_urgent()) && !needs_first_table) {
+            if constexpr (SplittingMap<typename Coordinator::Placement::Map>)
+                if (change_.kind == MemberChange::Kind::split)
+                    change_.splits = this->coordinator().placement().splits_at(next, change_.keys);
+            KVILT_TRY(enter_change(next));
+            applied_ = is_complete(change_, next);
+        }
+        const bool never_changed = next.version == 0 && change_.kind == MemberChange::Kind::none;
+        const bool has_no_data = change_.kind == MemberChange::Kind::replace; // so the node cannot be a source
+        const bool may_begin = received && !never_changed && !has_no_data && !needs_first_table;
+        if (may_begin && next.moves.empty()) list_moves(next);
+        const bool all_gone = std::none_of(next.members.begin(), next.members.end(), [](const auto& member) {
+            return member.state == MemberState::leaving || member.state == MemberState::dead;
+        });
+        settled_ = received && next.moves.empty() && all_gone && !needs_first_table && !has_no_data;
+        if (table_known_by_all_ && next.text() == table_.text() && !needs_first_table) {
+            this->finish();
+            return {};
+        }
+        next.version = number_ + 1;
+        if (next.moves != table_.moves) next.moves_version = next.version;
+        for (std::uint32_t node = 0; node < next.members.size(); ++node)
+            if (must_know(next, NodeId{node}) || must_know(table_, NodeId{node})) untold_.push_back(NodeId{node});
+        table_ = std::move(next);
+        text_ = table_.text();
+        tells_ = true;
+        return {};
+    }
+
+    // In a ring with leaders all shards of a group move together.
+    Result<void> enter_change(MemberTable& next) {
+        if constexpr (Coordinator::has_leader)
+            if (change_.kind == MemberChange::Kind::move) {
+                const auto& placement = this->coordinator().placement();
+                MemberTable groups = placement.by_group(next);
+                MemberChange of_groups = change_;
+                for (ShardMove& move : of_groups.moves) {
+                    if (move.shard >= next.shards()) return apply(change_, next); // which refuses it
+                    move.shard = placement.unit_of(move.shard);
+                }
+                KVILT_TRY(apply(of_groups, groups));
+                next = placement.by_shard(groups);
+                return {};
+            }
+        return apply(change_, next);
+    }
+    void list_moves(MemberTable& next) {
+        if constexpr (Coordinator::has_leader) {
+            const auto& placement = this->coordinator().placement();
+            MemberTable groups = placement.by_group(next);
+            begin_moves(groups, (moves_max_ * groups.shards() + next.shards() - 1) / next.shards());
+            next = placement.by_shard(groups);
+        } else {
+            begin_moves(next, moves_max_);
+        }
+    }
+
+    // A node that leaves takes part until it has delivered its hints, and no node gives it new ones.
+    void keep_hints(MemberTable& next) const {
+        for (std::uint32_t node = 0; node < table_.members.size(); ++node) {
+            const bool goes =
+                table_.members[node].state == MemberState::leaving && next.members[node].state == MemberState::gone;
+            if (goes && (!table_known_by_all_ || contains(with_hints_, NodeId{node})))
+                next.members[node].state = MemberState::leaving;
+        }
+    }
+
+    // Returns a node whose sources all know the table. Nodes that take part no more come last: they may be unreachable
+    // soon.
+    NodeId next_to_tell() const noexcept {
+        for (const bool member : {true, false})
+            for (const NodeId node : untold_) {
+                if (table_.is_member(node) != member) continue;
+                const bool waits = std::any_of(table_.moves.begin(), table_.moves.end(), [&](const ShardMove& move) {
+                    return move.to == node && contains(untold_, move.from);
+                });
+                if (!waits) return node;
+            }
+        return untold_.empty() ? no_node : untold_.front();
+    }
+
+    MemberChange change_;
+    std::size_t moves_max_;
+    std::vector<NodeId> lost_;
+    MemberTable table_;       // the latest known one, and then the next one
+    bool table_known_by_all_; // by all nodes that have answered
+    std::uint64_t number_;    // the fence epoch of the promises; the table has the one after it
+    bool tells_ = false;
+    bool applied_ = false;
+    bool settled_ = false;
+    NodeId asking_ = no_node;
+    std::vector<NodeId> asked_{};
+    std::vector<std::uint64_t> received_{}; // NodeMembers::received_version() of each node
+    std::vector<NodeId> with_hints_{};
+    std::vector<NodeId> untold_{};
+    std::string text_{};  // of table_
+    std::string times_{}; // must stay valid until a message is sent
+};
+
+} // namespace kvilt::cluster

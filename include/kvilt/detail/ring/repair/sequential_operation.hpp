@@ -1,0 +1,96 @@
+// An operation that sends one request at a time and waits for its reply, as repairs do.
+#pragma once
+
+#include <kvilt/detail/ring/protocol/coordinator.hpp>
+#include <kvilt/detail/ring/protocol/operation.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+
+namespace kvilt::cluster {
+
+// A derived class sends the next request in send_next() and handles its reply in handle_reply(). Over a network that
+// delivers within send(), the steps run in a loop and do not nest.
+template <class Coordinator>
+class SequentialOperation : public Operation {
+public:
+    SequentialOperation(Coordinator& coordinator, const char* name)
+        : Operation(coordinator.next_operation()), coordinator_(coordinator), name_(name),
+          placement_version_(coordinator.placement().placement_version()), fence_epoch_(coordinator.fence_epoch()) {}
+
+    void start() final { advance(); }
+
+    void reply(const Message& message) final {
+        if (done() || !waits_ || message.operation != tag(step_) || message.from != asked_) return;
+        waits_ = false;
+        coordinator_.learn_from(message);
+        bytes_ += message.bytes();
+        if (message.error)
+            finish(failure(*message.error, name_, std::string(message.payload)));
+        else if (auto taken = handle_reply(message); !taken)
+            finish(std::move(taken));
+        if (!advancing_) advance();
+    }
+
+    void expire() final {
+        fail(Errc::unavailable, name_, "node " + std::to_string(asked_.number) + " does not answer");
+    }
+
+    // Over a network that delivers within send(): goes on for about `bytes`, which count as below. Returns whether the
+    // operation is done; if not, call it again.
+    bool run_part(std::uint64_t bytes) {
+        pause_at_ = bytes_ + std::max<std::uint64_t>(bytes, 1);
+        advance();
+        if (waits_) expire();
+        return this->done();
+    }
+
+    std::uint64_t bytes() const noexcept { return bytes_; }       // of all messages, both ways
+    std::uint64_t requests() const noexcept { return requests_; } // requests sent
+
+protected:
+    // Calls ask() or finish(), or neither to be called again.
+    virtual Result<void> send_next() = 0;
+    virtual Result<void> handle_reply(const Message& reply) = 0;
+
+    void ask(NodeId node, Message message) {
+        ++requests_;
+        step_ = (step_ + 1) % phases;
+        message.operation = tag(step_);
+        message.placement_version = placement_version_;
+        message.fence_epoch = fence_epoch_;
+        asked_ = node;
+        waits_ = true;
+        bytes_ += message.bytes();
+        if (!coordinator_.send(message, node, *this) && waits_) expire();
+    }
+
+    Coordinator& coordinator() noexcept { return coordinator_; }
+    // Whether this node still has the placement with which the operation has begun.
+    bool knows_shards() const noexcept { return placement_version_ == coordinator_.placement().placement_version(); }
+    std::uint64_t fence_epoch() const noexcept { return fence_epoch_; }
+    void set_fence_epoch(std::uint64_t fence_epoch) noexcept { fence_epoch_ = fence_epoch; } // for all later requests
+
+private:
+    void advance() {
+        advancing_ = true;
+        while (!done() && !waits_ && bytes_ < pause_at_)
+            if (auto asked = send_next(); !asked) finish(std::move(asked));
+        advancing_ = false;
+    }
+
+    Coordinator& coordinator_;
+    const char* name_;
+    PlacementVersion placement_version_; // with which the operation has begun
+    std::uint64_t fence_epoch_;
+    NodeId asked_ = no_node;
+    unsigned step_ = 0;
+    bool waits_ = false;
+    bool advancing_ = false;
+    std::uint64_t bytes_ = 0;
+    std::uint64_t pause_at_ = ~std::uint64_t{0}; // of bytes_
+    std::uint64_t requests_ = 0;
+};
+
+} // namespace kvilt::cluster

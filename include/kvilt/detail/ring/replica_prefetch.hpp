@@ -1,0 +1,38 @@
+// Prefetches a key in all replicas at the same time, so that nodes in one process share the wait for memory.
+#pragma once
+
+#include <kvilt/detail/engine/read/prefetch_lookup.hpp>
+#include <kvilt/detail/ring/node/stored_key.hpp>
+#include <kvilt/detail/ring/node_slot.hpp>
+
+#include <array>
+#include <optional>
+#include <span>
+
+namespace kvilt::cluster {
+
+// The lookup in one replica. The node cannot be closed while it exists.
+template <class Ring>
+class ReplicaPrefetch {
+public:
+    void begin(NodeSlot<Ring>& node_slot, Bytes stored_key, engine::LookupPurpose purpose) {
+        guard_.emplace(node_slot.in_flight());
+        if (*guard_) way_.emplace(node_slot.member()->engine().state(), stored_key, purpose);
+    }
+    bool step() { return way_ && way_->step(); }
+
+private:
+    std::optional<typename NodeSlot<Ring>::CallGuard> guard_{};
+    std::optional<engine::PrefetchLookup<typename Ring::P>> way_{};
+};
+
+// `replicas` has at most `max` elements. Only warms the caches.
+template <class Ring, std::size_t max, class Seats>
+void prefetch_replicas(const Seats& node_slots, std::span<const NodeId> replicas, const StoredKey& stored,
+                       engine::LookupPurpose purpose) {
+    std::array<ReplicaPrefetch<Ring>, max> ways;
+    for (std::size_t n = 0; n < replicas.size(); ++n) ways[n].begin(*node_slots[replicas[n].number], stored, purpose);
+    interleave(std::span<ReplicaPrefetch<Ring>>(ways));
+}
+
+} // namespace kvilt::cluster

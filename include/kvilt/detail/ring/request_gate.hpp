@@ -1,0 +1,135 @@
+// Lets requests wait while a fence runs or a shard arrives at another node, so that none of them fails for that reason.
+#pragma once
+
+#include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/epoch.hpp>
+
+#include <atomic>
+#include <cstdint>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+namespace kvilt::cluster {
+
+// Requests have a pass while they ask nodes. The gate closes for fences and while the members change. Then no request
+// is under way, and new ones wait. Thread-safe.
+template <ThreadsTag Threads>
+class RequestGate {
+    using Pins = kvilt::detail::ShortPins<Threads>;
+
+public:
+    // A thread may have several: if it is inside already, it does not wait.
+    class [[nodiscard]] Pass {
+    public:
+        explicit Pass(RequestGate& gate) : pin_(&gate.enter()) {}
+        Pass(const Pass&) = delete;
+        Pass& operator=(const Pass&) = delete;
+        ~Pass() { end(); }
+
+        // Gives the pass back early.
+        void end() noexcept {
+            if (pin_ != nullptr) Pins::leave(*std::exchange(pin_, nullptr));
+        }
+
+    private:
+        typename Pins::Slot* pin_;
+    };
+
+    // While it exists the gate is closed. A thread with a pass must not create one.
+    class [[nodiscard]] Closed {
+    public:
+        explicit Closed(RequestGate& gate) : gate_(gate), lock_(gate.closing_) {
+            gate_.closed_.store(true);
+            while (gate_.pins_.oldest(none) != none) std::this_thread::yield();
+        }
+        Closed(const Closed&) = delete;
+        Closed& operator=(const Closed&) = delete;
+        ~Closed() { gate_.closed_.store(false, std::memory_order_release); }
+
+    private:
+        RequestGate& gate_;
+        std::lock_guard<std::mutex> lock_;
+    };
+
+    // Exists while nodes receive shards: one at a time. A node refuses to read a shard that it has not received yet.
+    class [[nodiscard]] Receiving {
+    public:
+        explicit Receiving(RequestGate& gate) : gate_(gate) { gate_.receptions_.fetch_add(1); }
+        Receiving(const Receiving&) = delete;
+        Receiving& operator=(const Receiving&) = delete;
+        ~Receiving() {
+            gate_.receptions_.fetch_add(1);
+            gate_.receptions_.notify_all();
+        }
+
+    private:
+        RequestGate& gate_;
+    };
+
+    // Decides whether a request that too few nodes have answered should be repeated, because some may have refused it
+    // only until they have received its shard.
+    class Attempts {
+    public:
+        explicit Attempts(RequestGate& gate) : gate_(gate) {}
+
+        // Waits for what is being received. Returns false if nothing was received since the last attempt began.
+        bool again() {
+            const std::uint64_t now = gate_.receptions_.load();
+            if (now == seen_) return false;
+            if (now % 2 != 0) gate_.receptions_.wait(now);
+            seen_ = now + now % 2;
+            return true;
+        }
+
+    private:
+        RequestGate& gate_;
+        std::uint64_t seen_ = 0;
+    };
+
+private:
+    static constexpr ReclaimEpoch none = ~ReclaimEpoch{0};
+
+    // We publish our pin before we read `closed_`, and Closed sets `closed_` before it scans the pins. So at least one
+    // side sees the other.
+    typename Pins::Slot& enter() {
+        for (;;) {
+            auto& pin = pins_.enter(entered_);
+            if (!closed_.load() || pin.depth > 1) [[likely]]
+                return pin;
+            Pins::leave(pin);
+            const std::lock_guard lock(closing_); // until the gate is open
+        }
+    }
+
+    std::atomic<bool> closed_{false};
+    const std::atomic<ReclaimEpoch> entered_{1};
+    Pins pins_{};
+    std::mutex closing_{};
+    std::atomic<std::uint64_t> receptions_{0}; // how many have begun and ended: odd while nodes receive shards
+};
+
+// With a single thread no request can be under way.
+template <ThreadsTag Threads>
+    requires(!Threads::many)
+class RequestGate<Threads> {
+public:
+    struct Pass {
+        explicit Pass(RequestGate&) noexcept {}
+        void end() noexcept {}
+    };
+    struct Closed {
+        explicit Closed(RequestGate&) noexcept {}
+        ~Closed() {} // as a guard: it is not unused
+    };
+    struct Receiving {
+        explicit Receiving(RequestGate&) noexcept {}
+        ~Receiving() {}
+    };
+    struct Attempts {
+        explicit Attempts(RequestGate&) noexcept {}
+        static bool again() noexcept { return false; }
+    };
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,150 @@
+// Erases ranges of keys: few keys one by one, many by a range tombstone.
+// docs/decisions/0034-a-range-is-erased-by-one-record.md
+#pragma once
+
+#include <kvilt/detail/core/range_tombstones.hpp>
+#include <kvilt/detail/engine/read/commits_since.hpp>
+#include <kvilt/detail/shards/router.hpp>
+
+#include <algorithm>
+#include <optional>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Erases the keys of some ranges one by one, if there are few, and nobody writes to the ranges meanwhile. `Node` is an
+// engine or a router over shards, and `P` has the policies of its engines.
+template <class Node, class P>
+class RangeEraser {
+    using Engine = engine::Engine<P>;
+
+public:
+    RangeEraser(Node& node, const std::vector<Engine*>& engines, const Batch& ranges) : node_(node) {
+        ranges.for_each([this](const LogRecord& record) { ranges_.emplace_back(record); });
+        for (Engine* const one : engines) shards_.push_back({*one, begin(one->state())});
+    }
+
+    // Returns false if there are many keys, or if another thread has written to the ranges.
+    Result<bool> erase(const WriteOptions& options) {
+        KVILT_TRY(Engine::check_sync(options));
+        for (Shard& shard : shards_) {
+            KVILT_TRY(shard.engine.state().health.check_writable());
+            KVILT_TRY_ASSIGN(few, find_few(shard.engine));
+            if (!few) return false;
+        }
+        // Each scan had its own snapshot. Even if all were empty, a key may have moved from a range or shard that was
+        // not yet scanned to one that already was. Only the commit detects that.
+        if (!keys_.empty() || shards_.size() * ranges_.size() > 1) {
+            KVILT_TRY_ASSIGN(committed, commit(options));
+            if (!committed) return false;
+        }
+        if constexpr (P::durable)
+            if (options.sync && keys_.empty()) KVILT_TRY(node_.sync()); // the earlier erases may not be durable
+        return true;
+    }
+
+private:
+    // Each range tombstone costs later reads and the next ones time, and maintenance rewrites files because of them.
+    // But programs also erase thousands of small ranges in a row. So a tombstone must hide more keys than this, and
+    // more than there are live tombstones.
+    static constexpr std::size_t keys_least = 64;
+
+    struct Shard {
+        Engine& engine;
+        engine::CommitCursor changes;
+    };
+
+    static engine::CommitCursor begin(const engine::State<P>& state) {
+        engine::CommitCursor now = engine::CommitCursor::at(state.log->end());
+        now.seen = state.published.load();
+        return now;
+    }
+
+    static std::size_t live_tombstones(engine::State<P>& state) {
+        const typename Engine::Pin pin(state.epochs);
+        const RangeTombstonesPtr* live = nullptr;
+        if constexpr (P::tables)
+            live = &state.current_view().range_tombstones;
+        else
+            live = state.range_tombstones();
+        return live == nullptr || *live == nullptr ? 0 : (*live)->elements().size();
+    }
+
+    Result<bool> find_few(Engine& engine) {
+        const std::size_t keys_max = std::max(keys_least, live_tombstones(engine.state()));
+        for (const RangeTombstone& one : ranges_) {
+            auto scan = engine.scan({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}, std::nullopt);
+            while (scan.next()) {
+                if (keys_.count() >= keys_max) return false;
+                keys_.add({.key = scan.key(), .cell = {.kind = Kind::tombstone}});
+            }
+            KVILT_TRY(scan.status());
+        }
+        return true;
+    }
+
+    Result<bool> commit(const WriteOptions& options) {
+        const auto unchanged = [this]() -> Result<bool> {
+            return std::all_of(shards_.begin(), shards_.end(), [this](Shard& shard) { return is_unchanged(shard); });
+        };
+        if constexpr (requires { node_.shards(); }) {
+            std::vector<std::size_t> all;
+            while (all.size() < shards_.size()) all.push_back(all.size());
+            return node_.commit(keys_, unchanged, options, std::move(all));
+        } else {
+            return node_.commit(keys_, unchanged, options);
+        }
+    }
+
+    // Runs with the writer lock held, so it does not look at many commits.
+    bool is_unchanged(Shard& shard) const {
+        constexpr std::size_t commits_max = 1'000;
+        const auto writes_to_ranges = [this](const LogRecord& record) {
+            return record.kind() == Kind::put && std::any_of(ranges_.begin(), ranges_.end(), [&](const auto& one) {
+                       return one.contains(record.key());
+                   });
+        };
+        return commits_since(shard.engine.state(), shard.changes, commits_max, writes_to_ranges) ==
+               engine::Changes::none;
+    }
+
+    Node& node_;
+    std::vector<RangeTombstone> ranges_{};
+    std::vector<Shard> shards_{};
+    Batch keys_{};
+};
+
+template <class P>
+std::vector<engine::Engine<P>*> engines_of(engine::Engine<P>& engine) {
+    return {&engine};
+}
+template <class Node>
+    requires requires(const Node& node) { node.shards(); }
+auto engines_of(const Node& node) {
+    std::vector<decltype(node.shards().front().get())> engines;
+    for (const auto& shard : node.shards()) engines.push_back(shard.get());
+    return engines;
+}
+
+// Erases all keys in the range tombstones of which `ranges` consists, at one moment.
+template <class Node, class P>
+Result<void> erase_ranges(Node& node, const std::vector<engine::Engine<P>*>& engines, const Batch& ranges,
+                          const WriteOptions& options) {
+    KVILT_TRY(ranges.check());
+    if constexpr (P::ordered) {
+        KVILT_TRY_ASSIGN(erased, (RangeEraser<Node, P>(node, engines, ranges).erase(options)));
+        if (erased) return {};
+    }
+    return node.apply(ranges, options);
+}
+
+// The same for any node. One on other machines erases them by itself.
+template <class Node>
+Result<void> erase_ranges(Node& node, const Batch& ranges, const WriteOptions& options) {
+    if constexpr (requires { node.erase_ranges(ranges, options); })
+        return node.erase_ranges(ranges, options);
+    else
+        return erase_ranges(node, engines_of(node), ranges, options);
+}
+
+} // namespace kvilt::cluster

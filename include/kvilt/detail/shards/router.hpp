@@ -1,0 +1,419 @@
+// A store of several engines in one process, each in its own directory. Calls go directly to the engine that owns the
+// key.
+// docs/policies/partition.md
+#pragma once
+
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/shards/batch_writer.hpp>
+#include <kvilt/detail/shards/concatenated_scan.hpp>
+#include <kvilt/detail/shards/merged_scan.hpp>
+#include <kvilt/detail/shards/shard_opener.hpp>
+#include <kvilt/partition/concept.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Each node of the partition has one engine, which is called a shard here and on disk. Thread-safe under threads::Many:
+// threads write to different shards in parallel. A batch that spans several shards locks the writers of all of them, in
+// the order of their numbers.
+template <class P, PartitionPolicy Partition>
+class Router : private engine::ShardGroup {
+public:
+    using Engine = engine::Engine<P>;
+    using WriteOptions = engine::WriteOptions;
+    using SnapshotMark = std::vector<typename engine::SnapshotsOf<P>::type::Mark>; // one for each shard
+    using Map = typename Partition::Map;
+    using ScanCursor = std::conditional_t<scatters<Partition>, MergedScan<P>, ConcatenatedScan<P>>;
+    using StoreDirectory = engine::StoreDirectoryOf<P>;
+    using PutOptions = typename engine::Expiry<P>::PutOptions;
+    static constexpr bool expires = P::expires; // whether values can have a TTL; all shards then share one clock
+
+    // `Made` may be a class that is derived from this one.
+    template <class Made = Router>
+    static Result<std::unique_ptr<Made>> open(engine::EngineOptions<P> options,
+                                              const typename Partition::Options& partition)
+        requires(!P::on_disk)
+    {
+        if constexpr (expires) engine::Expiry<P>::add_clock(options);
+        Map map(partition);
+        std::vector<std::unique_ptr<Engine>> shards;
+        for (std::size_t shard = 0; shard < map.nodes().size(); ++shard) {
+            KVILT_TRY_ASSIGN(state, engine::open_in_memory<P>(engine::options_per_shard(options, map.nodes().size())));
+            shards.push_back(std::make_unique<Engine>(std::move(state)));
+        }
+        return start<Made>(std::move(map), std::move(shards), StoreDirectory{});
+    }
+
+    template <class Made = Router>
+    static Result<std::unique_ptr<Made>> open(engine::EngineOptions<P> options,
+                                              const typename Partition::Options& partition,
+                                              const std::string& directory, const Environment& environment)
+        requires P::on_disk
+    {
+        if constexpr (expires) engine::Expiry<P>::add_clock(options, environment);
+        Map map(partition);
+        ShardOpener<P> opening(std::move(options), directory, environment);
+        KVILT_TRY_ASSIGN(shards, opening.open(map.nodes()));
+        return start<Made>(std::move(map), std::move(shards), opening.take_disk());
+    }
+
+    Router(Map map, std::vector<std::unique_ptr<Engine>> shards, StoreDirectory disk)
+        : disk_(std::move(disk)), map_(std::move(map)), shards_(std::move(shards)) {
+        for (auto& shard : shards_) shard->state().shard_group = this;
+    }
+    // A shard's maintenance calls the other shards, so it stops in all of them before the first one is destroyed.
+    virtual ~Router() {
+        stop_expiry();
+        for (auto& shard : shards_) shard->maintenance().stop();
+    }
+
+    // ---- writing: see Engine
+
+    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    Result<void> put(Bytes key, Bytes value, const Options& options, const Fences&... fences) {
+        if constexpr (engine::TtlOptions<Options>) KVILT_TRY(enable_expiry_for(options));
+        return synced(options, [&](const Options& rest) { return shard_of(key).put(key, value, rest, fences...); });
+    }
+    Result<void> erase(Bytes key, const WriteOptions& options) {
+        return synced(options, [&](const WriteOptions& rest) { return shard_of(key).erase(key, rest); });
+    }
+    template <class Options = PutOptions>
+    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
+                                 const Options& options) {
+        if constexpr (engine::TtlOptions<Options>) KVILT_TRY(enable_expiry_for(options));
+        return synced(options,
+                      [&](const Options& rest) { return shard_of(key).compare_and_set(key, expected, desired, rest); });
+    }
+
+    Result<void> apply(const Batch& batch, const WriteOptions& options) {
+        KVILT_TRY(batch.check());
+        if (batch.empty()) return Engine::check_sync(options);
+        KVILT_TRY(commit(batch, engine::Always(), options, {}));
+        return {};
+    }
+
+    // Applies the batch if check() returns true, as a Result<bool>. Returns whether it did. `read` are the shards on
+    // which check() depends, sorted: their writers are locked with those that the batch changes, and a crash that loses
+    // what was read there also loses the batch.
+    template <class Check>
+    Result<bool> commit(const Batch& batch, Check&& check, const WriteOptions& options, std::vector<std::size_t> read) {
+        KVILT_TRY(batch.check());
+        KVILT_TRY(Engine::check_sync(options));
+        KVILT_TRY(begin_range_tombstones(batch));
+        const std::vector<Part> parts = split(batch);
+        for (const Part& part : parts) std::erase(read, part.shard);
+        return synced(options, [&](const WriteOptions& rest) -> Result<bool> {
+            const auto fenced = [&]() -> Result<bool> {
+                KVILT_TRY(batch.check_fences());
+                return check();
+            };
+            const auto attempt = [&]() -> Result<bool> {
+                if (parts.size() == 1 && read.empty()) return shards_[parts[0].shard]->commit(batch, check, rest);
+                return batches_.apply(parts, read, fenced, rest);
+            };
+            auto committed = attempt();
+            if constexpr (expires) { // like Expiry::write(), but for all shards, so that idle ones are swept too
+                if (!committed && committed.error() == Errc::full && drop_expired()) committed = attempt();
+                for (auto& shard : shards_) shard->expiry().after_write(batch.bytes().size() / shards_.size());
+            }
+            return committed;
+        });
+    }
+
+    Result<bool> apply_if(std::span<const engine::ExpectedValue> expected, Deadline first, const Batch& batch,
+                          const WriteOptions& options) {
+        std::vector<std::size_t> read;
+        for (const engine::ExpectedValue& one : expected) read.push_back(shard_index(one.key));
+        std::sort(read.begin(), read.end());
+        read.erase(std::unique(read.begin(), read.end()), read.end());
+        return commit(batch, [&] { return engine::all_present(*this, expected, first); }, options, std::move(read));
+    }
+
+    // ---- reading
+
+    template <class Use>
+    Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+        const std::size_t shard = shard_index(key);
+        return shards_[shard]->view(key, at ? std::optional((*at)[shard]) : std::nullopt, std::forward<Use>(use));
+    }
+
+    template <class Use>
+    Result<bool> view_record(Bytes key, const std::optional<SnapshotMark>& at, Use use) const {
+        const std::size_t shard = shard_index(key);
+        return shards_[shard]->view_record(key, at ? std::optional((*at)[shard]) : std::nullopt, std::move(use));
+    }
+
+    // One shard after the other if their keys are in that order, else merged.
+    ScanCursor scan(Range range, const std::optional<SnapshotMark>& at, MapRows rows = MapRows::shown) const
+        requires(Map::ordered || scatters<Partition>)
+    {
+        std::vector<engine::Scan<P>> scans;
+        const SnapshotMark marks = at ? *at : take_snapshot();
+        for (std::size_t shard = 0; shard < shards_.size(); ++shard)
+            scans.push_back(shards_[shard]->scan(range, marks[shard], rows));
+        if (!at) release_snapshot(marks);
+        return ScanCursor(std::move(scans));
+    }
+
+    // For tables, whose queries ask one shard.
+    std::size_t shard_count() const noexcept { return shards_.size(); }
+    std::size_t shard_index(Bytes key) const { return map_.owner(map_.shard_of(placed_part(key))).number; }
+    engine::Scan<P> scan_shard(std::size_t shard, Range range, const std::optional<SnapshotMark>& at = {}) const {
+        return shards_[shard]->scan(std::move(range), at ? std::optional((*at)[shard]) : std::nullopt);
+    }
+
+    // One sequence for each shard, taken while no thread writes to any shard. All check TTLs against the same time.
+    SnapshotMark take_snapshot() const {
+        const auto locks = lock_all();
+        SnapshotMark marks;
+        for (const auto& shard : shards_) marks.push_back(shard->take_snapshot());
+        if constexpr (expires)
+            for (std::size_t shard = 0; shard < marks.size(); ++shard)
+                shards_[shard]->state().snapshots.move(marks[shard], marks.back().now); // the latest time
+        return marks;
+    }
+    void release_snapshot(const SnapshotMark& marks) const noexcept {
+        for (std::size_t shard = 0; shard < shards_.size(); ++shard) shards_[shard]->release_snapshot(marks[shard]);
+    }
+
+    std::span<const std::unique_ptr<Engine>> shards() const noexcept { return shards_; }
+    const StoreDirectory& disk() const noexcept { return disk_; }
+
+    // ---- TTL: see Engine
+
+    Deadline now() const
+        requires expires
+    {
+        return shards_.front()->now();
+    }
+    Result<Deadline> deadline_of(const PutOptions& options)
+        requires expires
+    {
+        KVILT_TRY(enable_expiry_for(options));
+        return shards_.front()->deadline_of(options);
+    }
+    Result<void> add_to(Batch& batch, Bytes key, Bytes value, const PutOptions& options)
+        requires expires
+    {
+        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
+        batch.add_row({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, this);
+        return {};
+    }
+    Result<std::optional<std::chrono::microseconds>> time_left(Bytes key) const
+        requires expires
+    {
+        return shard_of(key).time_left(key);
+    }
+    std::chrono::microseconds time_until(Deadline deadline) const
+        requires expires
+    {
+        return shards_.front()->time_until(deadline);
+    }
+
+    // ---- upkeep
+
+    Result<void> sync()
+        requires P::durable
+    {
+        KVILT_TRY(make_durable());
+        return check_present();
+    }
+    Result<void> flush()
+        requires P::tables
+    {
+        return each([](Engine& shard) { return shard.flush(); });
+    }
+    Result<void> compact() {
+        return each([](Engine& shard) { return shard.compact(); });
+    }
+    Result<void> resume()
+        requires P::on_disk
+    {
+        KVILT_TRY(disk_.check_present());
+        return each([](Engine& shard) { return shard.resume(); });
+    }
+    Result<void> close() {
+        stop_expiry();
+        auto closed = each([](Engine& shard) { return shard.close(); });
+        if (closed) closed = check_present();
+        if constexpr (expires) shards_.front()->expiry().settle_clock();
+        return closed;
+    }
+
+    // Holds back batches that span several shards, so that the copies of all shards contain the same batches. Copies
+    // the shard with the catalogue of maps last, so that it lists every map of which another copy has rows.
+    Result<void> checkpoint(const std::string& directory)
+        requires P::on_disk
+    {
+        const std::lock_guard lock(batches_.mutex());
+        const std::string target = disk_.resolve_user_path(directory);
+        KVILT_TRY(engine::prepare_checkpoint(disk_.environment, target));
+        const std::size_t last = shard_index(map_catalogue_key);
+        for (std::size_t n = 1; n <= shards_.size(); ++n) {
+            const std::size_t shard = (last + n) % shards_.size();
+            KVILT_TRY(shards_[shard]->checkpoint(shard_directory(target, shard)));
+        }
+        auto made = engine::Manifest::create(disk_.environment, target, disk_.manifest->state());
+        if (!made) return std::unexpected(std::move(made).error());
+        if constexpr (expires) KVILT_TRY(shards_.front()->expiry().copy_clock(shard_directory(directory, 0)));
+        return {};
+    }
+
+    // While the returned lock exists, no checkpoint is made.
+    auto hold_back_checkpoints() { return std::unique_lock(batches_.mutex()); }
+
+    Result<std::uint64_t> verify() const
+        requires P::on_disk
+    {
+        std::uint64_t bytes = 0;
+        for (const auto& shard : shards_) {
+            KVILT_TRY_ASSIGN(checked, shard->verify());
+            bytes += checked;
+        }
+        return bytes;
+    }
+
+    bool opened_read_only() const noexcept { return shards_.front()->opened_read_only(); }
+    std::shared_ptr<void>& collections_in_use() noexcept { return shards_.front()->collections_in_use(); }
+    Stats stats() const {
+        Stats sum = shards_.front()->stats();
+        for (std::size_t shard = 1; shard < shards_.size(); ++shard) sum.add(shards_[shard]->stats());
+        return sum;
+    }
+
+private:
+    using Part = typename BatchWriter<P>::Part;
+
+    Engine& shard_of(Bytes key) const { return *shards_[shard_index(key)]; }
+
+    template <class Made>
+    static std::unique_ptr<Made> start(Map map, std::vector<std::unique_ptr<Engine>> shards, StoreDirectory disk) {
+        auto router = std::make_unique<Made>(std::move(map), std::move(shards), std::move(disk));
+        if constexpr (expires)
+            for (auto& shard : router->shards()) shard->expiry().start();
+        return router;
+    }
+    void stop_expiry() noexcept {
+        if constexpr (expires)
+            for (auto& shard : shards_) shard->expiry().stop();
+    }
+
+    // The first deadline changes the format of a store on disk, which the first shard records for all. No checkpoint
+    // may have a deadline in one shard and lack that format.
+    Result<void> enable_expiry_for(const PutOptions& options)
+        requires expires
+    {
+        auto& expiry = shards_.front()->expiry();
+        if (!options.has_deadline() || expiry.enabled()) [[likely]]
+            return {};
+        const auto held = hold_back_checkpoints();
+        return expiry.enable();
+    }
+
+    // Returns whether anything had expired.
+    bool drop_expired()
+        requires expires
+    {
+        bool dropped = false;
+        for (auto& shard : shards_) dropped |= shard->expiry().make_room();
+        return dropped;
+    }
+
+    template <class Act>
+    Result<void> each(Act act) {
+        Result<void> first;
+        for (auto& shard : shards_)
+            if (auto result = act(*shard); !result && first) first = std::move(result);
+        return first;
+    }
+
+    // A durable write syncs all shards. If it synced only its own, a power loss could keep it and lose an earlier
+    // acknowledged write on another shard; or recovery could cut it off together with an incomplete batch before it.
+    template <class Options, class Write>
+    auto synced(const Options& options, Write write) -> decltype(write(options)) {
+        if (!shards_.front()->syncs({.sync = options.sync})) return write(options);
+        KVILT_TRY(Engine::check_sync({.sync = options.sync}));
+        Options unsynced = options;
+        unsynced.sync = false;
+        auto written = write(unsynced);
+        if (!written) return written;
+        KVILT_TRY(make_durable());
+        return written;
+    }
+
+    // If one shard fails to sync, all become read-only: they may have taken parts of a batch that the failed shard has
+    // lost.
+    Result<void> make_durable() override {
+        if constexpr (P::durable)
+            for (auto& shard : shards_)
+                if (auto synced = shard->sync_to(shard->state().log->end()); !synced) {
+                    poison_all(synced.error());
+                    return synced;
+                }
+        return {};
+    }
+
+    // Checks that the directories of the store and of all shards are still there.
+    Result<void> check_present() {
+        Result<void> there;
+        if constexpr (P::on_disk) {
+            there = disk_.check_present();
+            for (auto& shard : shards_)
+                if (there) there = shard->state().disk.check_present();
+            if (!there) poison_all(there.error());
+        }
+        return there;
+    }
+
+    void poison_all(const Error& error) {
+        for (auto& shard : shards_) (void)shard->state().health.enter_read_only(error);
+    }
+
+    using Locks = std::vector<std::unique_lock<typename P::Threads::Mutex>>;
+
+    Locks lock_all() const {
+        Locks locks;
+        for (const auto& shard : shards_) locks.emplace_back(shard->state().writer);
+        return locks;
+    }
+    Result<void> begin_range_tombstones(const Batch& batch) {
+        if constexpr (P::erases_ranges && P::on_disk)
+            if (batch.erases_ranges())
+                for (auto& shard : shards_) KVILT_TRY(engine::begin_range_tombstones(shard->state()));
+        return {};
+    }
+    std::vector<Part> split(const Batch& batch) const {
+        std::vector<Part> parts;
+        std::vector<std::size_t> part_of(shards_.size(), shards_.size());
+        const auto add = [&](std::size_t shard, const LogRecord& record) {
+            if (part_of[shard] == shards_.size()) {
+                part_of[shard] = parts.size();
+                parts.push_back({shard, {}});
+            }
+            parts[part_of[shard]].records.add(record.record());
+        };
+        batch.for_each([&](const LogRecord& record) {
+            if (record.kind() != Kind::range_tombstone) return add(shard_index(record.key()), record);
+            for (std::size_t shard = 0; shard < shards_.size(); ++shard) add(shard, record); // any may have such keys
+        });
+        std::sort(parts.begin(), parts.end(), [](const Part& a, const Part& b) { return a.shard < b.shard; });
+        return parts;
+    }
+
+    [[no_unique_address]] StoreDirectory disk_;
+    Map map_;
+    std::vector<std::unique_ptr<Engine>> shards_;
+    BatchWriter<P> batches_{shards_};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,151 @@
+// Opens all shards of a store together, and drops batches that span several shards and are not complete.
+#pragma once
+
+#include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/engine/node_owner.hpp>
+#include <kvilt/detail/shards/batch_parts.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+inline std::string shard_directory(const std::string& directory, std::size_t shard) {
+    return directory + "/shard-" + std::to_string(shard);
+}
+
+// The store's directory contains a lock, and a manifest with the file formats and the partition's layout. The manifest
+// is written when all shards exist. So a shard that is missing later is an error, and is never replaced by an empty
+// one.
+template <class P>
+    requires P::on_disk
+class ShardOpener {
+public:
+    using Engine = engine::Engine<P>;
+
+    ShardOpener(engine::EngineOptions<P> options, std::string directory, const Environment& environment)
+        : options_(std::move(options)) {
+        disk_.environment = environment;
+        disk_.directory = std::move(directory);
+    }
+
+    Result<std::vector<std::unique_ptr<Engine>>> open(const NodeList& nodes) {
+        KVILT_TRY_ASSIGN(known, engine::open_store_directory(disk_, options_));
+        engine::EngineOptions<P> each = engine::options_per_shard(options_, nodes.size());
+        each.create = !known;
+        for (std::size_t shard = 0; shard < nodes.size(); ++shard) KVILT_TRY(owner_of(nodes, shard).check());
+        for (const NodeSpec& node : nodes) {
+            auto opening = begin(each, node);
+            if (!opening) return std::unexpected(std::move(opening).error());
+            shards_.push_back(Shard{std::move(*opening), {}, 0, {}});
+        }
+        if constexpr (P::durable) KVILT_TRY(drop_incomplete_batches());
+        if (!options_.read_only)
+            for (std::size_t shard = 0; shard < nodes.size(); ++shard) KVILT_TRY(owner_of(nodes, shard).claim());
+        // An engine may flush or clean when it starts, so all parts of its batches must be durable by then.
+        std::vector<std::unique_ptr<engine::State<P>>> states;
+        for (Shard& shard : shards_) {
+            KVILT_TRY_ASSIGN(state, shard.opening.finish());
+            states.push_back(std::move(state));
+        }
+        std::vector<std::unique_ptr<Engine>> engines;
+        for (auto& state : states) engines.push_back(std::make_unique<Engine>(std::move(state)));
+        if (!known) KVILT_TRY(create_manifest());
+        return engines;
+    }
+
+    engine::StoreDirectory take_disk() noexcept { return std::move(disk_); }
+
+private:
+    struct Part {
+        LogPosition position;
+        Sequence before; // the highest sequence before this part
+        BatchParts descriptor;
+    };
+    struct Shard {
+        engine::Opening<P> opening;
+        std::vector<Part> parts;
+        Sequence highest;
+        LogPosition cut;
+    };
+
+    engine::NodeOwner owner_of(const NodeList& nodes, std::size_t shard) const {
+        FileSystem& files = *disk_.environment.files;
+        const std::string& chosen = nodes[NodeId{static_cast<std::uint32_t>(shard)}].directory;
+        return {files, disk_.directory, disk_.manifest ? disk_.manifest->identity() : 0,
+                chosen.empty() ? shard_directory(disk_.directory, shard) : files.absolute(chosen)};
+    }
+
+    // If the user chose the directory, its manifest records the number of the shard, so that two directories cannot be
+    // exchanged.
+    Result<engine::Opening<P>> begin(engine::EngineOptions<P> options, const NodeSpec& node) const {
+        if (node.directory.empty())
+            return engine::Opening<P>::begin(std::move(options), shard_directory(disk_.directory, shards_.size()),
+                                             disk_.environment);
+        options.formats.emplace_back(engine::node_format, std::to_string(shards_.size()));
+        return engine::Opening<P>::begin(std::move(options), node.directory, disk_.environment);
+    }
+
+    // Cutting one log may remove a part that another log needs, so this repeats until nothing changes. It never removes
+    // synced writes: all parts of a batch are synced before anything after one of them is.
+    Result<void> drop_incomplete_batches() {
+        for (Shard& shard : shards_) KVILT_TRY(collect(shard));
+        for (bool changed = true; changed;) {
+            changed = false;
+            for (Shard& shard : shards_) {
+                KVILT_TRY_ASSIGN(cut, truncate_first_incomplete(shard));
+                changed = changed || cut;
+            }
+        }
+        return {};
+    }
+
+    Result<void> collect(Shard& shard) {
+        shard.highest = shard.opening.flushed();
+        return shard.opening.visit([&](const Frame& frame) -> Result<void> {
+            bool descriptor = frame.kind == FrameKind::part;
+            const Sequence before = shard.highest;
+            bool readable = true;
+            frame.for_each([&](const LogRecord& record) {
+                if (!std::exchange(descriptor, false)) {
+                    shard.highest = std::max(shard.highest, record.sequence());
+                    return;
+                }
+                auto parsed = BatchParts::parse(record.value());
+                readable = parsed && parsed->shard_count_fits(shards_.size());
+                if (readable) shard.parts.push_back({frame.position, before, std::move(*parsed)});
+            });
+            if (readable) return {};
+            return failure(Errc::corruption, "open store", "a batch names shards that " + disk_.directory + " has not");
+        });
+    }
+
+    Result<bool> truncate_first_incomplete(Shard& shard) {
+        const auto broken = std::find_if(shard.parts.begin(), shard.parts.end(), [&](const Part& part) {
+            return !part.descriptor.all_of(
+                [&](std::size_t which, Sequence first) { return shards_[which].highest >= first; });
+        });
+        if (broken == shard.parts.end()) return false;
+        shard.opening.truncate(broken->position);
+        shard.highest = broken->before;
+        shard.parts.erase(broken, shard.parts.end());
+        return true;
+    }
+
+    Result<void> create_manifest() {
+        auto made = engine::Manifest::create(disk_.environment, disk_.directory, {.formats = options_.formats});
+        if (!made) return std::unexpected(std::move(made).error());
+        disk_.manifest = std::move(*made);
+        return {};
+    }
+
+    engine::EngineOptions<P> options_;
+    engine::StoreDirectory disk_{};
+    std::vector<Shard> shards_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,193 @@
+// Writes the run of a bulk load: sorted files that no version has yet.
+// docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
+#pragma once
+
+#include <kvilt/detail/core/merge.hpp>
+#include <kvilt/detail/table/run_cursor.hpp>
+#include <kvilt/detail/table/run_writer.hpp>
+#include <kvilt/detail/table/write_behind.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <mutex>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::table {
+
+// Takes records in sorted groups, and writes each as a piece of its own. Records that come in order are the first
+// piece, whatever their number. If the pieces do not overlap they are one run, otherwise finish() merges them. Each
+// piece has a single sequence, which must be above all that the store has committed when the run is installed. Writers
+// go on meanwhile, so the sequences are chosen some way ahead of them. If they use them up, finish() writes the records
+// once more. If it is destroyed before release_to() it removes its files. Several threads may call write(); everything
+// else is for one thread. It works beside the maintenance of `Tables`, which must outlive it.
+template <class Tables, ThreadsTag Threads>
+class BulkRun {
+    using Directory = typename Tables::Directory;
+    using Reader = typename Tables::Reader;
+    using Writer = RunWriter<Directory>;
+
+public:
+    BulkRun(Tables& tables, bool direct_io) noexcept
+        : tables_(&tables), direct_io_(direct_io), write_behind_(*tables.directory().environment().executor) {}
+
+    // The sequence for the next group. `committed` is the newest one of the store. finish() follows soon after the
+    // `last` group.
+    Sequence next_sequence(Sequence committed, bool last) noexcept {
+        if (sequence_lowest_ != 0) return ++sequence_highest_;
+        if (last) ahead_ = ahead_short;
+        return sequence_lowest_ = sequence_highest_ = committed + ahead_;
+    }
+
+    // Writes a record whose key is above all others before. Not after write().
+    Result<void> append(const LogRecord& record, Sequence sequence) {
+        if (pieces_.empty()) pieces_.push_back({new_writer(SyncFiles::later, long_run_writer()), sequence, true});
+        return pieces_.front().writer->add_only_version({record.key(), sequence, record.cell()});
+    }
+
+    // Writes records with ascending keys, each key once. `in_order` says whether they came like this: then other groups
+    // probably do not overlap them, and the files are synced early.
+    Result<void> write(std::span<const LogRecord* const> records, Sequence sequence, bool in_order) {
+        if (records.empty()) return {};
+        Piece piece{new_writer(in_order ? SyncFiles::later : SyncFiles::perhaps_never, direct_writer_), sequence,
+                    in_order};
+        for (std::size_t n = 0; n < records.size(); ++n) {
+            if (n + prefetch_distance < records.size()) LogRecord::prefetch(records[n + prefetch_distance]);
+            KVILT_TRY(piece.writer->add({records[n]->key(), sequence, records[n]->cell()}));
+        }
+        KVILT_TRY(piece.writer->finish_file());
+        Writer* older = nullptr;
+        bool syncs = false;
+        {
+            const std::lock_guard lock(mutex_);
+            pieces_.push_back(std::move(piece));
+            if (pieces_.size() > unsynced_max) {
+                Piece& one = pieces_[pieces_.size() - unsynced_max - 1];
+                older = one.writer.get();
+                syncs = one.stays;
+            }
+        }
+        if (older == nullptr) return {};
+        if (syncs) return older->sync_all();
+        older->forget_syncs();
+        return {};
+    }
+
+    // From now on, merging two values of one key is an error.
+    void refuse_two_values() noexcept { one_value_ = true; }
+    static std::unexpected<Error> two_values() {
+        return failure(Errc::exists, "bulk load",
+                       "two pairs have the same key: a row of a table with indexes may come only once, and so may the "
+                       "members of a unique index");
+    }
+
+    bool empty() const noexcept { return pieces_.empty(); }
+
+    // Makes one run of everything, whose sequences are above `committed`, and syncs it.
+    Result<void> finish(Sequence committed) {
+        if (pieces_.empty()) return {};
+        KVILT_TRY(pieces_.front().writer->finish_file()); // append() leaves it open
+        const bool used_up = sequence_lowest_ <= committed;
+        if (used_up) ahead_ = std::min(ahead_ * 16, ahead_most);
+        if (used_up || !are_one_run()) KVILT_TRY(merge(committed));
+        for (const Piece& piece : pieces_) KVILT_TRY(piece.writer->sync_all());
+        return tables_->directory().sync();
+    }
+
+    // After finish().
+    Sequence sequence_lowest() const noexcept { return sequence_lowest_; }
+    Sequence sequence_highest() const noexcept { return sequence_highest_; }
+
+    // Hands the files over, as a run of its own.
+    void release_to(TableEdit& edit) {
+        const std::uint64_t run = tables_->directory().allocate_number();
+        for (const Piece& piece : pieces_) piece.writer->release_to(edit, 0, run);
+        pieces_.clear();
+    }
+
+private:
+    // How many sequences to leave to the writers at first, if it is soon installed and otherwise. What they do not use
+    // is lost, and larger sequences take more bytes in tables.
+    static constexpr Sequence ahead_short = Sequence{1} << 16;
+    static constexpr Sequence ahead_long = Sequence{1} << 24;
+    static constexpr Sequence ahead_most = Sequence{1} << 40;
+    static constexpr std::size_t prefetch_distance = 8; // sorted records are all over the memory
+    static constexpr std::size_t unsynced_max = 16;     // pieces whose files are kept open until they are synced
+
+    struct Piece {
+        std::unique_ptr<Writer> writer;
+        Sequence sequence;
+        bool stays; // otherwise it is only there to be merged, unless it is one of the last
+    };
+
+    // For a run that one thread writes from the beginning to the end.
+    table_file::DirectWriter& long_run_writer() noexcept {
+        if constexpr (Threads::many) return write_behind_;
+        return direct_writer_;
+    }
+
+    std::unique_ptr<Writer> new_writer(SyncFiles sync_files, table_file::DirectWriter& direct) const {
+        auto writer = std::make_unique<Writer>(tables_->directory(), 0, 0, tables_->options().file_bytes_max,
+                                               typename Directory::Retention::Snapshots{}, OlderRuns<Reader>(), nullptr,
+                                               sync_files);
+        if (direct_io_ && sync_files == SyncFiles::later) writer->use_direct_io(direct); // others are soon merged
+        return writer;
+    }
+
+    // Whether no two pieces overlap, and all are synced or can be.
+    bool are_one_run() const {
+        std::vector<OpenFile<Reader>> files;
+        for (std::size_t n = 0; n < pieces_.size(); ++n) {
+            if (!pieces_[n].stays && n + unsynced_max < pieces_.size()) return false;
+            files.insert(files.end(), pieces_[n].writer->files().begin(), pieces_[n].writer->files().end());
+        }
+        sort_files<Reader>(files, OpenFile<Reader>::by_key);
+        const auto overlap = [](const auto& a, const auto& b) { return a.last >= b.first; };
+        return std::adjacent_find(files.begin(), files.end(), overlap) == files.end();
+    }
+
+    // Writes the newest version of each key to a new run. The former pieces remove their files.
+    Result<void> merge(Sequence committed) {
+        std::sort(pieces_.begin(), pieces_.end(),
+                  [](const Piece& a, const Piece& b) { return a.sequence > b.sequence; });
+        std::vector<RunCursor<Reader>> sources;
+        for (const Piece& piece : pieces_) sources.emplace_back(piece.writer->files(), reads::CacheUse::bypass);
+        Merge<RunCursor<Reader>> records(std::move(sources));
+        const Sequence sequence = committed + ahead_;
+        Piece merged{new_writer(SyncFiles::later, long_run_writer()), sequence, true};
+        std::string key_before;
+        std::string value_before;
+        for (records.seek_first(); records.valid(); records.next()) {
+            Record record = records.record();
+            if (one_value_) {
+                if (record.key == Bytes(key_before) && record.cell.value != Bytes(value_before)) return two_values();
+                key_before = record.key;
+                value_before = record.cell.value;
+            }
+            record.sequence = sequence;
+            KVILT_TRY(merged.writer->add(record)); // drops all versions of a key but the first, which is the newest
+        }
+        KVILT_TRY(records.status());
+        KVILT_TRY(merged.writer->finish_file());
+        std::vector<Piece> one;
+        one.push_back(std::move(merged));
+        pieces_.swap(one);
+        sequence_lowest_ = sequence_highest_ = sequence;
+        return {};
+    }
+
+    Tables* tables_;
+    bool direct_io_;
+    table_file::DirectWriter direct_writer_{};
+    table_file::WriteBehind write_behind_;
+    [[no_unique_address]] typename Threads::Mutex mutex_{};
+    std::vector<Piece> pieces_{};
+    bool one_value_ = false; // for each key
+    Sequence ahead_ = ahead_long;
+    Sequence sequence_lowest_ = 0; // 0: there are none yet
+    Sequence sequence_highest_ = 0;
+};
+
+} // namespace kvilt::table

@@ -1,0 +1,203 @@
+// The table files in a directory: gives them numbers, and creates, opens, links and removes them.
+#pragma once
+
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/table/builder.hpp>
+#include <kvilt/detail/table/reader.hpp>
+#include <kvilt/detail/table/retention.hpp>
+#include <kvilt/detail/table/verify_checksums.hpp>
+#include <kvilt/detail/table/version.hpp>
+#include <kvilt/table/concept.hpp>
+
+#include <algorithm>
+#include <charconv>
+#include <cstring>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kvilt::table {
+
+// The number in a name that table_name() has made; nothing for any other name.
+inline std::optional<std::uint64_t> number_of(Bytes name) {
+    constexpr Bytes prefix = "table-";
+    constexpr std::uint64_t number_max = std::uint64_t{1} << 56;
+    if (!name.starts_with(prefix)) return std::nullopt;
+    std::uint64_t number = 0;
+    const auto parsed = std::from_chars(name.data() + prefix.size(), name.data() + name.size(), number);
+    if (parsed.ec != std::errc{} || number > number_max || table_name(number) != name) return std::nullopt;
+    return number;
+}
+
+// For the maintenance thread only, except what writes and opens files: allocate_number(), create(), open(),
+// open_to_copy(), remove(), sync(), link() and path().
+template <class Filter, class Compression, class Reads, ThreadsTag Threads, class Retention_ = table::Retention>
+class TableDirectory {
+public:
+    using Retention = Retention_;
+    using Builder = TableBuilder<Filter, Compression>;
+    using Reader = TableReader<Filter, Compression, Reads, Threads>;
+    using Cache = typename Reader::Cache;
+
+    std::vector<OpenFile<Reader>> pending{}; // finished files, until a version takes them
+
+    TableDirectory(TableContext context, TableFileOptions options, std::shared_ptr<Cache> cache)
+        : context_(std::move(context)), options_(options), cache_(std::move(cache)) {
+        options_.suffix = new_table_suffix;
+    }
+
+    // Lists the directory: finds files that are not in the manifest, and the highest number, above which new ones
+    // begin.
+    Result<void> find_leftovers(const std::vector<TableFile>& live) {
+        std::vector<std::uint64_t> known;
+        std::uint64_t last = 0;
+        for (const TableFile& file : live) {
+            known.push_back(file.number);
+            last = std::max({last, file.number, file.run});
+        }
+        std::sort(known.begin(), known.end());
+        KVILT_TRY_ASSIGN(names, files().list(context_.directory));
+        for (Bytes name : names) {
+            const bool unnamed = name.ends_with(new_table_suffix);
+            if (unnamed) name.remove_suffix(std::strlen(new_table_suffix));
+            const auto number = number_of(name);
+            if (!number) continue;
+            last = std::max(last, *number);
+            if (!std::binary_search(known.begin(), known.end(), *number))
+                leftovers_.push_back(*number);
+            else if (unnamed)
+                not_yet_renamed_.push_back(*number);
+        }
+        number_last_.store(last);
+        return {};
+    }
+
+    // A leftover that was once part of the store must have been replaced: its records are in other tables, or in the
+    // log, and `newest` is the newest of those. A leftover with a newer record means that the manifest has lost edits.
+    Result<void> check_leftovers(Sequence newest) const {
+        for (const std::uint64_t number : leftovers_) {
+            KVILT_TRY_ASSIGN(highest, highest_sequence_in(number));
+            if (highest > newest)
+                return failure(Errc::corruption, "open tables",
+                               path(number) + " has records that are in no table of the manifest and not in the log: " +
+                                   "the manifest is damaged, or was replaced by an older one" + damage_cure);
+        }
+        return {};
+    }
+
+    // A file that cannot be removed is found again when the store is opened next.
+    void remove_leftovers() {
+        if (context_.read_only) return;
+        for (const std::uint64_t number : leftovers_) remove(number);
+        leftovers_.clear();
+        for (const std::uint64_t number : not_yet_renamed_) name(number);
+        not_yet_renamed_.clear();
+    }
+
+    // Removes the suffix from the file's name after a durable manifest lists the file. If that fails, the file is still
+    // found under its old name.
+    void name(std::uint64_t number) noexcept {
+        KVILT_TRY_BLOCK {
+            const std::string named = path(number);
+            static_cast<void>(files().rename(named + new_table_suffix, named));
+        }
+        KVILT_CATCH(const std::bad_alloc&) {}
+    }
+
+    const Environment& environment() const noexcept { return context_.environment; }
+
+    // A new number for a file or a run; it is never given again.
+    std::uint64_t allocate_number() noexcept { return number_last_.fetch_add(1) + 1; }
+
+    Result<Builder> create() { return Builder::create(context_, allocate_number(), options_); }
+
+    Result<std::shared_ptr<Reader>> open(const TableFile& file) const {
+        auto reader = Reader::open(context_, file, cache_);
+        if (!reader && reader.error() == Errc::not_found)
+            return failure(Errc::corruption, "open table",
+                           path(file.number) + " is missing, but the manifest lists it" + damage_cure);
+        return reader;
+    }
+
+    void remove(std::uint64_t number) noexcept { remove_table(context_, number); }
+    Result<void> sync() { return files().sync_directory(context_.directory); }
+
+    // Makes a hard link of the file in another directory, or a synced copy if that is not possible.
+    Result<void> link(std::uint64_t number, const std::string& to_directory) const {
+        const std::string to = to_directory + "/" + table_name(number);
+        std::string from = path(number);
+        KVILT_TRY_ASSIGN(named, files().exists(from));
+        if (!named) from += new_table_suffix;
+        const auto linked = files().link(from, to);
+        if (linked) return {};
+        if (linked.error() == Errc::exists) return linked;
+        KVILT_TRY(copy(from, to));
+        return verify_copy(number, files(), to);
+    }
+
+    Result<void> verify_copy(std::uint64_t number, FileSystem& copy_files, const std::string& copy_path) const {
+        KVILT_TRY_ASSIGN(copied, copy_files.open(copy_path, OpenMode::read));
+        auto verified = table_file::verify_checksums(*copied, copy_path);
+        if (verified) return {};
+        KVILT_TRY_ASSIGN(original, open_to_copy(number));
+        KVILT_TRY(table_file::verify_checksums(*original, path(number)));
+        return verified;
+    }
+
+    Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number) const {
+        auto file = files().open(path(number), OpenMode::read);
+        if (file || file.error() != Errc::not_found) return file;
+        return files().open(path(number) + new_table_suffix, OpenMode::read);
+    }
+
+    std::string path(std::uint64_t number) const { return context_.directory + "/" + table_name(number); }
+    FileSystem& files() const noexcept { return *context_.environment.files; }
+    const std::shared_ptr<Cache>& cache() const noexcept { return cache_; }
+
+private:
+    // The highest sequence in the table; 0 if the file is incomplete or was never in a manifest.
+    Result<Sequence> highest_sequence_in(std::uint64_t number) const {
+        auto file = files().open(path(number), OpenMode::read);
+        if (!file && file.error() == Errc::not_found) return 0;
+        if (!file) return std::unexpected(std::move(file).error());
+        KVILT_TRY_ASSIGN(bytes, (*file)->size());
+        if (bytes < table_file::Footer::bytes) return 0;
+        const auto part = [&](std::uint64_t offset, std::uint64_t length) -> Result<std::string> {
+            std::string text(static_cast<std::size_t>(length), '\0');
+            KVILT_TRY_ASSIGN(count, (*file)->read_at(offset, text.data(), text.size()));
+            text.resize(count);
+            return text;
+        };
+        KVILT_TRY_ASSIGN(end, part(bytes - table_file::Footer::bytes, table_file::Footer::bytes));
+        const auto footer = table_file::Footer::read(end, bytes);
+        if (!footer || footer->identity != context_.identity || footer->number != number) return 0;
+        KVILT_TRY_ASSIGN(text, part(footer->properties_offset(), footer->properties_bytes));
+        if (checksum64(text, footer->seed(footer->properties_offset())) != footer->properties_checksum) return 0;
+        const auto properties = table_file::Properties::decode(text);
+        return properties ? properties->sequence_highest : 0;
+    }
+
+    Result<void> copy(const std::string& from_path, const std::string& to_path) const {
+        KVILT_TRY_ASSIGN(from, files().open(from_path, OpenMode::read));
+        KVILT_TRY_ASSIGN(to, files().open(to_path, OpenMode::create));
+        std::string buffer(1_MiB, '\0');
+        for (std::uint64_t offset = 0;;) {
+            KVILT_TRY_ASSIGN(count, from->read_at(offset, buffer.data(), buffer.size()));
+            if (count != 0) KVILT_TRY(to->write_at(offset, Bytes(buffer).substr(0, count)));
+            if (count < buffer.size()) break;
+            offset += count;
+        }
+        KVILT_TRY(to->sync());
+        return to->close();
+    }
+
+    TableContext context_;
+    TableFileOptions options_;
+    std::shared_ptr<Cache> cache_;
+    typename Threads::template Atomic<std::uint64_t> number_last_{0};
+    std::vector<std::uint64_t> leftovers_;       // not in the manifest when the store was opened
+    std::vector<std::uint64_t> not_yet_renamed_; // in the manifest, but the process ended before it renamed the file
+};
+
+} // namespace kvilt::table

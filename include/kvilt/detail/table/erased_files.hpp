@@ -1,0 +1,78 @@
+// Which table files hold records that range tombstones hide.
+// docs/decisions/0034-a-range-is-erased-by-one-record.md
+#pragma once
+
+#include <kvilt/detail/core/range_tombstones.hpp>
+#include <kvilt/detail/table/version.hpp>
+
+#include <optional>
+#include <vector>
+
+namespace kvilt::table {
+
+// Whether the file may have a record that the tombstone hides.
+inline bool hides_in(const RangeTombstone& tombstone, const TableFile& file) noexcept {
+    return file.sequence_lowest < tombstone.sequence && file.erased_until < tombstone.sequence &&
+           tombstone.overlaps(file.key_first, file.key_last);
+}
+inline bool any_hides_in(const RangeTombstones& erased, const TableFile& file) noexcept {
+    for (const RangeTombstone& one : erased.elements())
+        if (hides_in(one, file)) return true;
+    return false;
+}
+
+// Whether the tombstone hides every record of the file.
+inline bool hides_all_of(const RangeTombstone& tombstone, const TableFile& file) noexcept {
+    return file.sequence_highest < tombstone.sequence && tombstone.covers(file.key_first, file.key_last);
+}
+
+// Files without a visible record, and tombstones that hide nothing in the others.
+struct ErasedFiles {
+    std::vector<std::uint64_t> files{};
+    std::vector<Sequence> hiding_nothing{};
+};
+
+template <class Version>
+ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) {
+    ErasedFiles found;
+    std::vector<bool> needed(erased.elements().size());
+    for (const TableFile& file : version.files()) {
+        bool all = false;
+        for (const RangeTombstone& one : erased.elements()) all = all || hides_all_of(one, file);
+        if (all)
+            found.files.push_back(file.number);
+        else
+            for (std::size_t at = 0; at < needed.size(); ++at)
+                if (hides_in(erased.elements()[at], file)) needed[at] = true;
+    }
+    for (std::size_t at = 0; at < needed.size(); ++at)
+        if (!needed[at]) found.hiding_nothing.push_back(erased.elements()[at].sequence);
+    return found;
+}
+
+// About how many bytes of the file the tombstone hides.
+template <class Reader>
+std::uint64_t hidden_bytes(const RangeTombstone& tombstone, const TableFile& file, const Reader& reader) {
+    if (!hides_in(tombstone, file)) return 0;
+    return hides_all_of(tombstone, file) ? file.bytes : reader.bytes_between(tombstone.from, tombstone.to);
+}
+
+// Rewrites, where it is, a file of which tombstones hide a quarter. If there are many tombstones, which every read has
+// to search, it takes any file in which one hides something.
+template <class Reader>
+std::optional<CompactionPlan> pick_erased(const Version<Reader>& version, const RangeTombstones& erased) {
+    constexpr std::size_t tombstones_max = 64;
+    const bool any = erased.elements().size() > tombstones_max;
+    for (std::size_t run = version.runs(); run-- > 0;)
+        for (std::size_t at = version.bounds(run).begin; at < version.bounds(run).end; ++at) {
+            const TableFile& file = version.files()[at];
+            std::uint64_t hidden = 0;
+            for (const RangeTombstone& one : erased.elements())
+                hidden += hidden_bytes(one, file, *version.open_files()[at].reader);
+            if (hidden != 0 && (any || hidden >= file.bytes / 4))
+                return CompactionPlan{.inputs = {at}, .level = file.level, .run = file.run, .rewrite = true};
+        }
+    return std::nullopt;
+}
+
+} // namespace kvilt::table

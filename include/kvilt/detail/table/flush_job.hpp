@@ -1,0 +1,59 @@
+// A flush, done in steps.
+#pragma once
+
+#include <kvilt/detail/table/run_writer.hpp>
+
+#include <utility>
+#include <vector>
+
+namespace kvilt::table {
+
+// Writes a new run at level 0. The source yields all versions of all keys, by ascending key and descending sequence; it
+// has valid(), record(), next(), and status() if it can fail. It may be a reference. The directory must outlive the
+// job. One call at a time.
+template <class TableDirectory, class Source>
+class FlushJob {
+public:
+    using Reader = typename TableDirectory::Reader;
+
+    FlushJob(TableDirectory& directory, const Version<Reader>& version, Source&& source, std::uint64_t file_bytes_max,
+             const typename TableDirectory::Retention::Snapshots& snapshots, RangeTombstonesPtr erased = nullptr)
+        : directory_(&directory), source_(std::forward<Source>(source)),
+          writer_(directory, 0, directory.allocate_number(), file_bytes_max, snapshots, {version, 0, {}},
+                  std::move(erased)) {}
+
+    // Takes about `bytes_budget` bytes of records; a sync at the end of each file comes on top. Returns true when the
+    // outputs are complete and durable. After an error the job can only be destroyed, which removes the outputs.
+    Result<bool> step(std::size_t bytes_budget) {
+        for (std::size_t spent = 0; source_.valid(); source_.next()) {
+            if (spent >= bytes_budget) return false;
+            const Record record = source_.record();
+            spent += LogRecord::bytes_for(record);
+            if (auto added = writer_.add(record); !added) {
+                if (added.error() == Errc::invalid_argument) KVILT_TRY(source_status()); // damage reorders keys
+                return std::unexpected(std::move(added).error());
+            }
+        }
+        KVILT_TRY(source_status());
+        KVILT_TRY(writer_.finish_file());
+        KVILT_TRY(directory_->sync());
+        writer_.release_to(edit_);
+        return true;
+    }
+
+    // Call it when the job is done. Empty if the source was empty, or no reader can see its records.
+    TableEdit edit() const { return edit_; }
+
+private:
+    Result<void> source_status() const {
+        if constexpr (requires { source_.status(); }) return source_.status();
+        return {};
+    }
+
+    TableDirectory* directory_;
+    Source source_;
+    RunWriter<TableDirectory> writer_;
+    TableEdit edit_{};
+};
+
+} // namespace kvilt::table

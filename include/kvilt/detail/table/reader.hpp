@@ -1,0 +1,223 @@
+// Reads one table file.
+// docs/formats/table.md
+#pragma once
+
+#include <kvilt/detail/table/file_parts.hpp>
+#include <kvilt/table/reads.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <utility>
+
+namespace kvilt {
+
+// Immutable, except that it reads filter and index when it is first used; thread-safe under threads::Many.
+// detail/compose/rules.def refuses compression with mapped reads.
+template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression, reads::ReadsPolicy Reads,
+          ThreadsTag Threads = threads::Many>
+class TableReader {
+    using Blocks = typename Reads::template Blocks<Compression, Threads>;
+    using BlockView = table_file::BlockView;
+
+public:
+    using Cache = typename Reads::template Cache<Threads>;
+    using Pin = typename Blocks::Pin; // keeps a block in memory; empty for Mapped
+    static constexpr bool stable_records = Blocks::stable_records;
+    static constexpr bool checked_once = Blocks::checked_once; // whether a block is checked only when it is first read
+
+    struct Found {
+        Record record{};
+        Pin pin{}; // the record's bytes are valid as long as this and the reader live
+    };
+
+    // Checks only the footer, and that the file is the one in the manifest: so opening a store does not take longer for
+    // large files. `cache` may be null for Mapped.
+    static Result<std::shared_ptr<TableReader>> open(const TableContext& context, const TableFile& file,
+                                                     std::shared_ptr<Cache> cache) {
+        std::shared_ptr<TableReader> reader(new TableReader(context, file, std::move(cache)));
+        KVILT_TRY(reader->parts_.open(context, file, compression::reads<Compression>, reader->blocks_));
+        return reader;
+    }
+    TableReader(const TableReader&) = delete;
+    TableReader& operator=(const TableReader&) = delete;
+    ~TableReader() {
+        if (obsolete_.load(std::memory_order_acquire)) remove_table(context_, file_.number);
+    }
+
+    // Reads and checks properties, index and filter when the file is first used. find() and cursors call it themselves.
+    // If it fails they fail too, and the next call tries again.
+    Result<void> load() const {
+        if (loaded_.load(std::memory_order_acquire)) [[likely]]
+            return {};
+        return load_now();
+    }
+
+    // Finds the newest version of `key` at or below `at`, which may be a tombstone. `hash` is hash_key(key).
+    Result<bool> find(Bytes key, std::uint64_t hash, Sequence at, Found& found) const {
+        KVILT_TRY(load());
+        if constexpr (Filter::locates) {
+            if (filter_) return find_located(key, hash, at, found);
+        } else {
+            if (filter_ && !filter_->may_contain(hash)) return false;
+        }
+        return find_by_index(key, at, found);
+    }
+
+    // For several look-ups at once. prefetch() prefetches what find() reads first. prefetch_entry(), called some time
+    // later, prefetches what find() reads next; it returns whether the key may be in the file.
+    void prefetch(std::uint64_t hash) const noexcept {
+        if (loaded_.load(std::memory_order_acquire) && filter_) filter_->prefetch(hash);
+    }
+    bool prefetch_entry(std::uint64_t hash) const noexcept {
+        if (!loaded_.load(std::memory_order_acquire) || !filter_) return true;
+        if constexpr (Filter::locates)
+            return filter_->find(hash, [&](std::uint64_t address) {
+                blocks_.prefetch(parts_, address * table_file::entry_unit);
+                return true;
+            });
+        else
+            return filter_->may_contain(hash);
+    }
+
+    // Checks about `bytes` bytes of blocks from `block` on, before they are read, and moves `block` behind them. Skips
+    // blocks that are not in memory. Returns true if there are more. After an error, reads of the damaged block fail as
+    // well.
+    Result<bool> check_ahead(std::size_t& block, std::size_t bytes) const
+        requires checked_once
+    {
+        KVILT_TRY(load());
+        KVILT_TRY_ASSIGN(next, blocks_.check_ahead(parts_, block, bytes));
+        block = next;
+        return block < parts_.index.blocks();
+    }
+
+    // Reads all versions of all keys: see reader_cursor.hpp.
+    class Cursor;
+
+    // About how many bytes the entries from `from` up to `to` take, or up to the end if `to` is empty. Counts whole
+    // blocks, and 0 if the index cannot be read.
+    std::uint64_t bytes_between(Bytes from, Bytes to) const {
+        if (!load()) return 0;
+        const table_file::IndexView& index = parts_.index;
+        return index.end(to.empty() ? index.blocks() - 1 : index.find(to, true)) -
+               index.place(index.find(from, true)).offset;
+    }
+
+    const TableFile& file() const noexcept { return file_; }
+    bool single_version() const noexcept { return parts_.footer.single_version; } // no key has two versions
+
+    // Reads the whole file again, past the cache, and checks every byte and the order of all entries. Returns the
+    // file's size.
+    Result<std::uint64_t> verify() const {
+        auto verified = verify_file();
+        if constexpr (checked_once)
+            if (!verified && loaded_.load(std::memory_order_acquire)) blocks_.forget_checks();
+        return verified;
+    }
+
+    // See Tables::verify_at().
+    Result<Bytes> verify_at(const char* address) const
+        requires checked_once
+    {
+        if (!loaded_.load(std::memory_order_acquire)) return Bytes();
+        return blocks_.verify_at(parts_, address);
+    }
+
+    // Makes the destructor delete the file from disk.
+    void mark_obsolete() noexcept { obsolete_.store(true, std::memory_order_release); }
+
+private:
+    static constexpr std::size_t verify_ahead = 256; // blocks that verify() reads from the device at once
+
+    TableReader(const TableContext& context, const TableFile& file, std::shared_ptr<Cache> cache)
+        : context_(context), file_(file), blocks_(std::move(cache)) {}
+
+    Result<std::uint64_t> verify_file() const {
+        Blocks blocks{std::shared_ptr<Cache>()};
+        table_file::FileParts parts;
+        KVILT_TRY(parts.open(context_, file_, compression::reads<Compression>, blocks));
+        KVILT_TRY(parts.load(file_, blocks));
+        KVILT_TRY(blocks.prepare(parts));
+        TableFile counted;
+        std::string key_before;
+        for (std::size_t number = 0; number < parts.index.blocks(); ++number) {
+            if (number % verify_ahead == 0)
+                blocks.read_ahead(parts, number, std::min(number + verify_ahead, parts.index.blocks()));
+            Pin pin;
+            KVILT_TRY_ASSIGN(block, blocks.verify(parts, number, pin));
+            const Bytes separator = parts.index.separator(number);
+            if (separator > block.record(0).key || (number > 0 && separator < key_before))
+                return parts.damaged(parts.index.place(number).offset,
+                                     "a separator in its index does not match the block");
+            count(block, counted);
+            key_before = block.record(block.count() - 1).key;
+        }
+        if (counted.entries != file_.entries || counted.tombstones != file_.tombstones)
+            return parts.damaged("it has more or fewer entries than its properties say");
+        return file_.bytes;
+    }
+
+    [[gnu::noinline]] Result<void> load_now() const {
+        const std::lock_guard lock(loading_);
+        if (loaded_.load(std::memory_order_relaxed)) return {};
+        KVILT_TRY_ASSIGN(filter_bytes, parts_.load(file_, blocks_));
+        filter_ = Filter::View::open(parts_.footer.filter, filter_bytes);
+        KVILT_TRY(blocks_.prepare(parts_));
+        loaded_.store(true, std::memory_order_release);
+        return {};
+    }
+
+    Result<bool> find_located(Bytes key, std::uint64_t hash, Sequence at, Found& found) const
+        requires Filter::locates
+    {
+        Result<void> read;
+        Record record;
+        const bool hit = filter_->find(hash, [&](std::uint64_t address) {
+            blocks_.prefetch(parts_, address * table_file::entry_unit);
+            read = blocks_.entry(parts_, address * table_file::entry_unit, record, found.pin);
+            return !read || record.key == key;
+        });
+        if (!read) return std::unexpected(std::move(read).error());
+        if (!hit) return false;
+        if (record.sequence <= at) {
+            found.record = record;
+            return true;
+        }
+        return parts_.footer.single_version ? Result<bool>(false) : find_by_index(key, at, found);
+    }
+
+    Result<bool> find_by_index(Bytes key, Sequence at, Found& found) const {
+        const std::size_t first = parts_.index.find(key, parts_.footer.single_version);
+        for (std::size_t number = first; number < parts_.index.blocks(); ++number) {
+            KVILT_TRY_ASSIGN(block, blocks_.block(parts_, number, found.pin));
+            for (std::size_t i = number == first ? block.lower_bound(key) : 0; i < block.count(); ++i) {
+                const Record record = block.record(i);
+                if (record.key != key) return false;
+                if (record.sequence > at) continue;
+                found.record = record;
+                return true;
+            }
+        }
+        return false;
+    }
+
+    static void count(const BlockView& block, TableFile& counted) noexcept {
+        counted.entries += block.count();
+        for (std::size_t i = 0; i < block.count(); ++i)
+            counted.tombstones += block.record(i).cell.kind == Kind::tombstone ? 1 : 0;
+    }
+
+    TableContext context_;
+    TableFile file_;
+    mutable Blocks blocks_;                               // after open() only load_now() changes this and the next two
+    mutable table_file::FileParts parts_;                 // open() sets path and footer
+    mutable std::optional<typename Filter::View> filter_; // empty if the file has no filter, or one of another kind
+    mutable typename Threads::template Atomic<bool> loaded_{false};
+    [[no_unique_address]] mutable typename Threads::Mutex loading_{};
+    std::atomic<bool> obsolete_{false};
+};
+
+} // namespace kvilt

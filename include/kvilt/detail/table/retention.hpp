@@ -1,0 +1,74 @@
+// Decides which versions of a key a flush or a compaction keeps.
+#pragma once
+
+#include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/record.hpp>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::table {
+
+// Snapshots divide the sequences into stripes: (.., s1], (s1, s2], .. (sn, ..). All readers in one stripe see the same
+// version of a key, the newest one there, so the others are dropped. A tombstone is dropped too if it hides nothing: if
+// no older version is kept, and no older run may have the key. For one thread at a time.
+class Retention {
+public:
+    static constexpr bool expires = false;   // whether records may have deadlines
+    using Snapshots = std::vector<Sequence>; // ascending
+
+    explicit Retention(Snapshots snapshots) : snapshots_(std::move(snapshots)) {}
+
+    // Takes the records of a merge in forward order, and emits those to keep, in order.
+    //   oldest(key) -> bool            whether no older run may have the key; called for tombstones only
+    //   emit(const Record&) -> Result<void>
+    template <class Oldest, class Emit>
+    Result<void> process(const Record& record, Oldest&& oldest, Emit&& emit) {
+        const std::size_t stripe = stripe_of(record.sequence);
+        if (!same_key(record.key)) {
+            key_.assign(record.key);
+            started_ = true;
+            holding_ = false; // drops a held tombstone: no older version of its key was kept
+        } else if (stripe == stripe_) {
+            return {};
+        }
+        stripe_ = stripe;
+        if (record.cell.kind == Kind::tombstone && oldest(record.key)) {
+            hold(record); // replaces a newer tombstone that is held: this one hides as much
+            return {};
+        }
+        if (holding_) {
+            holding_ = false;
+            KVILT_TRY(emit(Record{key_, held_sequence_, {.kind = Kind::tombstone, .stamp = held_stamp_}}));
+        }
+        return emit(record);
+    }
+
+    // Whether `key` is the key of the last record taken.
+    bool same_key(Bytes key) const noexcept { return started_ && key == key_; }
+
+private:
+    // The number of snapshots below `sequence`.
+    std::size_t stripe_of(Sequence sequence) const noexcept {
+        if (snapshots_.empty() || sequence > snapshots_.back()) return snapshots_.size();
+        return static_cast<std::size_t>(std::lower_bound(snapshots_.begin(), snapshots_.end(), sequence) -
+                                        snapshots_.begin());
+    }
+    void hold(const Record& tombstone) {
+        holding_ = true;
+        held_sequence_ = tombstone.sequence;
+        held_stamp_.assign(tombstone.cell.stamp);
+    }
+
+    Snapshots snapshots_;
+    std::string key_{};
+    std::size_t stripe_ = 0;
+    bool started_ = false;
+    bool holding_ = false;
+    Sequence held_sequence_ = 0;
+    std::string held_stamp_{};
+};
+
+} // namespace kvilt::table

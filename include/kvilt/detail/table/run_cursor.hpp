@@ -1,0 +1,119 @@
+// A cursor over one run: reads its files as one sorted sequence.
+#pragma once
+
+#include <kvilt/detail/table/version.hpp>
+#include <kvilt/table/reads.hpp>
+
+#include <optional>
+#include <span>
+
+namespace kvilt::table {
+
+// A source for Merge. `files` have disjoint keys and are sorted; they and their readers must outlive the cursor. It has
+// one file open at a time. It may change direction. For one thread at a time.
+template <class Reader>
+class RunCursor {
+public:
+    RunCursor() = default; // of a run without files
+    explicit RunCursor(std::span<const OpenFile<Reader>> files, reads::CacheUse use = reads::CacheUse::fill)
+        : files_(files), use_(use) {}
+    template <class Tables>
+    RunCursor(const Tables&, const Version<Reader>& version, std::size_t run) : files_(version.files_of(run)) {}
+
+    void seek(Bytes key) {
+        seek_index(key);
+        seek_block(key);
+        seek_entry(key);
+    }
+    // The three steps of a seek: see TableReader::Cursor.
+    void seek_index(Bytes key) {
+        if (open(place_of(find_file(files_, key, coding::head(key))))) cursor_->seek_index(key);
+    }
+    void seek_block(Bytes key) {
+        if (cursor_) cursor_->seek_block(key);
+    }
+    void seek_entry(Bytes key) {
+        if (!cursor_) return;
+        cursor_->seek_entry(key);
+        enter_next_file_at_end();
+    }
+    void seek_first() {
+        if (!open(0)) return;
+        cursor_->seek_first();
+        enter_next_file_at_end();
+    }
+    void next() {
+        cursor_->next();
+        enter_next_file_at_end();
+    }
+
+    void seek_before(Bytes key) {
+        const OpenFile<Reader>* end = std::partition_point(files_.data(), files_.data() + files_.size(),
+                                                           [key](const auto& file) { return file.first < key; });
+        if (!open(place_of(end) - 1)) return;
+        cursor_->seek_before(key);
+        enter_previous_file_at_start();
+    }
+    void seek_last() {
+        if (!open(files_.size() - 1)) return;
+        cursor_->seek_last();
+        enter_previous_file_at_start();
+    }
+    void previous() {
+        cursor_->previous();
+        enter_previous_file_at_start();
+    }
+
+    const Record* peek_next(bool forwards) noexcept { return cursor_->peek_next(forwards); }
+
+    bool valid() const noexcept { return cursor_ && cursor_->valid(); }
+    const Record& record() const { return cursor_->record(); } // valid until the cursor moves
+    Result<void> status() const {
+        if (!cursor_) return {};
+        return cursor_->status();
+    }
+
+private:
+    std::size_t place_of(const OpenFile<Reader>* file) const noexcept {
+        return static_cast<std::size_t>(file - files_.data());
+    }
+
+    // Opens the file at this index. Beyond either end (-1 wraps around) it closes the cursor and returns false.
+    bool open(std::size_t place) {
+        if (place >= files_.size()) {
+            cursor_.reset();
+            return false;
+        }
+        if (!cursor_ || place_ != place) cursor_.emplace(*files_[place].reader, use_);
+        place_ = place;
+        return true;
+    }
+
+    [[gnu::always_inline]] void enter_next_file_at_end() {
+        if (!cursor_->valid()) [[unlikely]]
+            open_next_file();
+    }
+    [[gnu::always_inline]] void enter_previous_file_at_start() {
+        if (!cursor_->valid()) [[unlikely]]
+            open_previous_file();
+    }
+    [[gnu::noinline]] void open_next_file() {
+        while (!cursor_->valid() && cursor_->status() && place_ + 1 < files_.size()) {
+            open(place_ + 1);
+            cursor_->seek_first();
+        }
+    }
+    [[gnu::noinline]] void open_previous_file() {
+        while (!cursor_->valid() && cursor_->status() && place_ != 0) {
+            open(place_ - 1);
+            cursor_->seek_last();
+        }
+    }
+
+    std::span<const OpenFile<Reader>> files_{};
+    reads::CacheUse use_ = reads::CacheUse::fill;
+    std::size_t place_ = 0;
+    std::optional<typename Reader::Cursor> cursor_{};
+};
+
+} // namespace kvilt::table

@@ -1,0 +1,189 @@
+// Writes the files of one run, for flushes and compactions.
+#pragma once
+
+#include <kvilt/detail/core/range_tombstones.hpp>
+#include <kvilt/detail/table/direct_writer.hpp>
+#include <kvilt/detail/table/retention.hpp>
+#include <kvilt/detail/table/version.hpp>
+
+#include <memory>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+namespace kvilt::table {
+
+// Answers whether a run older than the outputs may contain a key. Keys must be asked in ascending order. For one thread
+// at a time.
+template <class Reader>
+class OlderRuns {
+public:
+    OlderRuns() = default; // there are none that matter, because the outputs have no tombstones
+
+    // Considers the files from level `level_from` on. `inputs` are the ascending indexes of the files that the merge
+    // reads and that therefore do not count.
+    OlderRuns(const Version<Reader>& version, std::uint32_t level_from, const std::vector<std::size_t>& inputs) {
+        std::size_t input = 0;
+        for (std::size_t at = 0; at < version.open_files().size(); ++at) {
+            if (input < inputs.size() && inputs[input] == at)
+                ++input;
+            else if (version.open_files()[at].level >= level_from)
+                files_.push_back(version.open_files()[at]);
+        }
+        sort_files<Reader>(files_, OpenFile<Reader>::by_key);
+    }
+
+    bool may_contain(Bytes key) {
+        for (; next_ < files_.size() && files_[next_].first <= key; ++next_)
+            last_ = std::max(last_, files_[next_].last);
+        return next_ != 0 && key <= last_;
+    }
+
+private:
+    std::vector<OpenFile<Reader>> files_; // by key; not the version's, which may be freed before the job ends
+    std::size_t next_ = 0;                // the first file that begins above the last key asked for
+    Bytes last_{};                        // the highest key in the files before it
+};
+
+// When a RunWriter syncs its files. To wait for the device after each file would take a bulk load more time than to
+// write it. Some of its runs only live until they are merged, and are never synced.
+enum class SyncFiles : std::uint8_t { when_finished, later, perhaps_never };
+
+// Splits its records into files of limited size with disjoint keys. If it is destroyed before release() it removes
+// them. For one thread at a time.
+template <class TableDirectory>
+class RunWriter {
+public:
+    using Reader = typename TableDirectory::Reader;
+    using Builder = typename TableDirectory::Builder;
+    using Retention = typename TableDirectory::Retention;
+
+    RunWriter(TableDirectory& directory, std::uint32_t level, std::uint64_t run, std::uint64_t file_bytes_max,
+              const typename Retention::Snapshots& snapshots, OlderRuns<Reader> older,
+              RangeTombstonesPtr erased = nullptr, SyncFiles sync_files = SyncFiles::when_finished)
+        : directory_(&directory), level_(level), run_(run), file_bytes_max_(file_bytes_max), sync_files_(sync_files),
+          retention_(snapshots), older_(std::move(older)), erased_(std::move(erased)) {}
+    RunWriter(const RunWriter&) = delete;
+    RunWriter& operator=(const RunWriter&) = delete;
+    ~RunWriter() {
+        for (const OpenFile<Reader>& file : finished_) file.reader->mark_obsolete();
+    }
+
+    // For runs that nobody reads soon. The first file still is in the page cache: small runs are read soon, or merged.
+    void use_direct_io(table_file::DirectWriter& writer) noexcept { direct_ = &writer; }
+
+    // Takes the records of a merge in forward order, and writes those that some reader can see.
+    Result<void> add(const Record& record) {
+        if (erased_ != nullptr && erased_->hides(record.key, record.sequence, sequence_max)) return {};
+        if (builder_ && builder_->bytes() >= file_bytes_max_ && !retention_.same_key(record.key))
+            KVILT_TRY(finish_file());
+        return retention_.process(
+            record, [this](Bytes key) { return !older_.may_contain(key); },
+            [this](const Record& kept) { return write(kept); });
+    }
+
+    // The same for puts that nothing hides and that are the only ones of their keys, which ascend: cheaper.
+    Result<void> add_only_version(const Record& record) {
+        if constexpr (Retention::expires) {
+            return add(record);
+        } else {
+            if (builder_ && builder_->bytes() >= file_bytes_max_) KVILT_TRY(finish_file());
+            return write(record);
+        }
+    }
+
+    // Completes the current file, if there is one, and syncs it. The caller syncs the directory.
+    Result<void> finish_file() {
+        if (!builder_) return {};
+        finished_.reserve(finished_.size() + 1); // reserve now, so that a finished file cannot get lost
+        const bool syncs = sync_files_ == SyncFiles::when_finished;
+        std::unique_ptr<File> unsynced;
+        auto file = builder_->finish(syncs ? nullptr : &unsynced);
+        filter_ = builder_->take_filter();
+        builder_.reset();
+        if (!file) return std::unexpected(std::move(file).error());
+        file->level = level_;
+        file->run = run_;
+        if (erased_ != nullptr) file->erased_until = erased_->newest();
+        if constexpr (requires { retention_.take_deadlines(); }) file->deadlines = retention_.take_deadlines();
+        auto reader = directory_->open(*file);
+        if (reader)
+            if (auto loaded = (*reader)->load(); !loaded) reader = std::unexpected(std::move(loaded).error());
+        if (!reader) {
+            directory_->remove(file->number);
+            return std::unexpected(std::move(reader).error());
+        }
+        finished_.emplace_back(std::move(*reader), level_, run_);
+        return syncs ? Result<void>() : keep_unsynced(std::move(unsynced), file->bytes);
+    }
+
+    // Completes the current file, and syncs all that were not.
+    Result<void> sync_all() {
+        KVILT_TRY(finish_file());
+        while (!unsynced_.empty()) KVILT_TRY(sync_first());
+        return {};
+    }
+    // For SyncFiles::perhaps_never: the run will not be released.
+    void forget_syncs() noexcept { unsynced_.clear(); }
+
+    // The finished files, in the order of their keys.
+    std::span<const OpenFile<Reader>> files() const noexcept { return finished_; }
+
+    // Adds the files to the edit, and hands them over to the directory, for the version that will contain them.
+    void release_to(TableEdit& edit) { release_to(edit, level_, run_); }
+
+    // The same, but the files become part of another run.
+    void release_to(TableEdit& edit, std::uint32_t level, std::uint64_t run) {
+        for (OpenFile<Reader>& file : finished_) {
+            file.level = level;
+            file.run = run;
+            edit.added.push_back(file.reader->file());
+            edit.added.back().level = level;
+            edit.added.back().run = run;
+            directory_->pending.push_back(file);
+        }
+        finished_.clear();
+    }
+
+private:
+    static constexpr std::size_t unsynced_max = 16; // each is an open file
+
+    Result<void> write(const Record& record) {
+        if (!builder_) {
+            KVILT_TRY_ASSIGN(builder, directory_->create());
+            builder_.emplace(std::move(builder));
+            builder_->reuse(std::move(filter_));
+            if (direct_ != nullptr && !finished_.empty()) builder_->use_direct_io(*direct_);
+        }
+        return builder_->add(record);
+    }
+
+    Result<void> keep_unsynced(std::unique_ptr<File> file, std::uint64_t bytes) {
+        if (sync_files_ == SyncFiles::later) file->start_writeback(0, bytes);
+        unsynced_.push_back(std::move(file));
+        return unsynced_.size() > unsynced_max ? sync_first() : Result<void>();
+    }
+    Result<void> sync_first() {
+        KVILT_TRY(unsynced_.front()->sync());
+        KVILT_TRY(unsynced_.front()->close());
+        unsynced_.erase(unsynced_.begin());
+        return {};
+    }
+
+    TableDirectory* directory_;
+    std::uint32_t level_;
+    std::uint64_t run_;
+    std::uint64_t file_bytes_max_;
+    SyncFiles sync_files_;
+    std::vector<std::unique_ptr<File>> unsynced_{}; // finished, in this order
+    Retention retention_;
+    OlderRuns<Reader> older_;
+    RangeTombstonesPtr erased_; // what these hide, no reader sees
+    table_file::DirectWriter* direct_ = nullptr;
+    std::optional<Builder> builder_{};
+    typename Builder::FilterBuilder filter_{}; // gives its memory to the next file
+    std::vector<OpenFile<Reader>> finished_{};
+};
+
+} // namespace kvilt::table

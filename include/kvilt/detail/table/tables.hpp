@@ -1,0 +1,309 @@
+// The table files of one engine: look-ups, flushes and compactions.
+#pragma once
+
+#include <kvilt/detail/table/compaction_job.hpp>
+#include <kvilt/detail/table/directory.hpp>
+#include <kvilt/detail/table/flush_job.hpp>
+#include <kvilt/detail/table/reader_cursor.hpp>
+#include <kvilt/detail/table/run_cursor.hpp>
+#include <kvilt/detail/table/version.hpp>
+#include <kvilt/table/options.hpp>
+
+#include <algorithm>
+#include <cassert>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::table {
+
+// Does what table/concept.hpp describes. Must outlive its jobs and cursors; versions and their files may outlive it.
+template <CompactionPolicy Compaction, class Filter, class Compression, class Reads, ThreadsTag Threads,
+          class Retention>
+class Tables {
+    using Snapshots = typename Retention::Snapshots;
+
+public:
+    using Directory = TableDirectory<Filter, Compression, Reads, Threads, Retention>;
+    using Files = std::vector<OpenFile<typename Directory::Reader>>;
+    using Reader = typename Directory::Reader;
+    using Version = table::Version<Reader>;
+    using Found = typename Reader::Found;
+    using Cursor = RunCursor<Reader>;
+    static constexpr bool stable_records = Reader::stable_records;
+    using Job = CompactionJob<Directory>;
+
+    static Result<std::unique_ptr<Tables>> open(const TableContext& context, const Options& options,
+                                                std::vector<TableFile> live) {
+        KVILT_TRY(check_options(options));
+        std::unique_ptr<Tables> tables(new Tables(context, options));
+        KVILT_TRY(tables->directory_.find_leftovers(live));
+        Files files;
+        for (const TableFile& file : live) {
+            if (file.level >= levels_max)
+                return failure(Errc::corruption, "open tables",
+                               tables->directory_.path(file.number) + " is listed at an impossible level");
+            KVILT_TRY_ASSIGN(reader, tables->directory_.open(file));
+            files.emplace_back(std::move(reader), file.level, file.run);
+        }
+        tables->current_ = new Version(std::move(files), tables->shape_);
+        KVILT_TRY(tables->check_runs());
+        return tables;
+    }
+    Tables(const Tables&) = delete;
+    Tables& operator=(const Tables&) = delete;
+    ~Tables() { delete current_; }
+
+    Result<void> check_leftovers(Sequence known) const { return directory_.check_leftovers(known); }
+    void remove_leftovers() { directory_.remove_leftovers(); }
+
+    const Version* current() const noexcept { return current_; }
+
+    // The next version, before it is installed; until then nothing has changed. Every file that the edit adds must be
+    // one that it also removes, or an output of flush() or of a job of this object.
+    struct Prepared {
+        std::unique_ptr<const Version> version;
+        Files removed_files;
+        Files unchecked;
+        std::vector<std::uint64_t> newly_listed; // files that the edit adds to the manifest for the first time
+    };
+    Prepared prepare(const TableEdit& edit) {
+        Prepared prepared{.version = nullptr, .removed_files = {}, .unchecked = unchecked_, .newly_listed = {}};
+        Files files = current_->open_files();
+        for (const std::uint64_t number : edit.removed) move_file(number, files, prepared.removed_files);
+        for (const TableFile& file : edit.added) {
+            if (move_file(file.number, directory_.pending, files)) {
+                prepared.newly_listed.push_back(file.number);
+                if (checks_ahead) prepared.unchecked.push_back(files.back());
+            } else { // only its place changes
+                move_file(file.number, prepared.removed_files, files);
+                files.back().level = file.level;
+                files.back().run = file.run;
+            }
+        }
+        Files never_checked;
+        for (const auto& file : prepared.removed_files)
+            move_file(file.reader->file().number, prepared.unchecked, never_checked);
+        prepared.version = std::make_unique<const Version>(std::move(files), shape_);
+        return prepared;
+    }
+    const Version* install(Prepared prepared) noexcept {
+        for (const auto& file : prepared.removed_files) file.reader->mark_obsolete();
+        for (const std::uint64_t number : prepared.newly_listed) directory_.name(number);
+        current_ = prepared.version.release();
+        unchecked_.swap(prepared.unchecked);
+        next_unchecked_block_ = 0;
+        assert(check_runs());
+        return current_;
+    }
+    const Version* apply(const TableEdit& edit) { return install(prepare(edit)); }
+    // For an edit that was not stored: removes the files that it would have added.
+    void discard(const Prepared& prepared) noexcept {
+        for (const auto& file : prepared.version->open_files())
+            if (std::count(prepared.newly_listed.begin(), prepared.newly_listed.end(), file.reader->file().number))
+                file.reader->mark_obsolete();
+    }
+
+    template <class Into> // Found, or a type derived from it
+    Result<bool> find(const Version& version, Bytes key, Sequence at, Into& found) const {
+        return version.find(key, at, found);
+    }
+
+    // A flush in steps. It owns the source.
+    template <class Source>
+    using Flush = FlushJob<Directory, Source>;
+    template <class Source>
+    std::unique_ptr<Flush<Source>> plan_flush(Source source, const Snapshots& snapshots,
+                                              RangeTombstonesPtr erased = nullptr) {
+        return std::make_unique<Flush<Source>>(directory_, *current_, std::move(source), options_.file_bytes_max,
+                                               snapshots, std::move(erased));
+    }
+
+    // After an error nothing has changed, and no files are left. If the source is empty so is the edit.
+    template <class Source>
+    Result<TableEdit> flush(Source& source, const Snapshots& snapshots) {
+        Flush<Source&> job(directory_, *current_, source, options_.file_bytes_max, snapshots);
+        KVILT_TRY(job.step(~std::size_t{0}));
+        return job.edit();
+    }
+
+    std::unique_ptr<Job> plan(const Version& version, const Snapshots& snapshots, bool everything,
+                              const RangeTombstonesPtr& erased = nullptr) {
+        const CompactionPicker picker = version.picker(shape_);
+        if (everything && fully_compacted(version, snapshots, erased)) return nullptr;
+        auto plan = everything ? picker.pick_everything() : picker.pick();
+        if constexpr (Retention::expires) {
+            if (!plan) plan = picker.pick_expired(snapshots.expired_until);
+        }
+        if (!plan && erased != nullptr) plan = pick_erased(version, *erased);
+        if (!plan) return nullptr;
+        auto job = std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
+        last_full_compaction_ = everything ? FullCompaction{job->run(), snapshots} : FullCompaction{};
+        return job;
+    }
+
+    std::unique_ptr<Job> plan_small_files(const Version& version, const Snapshots& snapshots,
+                                          const RangeTombstonesPtr& erased = nullptr) {
+        const auto plan = version.picker(shape_).pick_small_files(options_.file_bytes_max / 4);
+        if (!plan) return nullptr;
+        last_full_compaction_ = {};
+        return std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
+    }
+
+    std::uint64_t merge_after_reads() const noexcept { return options_.merge_after_reads; }
+    std::unique_ptr<Job> plan_for_reads(const Version& version, const Snapshots& snapshots, std::uint64_t reads,
+                                        const RangeTombstonesPtr& erased = nullptr) {
+        if (version.runs() < 2) return nullptr;
+        const auto plan = version.picker(shape_).pick_for_reads(reads);
+        if (!plan) return nullptr;
+        last_full_compaction_ = {};
+        return std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
+    }
+
+    // For bulk_run.hpp.
+    Directory& directory() noexcept { return directory_; }
+    const Options& options() const noexcept { return options_; }
+
+    std::uint64_t debt_bytes(const Version& version) const noexcept { return version.debt_bytes(); }
+
+    ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
+        return table::find_erased(version, erased);
+    }
+    std::uint64_t hidden_bytes(const Version& version, const RangeTombstone& tombstone) const {
+        std::uint64_t bytes = 0;
+        for (const auto& file : version.open_files())
+            bytes += table::hidden_bytes(tombstone, file.reader->file(), *file.reader);
+        return bytes;
+    }
+
+    Result<bool> check_ahead(std::size_t bytes) {
+        if constexpr (checks_ahead) {
+            if (unchecked_.empty()) return false;
+            auto more = unchecked_.back().reader->check_ahead(next_unchecked_block_, bytes);
+            if (!more || !*more) {
+                unchecked_.pop_back();
+                next_unchecked_block_ = 0;
+            }
+            if (!more) return more;
+        }
+        return !unchecked_.empty();
+    }
+
+    Result<std::uint64_t> verify(const Version& version) const {
+        std::uint64_t bytes = 0;
+        for (const auto& file : version.open_files()) {
+            KVILT_TRY_ASSIGN(checked, file.reader->verify());
+            bytes += checked;
+        }
+        return bytes;
+    }
+
+    // Checks the file with the least number above `number`, and sets `number` to its own. Returns false after the last.
+    Result<bool> verify_next(const Version& version, std::uint64_t& number) const {
+        const OpenFile<Reader>* next = nullptr;
+        for (const auto& file : version.open_files())
+            if (file.reader->file().number > number &&
+                (next == nullptr || file.reader->file().number < next->reader->file().number))
+                next = &file;
+        if (next == nullptr) return false;
+        number = next->reader->file().number;
+        KVILT_TRY(next->reader->verify());
+        return true;
+    }
+
+    Result<Bytes> verify_at([[maybe_unused]] const Version& version, [[maybe_unused]] const char* address) const {
+        if constexpr (Reader::checked_once) {
+            for (const auto& file : version.open_files())
+                if (auto block = file.reader->verify_at(address); !block || !block->empty()) return block;
+        }
+        return Bytes();
+    }
+
+    Result<void> verify_copy(std::uint64_t number, FileSystem& files, const std::string& path) const {
+        return directory_.verify_copy(number, files, path);
+    }
+
+    Result<void> link(const Version& version, const std::string& directory) const {
+        for (const TableFile& file : version.files()) KVILT_TRY(directory_.link(file.number, directory));
+        return directory_.files().sync_directory(directory);
+    }
+
+    std::vector<TableFile> files(const Version& version) const { return version.files(); }
+    Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number, std::string& name) const {
+        name = table_name(number);
+        return directory_.open_to_copy(number);
+    }
+
+    TableStats stats(const Version& version) const {
+        TableStats stats{.files = version.files().size(), .runs = version.runs()};
+        for (const TableFile& file : version.files()) {
+            stats.bytes += file.bytes;
+            stats.entries += file.entries;
+            stats.tombstones += file.tombstones;
+        }
+        const BlockCacheStats cache = directory_.cache()->stats();
+        stats.cache_bytes = cache.bytes;
+        stats.cache_hits = cache.hits;
+        stats.cache_misses = cache.misses;
+        return stats;
+    }
+
+private:
+    // Otherwise there is no idle thread that could do it, or no need.
+    static constexpr bool checks_ahead = Threads::many && Reader::checked_once;
+
+    // The result of the last job for `everything`: its run, and the snapshots for which it had to keep versions.
+    struct FullCompaction {
+        std::uint64_t run = 0;
+        std::vector<Sequence> snapshots{};
+    };
+
+    Tables(const TableContext& context, const Options& options)
+        : options_(options), shape_{.ratio = Compaction::ratio,
+                                    .runs_upper = Compaction::runs_upper,
+                                    .runs_last = Compaction::runs_last,
+                                    .level_bytes_base = options.level_bytes_base},
+          directory_(context, {.block_bytes = options.block_bytes},
+                     std::make_shared<typename Directory::Cache>(options.cache_bytes_max)) {}
+
+    // Checks that the runs in the manifest are sorted: otherwise look-ups would miss keys.
+    Result<void> check_runs() const {
+        const auto& files = current_->files();
+        for (std::size_t at = 1; at < files.size(); ++at) {
+            const TableFile& before = files[at - 1];
+            const TableFile& file = files[at];
+            if (before.level == file.level && before.run == file.run && before.key_last >= file.key_first)
+                return failure(Errc::corruption, "open tables",
+                               directory_.path(before.number) + " and " + directory_.path(file.number) +
+                                   " are listed as one sorted run, but overlap");
+        }
+        return {};
+    }
+
+    bool fully_compacted(const Version& version, const Snapshots& snapshots, const RangeTombstonesPtr& erased) const {
+        if (version.runs() == 0) return true;
+        if (version.runs() > 1) return false;
+        if (erased != nullptr)
+            for (const TableFile& file : version.files())
+                if (any_hides_in(*erased, file)) return false;
+        if constexpr (Retention::expires)
+            for (const TableFile& file : version.files())
+                if (file.deadlines.any_expired(snapshots.expired_until)) return false;
+        if (version.bounds(0).run == last_full_compaction_.run && snapshots == last_full_compaction_.snapshots)
+            return true;
+        for (const auto& file : version.open_files())
+            if (file.reader->file().tombstones != 0 || !file.reader->single_version()) return false;
+        return true;
+    }
+
+    Options options_;
+    Shape shape_;
+    Directory directory_;
+    const Version* current_ = nullptr;
+    Files unchecked_;                      // written by this object, and not checked completely
+    std::size_t next_unchecked_block_ = 0; // of the last one of them
+    FullCompaction last_full_compaction_{};
+};
+
+} // namespace kvilt::table

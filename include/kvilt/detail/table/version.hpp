@@ -1,0 +1,209 @@
+// A version: the set of runs at one moment.
+#pragma once
+
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/table/compaction.hpp>
+#include <kvilt/table/concept.hpp>
+
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <span>
+#include <utility>
+#include <vector>
+
+namespace kvilt::table {
+
+// A table file at its place in a version: with its range of keys and the first eight bytes of both ends, for searching.
+template <class Reader>
+struct OpenFile {
+    OpenFile(std::shared_ptr<Reader> file_reader, std::uint32_t its_level, std::uint64_t its_run)
+        : reader(std::move(file_reader)), level(its_level), run(its_run), first(reader->file().key_first),
+          last(reader->file().key_last), first_head(coding::head(first)), last_head(coding::head(last)),
+          sequence_lowest(reader->file().sequence_lowest) {}
+
+    // Two orders to sort by: that of run_order(), and by key only.
+    static bool by_run(const OpenFile& a, const OpenFile& b) noexcept {
+        return a.same_run(b) ? a.first < b.first : a.level < b.level || (a.level == b.level && a.run > b.run);
+    }
+    static bool by_key(const OpenFile& a, const OpenFile& b) noexcept { return a.first < b.first; }
+
+    bool same_run(const OpenFile& other) const noexcept { return level == other.level && run == other.run; }
+
+    bool ends_below(Bytes key, std::uint64_t head) const noexcept {
+        return last_head != head ? last_head < head : last < key;
+    }
+    bool begins_above(Bytes key, std::uint64_t head) const noexcept {
+        return first_head != head ? first_head > head : first > key;
+    }
+
+    std::shared_ptr<Reader> reader;
+    std::uint32_t level; // a file may move to another level or run: then the one in reader->file() is the former
+    std::uint64_t run;
+    Bytes first;
+    Bytes last;
+    std::uint64_t first_head;
+    std::uint64_t last_head;
+    Sequence sequence_lowest;
+};
+
+// Sorts in one of the two orders of OpenFile.
+template <class Reader>
+void sort_files(std::span<OpenFile<Reader>> files, bool (*before)(const OpenFile<Reader>&, const OpenFile<Reader>&)) {
+    std::sort(files.data(), files.data() + files.size(), before);
+}
+
+// Moves the file with this number from `from`, whose order may change, to the end of `to`. Returns whether it was
+// there.
+template <class Reader>
+bool move_file(std::uint64_t number, std::vector<OpenFile<Reader>>& from, std::vector<OpenFile<Reader>>& to) {
+    for (OpenFile<Reader>& file : from) {
+        if (file.reader->file().number != number) continue;
+        to.push_back(file);
+        file = from.back();
+        from.pop_back();
+        return true;
+    }
+    return false;
+}
+
+// The first file of a run whose last key is at or above `key`.
+template <class Reader>
+const OpenFile<Reader>* find_file(std::span<const OpenFile<Reader>> run, Bytes key, std::uint64_t head) noexcept {
+    const OpenFile<Reader>* at = run.data();
+    if (run.size() <= 1) return at + (run.size() == 1 && at->ends_below(key, head) ? 1 : 0);
+    return std::partition_point(at, at + run.size(), [&](const auto& file) { return file.ends_below(key, head); });
+}
+
+// A key to look up, with its hash and head, and the sequence to read at.
+struct LookupKey {
+    LookupKey() = default;
+    LookupKey(Bytes wanted_key, Sequence newest) noexcept
+        : key(wanted_key), at(newest), hash(hash_key(wanted_key)), head(coding::head(wanted_key)) {}
+
+    Bytes key{};
+    Sequence at = 0;
+    std::uint64_t hash = 0;
+    std::uint64_t head = 0;
+};
+
+// Immutable and thread-safe. Shares its files with the versions before and after it; the last version closes them.
+template <class Reader>
+class Version {
+public:
+    Version(std::vector<OpenFile<Reader>> files, const Shape& shape) : open_files_(std::move(files)) {
+        sort_files<Reader>(open_files_, OpenFile<Reader>::by_run);
+        for (const OpenFile<Reader>& file : open_files_) {
+            if (runs_.empty() || runs_.back().level != file.level || runs_.back().run != file.run)
+                runs_.push_back({file.level, file.run, files_.size(), files_.size()});
+            ++runs_.back().end;
+            runs_.back().sequence_lowest = std::min(runs_.back().sequence_lowest, file.sequence_lowest);
+            files_.push_back(file.reader->file());
+            files_.back().level = file.level;
+            files_.back().run = file.run;
+        }
+        debt_bytes_ = picker(shape).debt_bytes();
+    }
+
+    std::size_t runs() const noexcept { return runs_.size(); }
+    const RunBounds& bounds(std::size_t run) const noexcept { return runs_[run]; }
+    std::span<const OpenFile<Reader>> files_of(std::size_t run) const noexcept {
+        return {open_files_.data() + runs_[run].begin, runs_[run].end - runs_[run].begin};
+    }
+    const std::vector<TableFile>& files() const noexcept { return files_; } // newest run first, by key within a run
+    const std::vector<OpenFile<Reader>>& open_files() const noexcept { return open_files_; } // in the same order
+    std::uint64_t debt_bytes() const noexcept { return debt_bytes_; }
+    CompactionPicker picker(const Shape& shape) const { return CompactionPicker(shape, files_, runs_); }
+
+    // Searches the runs from new to old. The first run that has a version of the key at or below `at` decides. Filters
+    // of up to eight runs are prefetched, so that their cache misses overlap.
+    template <class Found>
+    Result<bool> find(Bytes key, Sequence at, Found& found) const {
+        return find_from(0, {key, at}, found);
+    }
+
+    // find() in steps, for several look-ups at once: each step reads what the step before has prefetched. The key and
+    // the version must outlive it.
+    class Search {
+    public:
+        Search() = default; // has no steps
+        Search(const Version& version, Bytes key, Sequence at) noexcept : version_(&version), lookup_key_(key, at) {
+            next_candidate();
+        }
+
+        // Returns false when nothing is left to prefetch for find().
+        bool step() noexcept {
+            if (reader_ == nullptr || filter_passed_) return false;
+            filter_passed_ = reader_->prefetch_entry(lookup_key_.hash);
+            if (!filter_passed_) {
+                ++run_;
+                next_candidate();
+            }
+            return true;
+        }
+
+        template <class Found>
+        Result<bool> find(Found& found) {
+            if (reader_ == nullptr) return false;
+            auto hit = reader_->find(lookup_key_.key, lookup_key_.hash, lookup_key_.at, found);
+            if (!hit || *hit || run_ + 1 == version_->runs()) return hit;
+            return version_->find_from(run_ + 1, lookup_key_, found);
+        }
+
+    private:
+        // Goes to the next run that may have the key.
+        void next_candidate() noexcept {
+            for (reader_ = nullptr; run_ < version_->runs_.size(); ++run_) {
+                reader_ = version_->candidate(run_, lookup_key_);
+                if (reader_ == nullptr) continue;
+                reader_->prefetch(lookup_key_.hash);
+                return;
+            }
+        }
+
+        const Version* version_ = nullptr;
+        LookupKey lookup_key_{};
+        std::size_t run_ = 0;
+        const Reader* reader_ = nullptr;
+        bool filter_passed_ = false; // the filter says that the run has the key, and its entry is prefetched
+    };
+
+private:
+    const Reader* candidate(std::size_t run, const LookupKey& wanted) const noexcept {
+        const auto files = files_of(run);
+        const OpenFile<Reader>* file = find_file(files, wanted.key, wanted.head);
+        if (file == files.data() + files.size()) return nullptr;
+        return file->begins_above(wanted.key, wanted.head) || file->sequence_lowest > wanted.at ? nullptr
+                                                                                                : file->reader.get();
+    }
+
+    template <class Found>
+    Result<bool> find_from(std::size_t run, const LookupKey& wanted, Found& found) const {
+        constexpr std::size_t ahead = 8;
+        std::array<const Reader*, ahead> readers;
+        while (run < runs_.size()) {
+            std::size_t count = 0;
+            for (; run < runs_.size() && count < ahead; ++run) {
+                const Reader* reader = candidate(run, wanted);
+                if (reader == nullptr) continue;
+                if (count != 0) reader->prefetch(wanted.hash);
+                readers[count++] = reader;
+            }
+            for (std::size_t next = 0; next < count; ++next) {
+                auto hit = readers[next]->find(wanted.key, wanted.hash, wanted.at, found);
+                if constexpr (requires { found.count_search(*readers[next], wanted.hash, true); })
+                    found.count_search(*readers[next], wanted.hash, hit && *hit); // see detail/monitoring/monitor.hpp
+                if (!hit || *hit) return hit;
+            }
+        }
+        return false;
+    }
+
+    std::vector<RunBounds> runs_;
+    std::vector<OpenFile<Reader>> open_files_;
+    std::vector<TableFile> files_;
+    std::uint64_t debt_bytes_ = 0;
+};
+
+} // namespace kvilt::table

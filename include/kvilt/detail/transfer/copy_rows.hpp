@@ -1,0 +1,384 @@
+// How the whole content of a store gets into another one, piece by piece: <kvilt/copy.hpp> and <kvilt/dual_store.hpp>.
+// docs/moving.md
+#pragma once
+
+#include <kvilt/codec/value_codec.hpp>
+#include <kvilt/core/batch.hpp>
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/front/erase_range.hpp>
+#include <kvilt/detail/transfer/copy_tables.hpp>
+#include <kvilt/front/snapshot.hpp>
+#include <kvilt/transfer/copy_options.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::collections {
+
+// Where a copy has come to. The target keeps it under this key. No map has rows there, because a number below 248 has
+// no byte F8 before it. The names of the members are part of the format. docs/formats/maps.md
+inline constexpr Bytes copy_state_key("\xffkvilt:m\xf8\0", 10);
+
+struct CopyState {
+    std::string kind{};      // who makes it
+    std::string position{};  // in the changes of the source; empty without a feed
+    std::uint64_t shard = 0; // of the source
+    std::string next{};      // the first key of this shard that may not be copied yet
+    bool complete = false;   // all shards are copied
+    bool finished = false;   // the program may use the target
+    std::uint64_t pairs = 0;
+    std::uint64_t bytes = 0;
+    std::uint64_t changes = 0;
+};
+
+// ---- reading
+
+// All keys of a store, also those of maps and tables. A ring is read as one shard.
+template <class S>
+struct StoreKeys {
+    // Redis lists its keys in no order.
+    static constexpr bool listed = requires(NodeOf<S>& node, Visit (*visit)(Bytes)) { node.for_each_key(visit); };
+    static constexpr bool can_be_found = listed || S::template has<Capability::ordered_keys>;
+
+    static std::size_t shards(S& store) {
+        if constexpr (S::template has<Capability::replicated>)
+            return 1;
+        else
+            return shard_count(detail::NodeAccess::node(store));
+    }
+    static auto scan(S& store, std::size_t shard, Range range) {
+        if constexpr (S::template has<Capability::replicated>)
+            return scan_all(detail::NodeAccess::node(store), std::move(range));
+        else
+            return scan_shard(detail::NodeAccess::node(store), shard, std::move(range));
+    }
+
+    // Calls visit(Bytes key) for each key of a range, until it returns Visit::stop.
+    template <class Visitor>
+    static Result<void> visit(S& store, const Range& range, Visitor visit) {
+        if constexpr (listed) {
+            return detail::NodeAccess::node(store).for_each_key(
+                [&](Bytes key) { return range.contains(key) ? visit(key) : Visit::more; });
+        } else {
+            for (std::size_t shard = 0; shard < shards(store); ++shard) {
+                auto rows = scan(store, shard, range);
+                while (rows.next())
+                    if (visit(rows.key()) == Visit::stop) return {};
+                KVILT_TRY(rows.status());
+            }
+            return {};
+        }
+    }
+};
+
+// Reads do not verify the WAL, and verify a mapped block only once, but the target gives new checksums to whatever it
+// gets. So a copy verifies its source before it starts, and again before it counts as complete. Maintenance never
+// removes damage from a file, so the second call finds all that arose in between. A server checks its own files.
+template <class S>
+Result<void> verify_source([[maybe_unused]] const S& from) {
+    if constexpr (requires { typename S::Composition; } && on_disk<S>) KVILT_TRY(from.verify());
+    return {};
+}
+
+// The second of these calls.
+template <class S>
+Result<void> verify_copied(const S& from) {
+    auto verified = verify_source(from);
+    if (!verified && verified.error() == Errc::corruption)
+        verified.error().subject += "; the new store may have received damaged values: begin again with an empty one";
+    return verified;
+}
+
+inline DeadlineStamp deadline_after(std::chrono::microseconds left) {
+    return DeadlineStamp(kvilt::deadline_after(left, system_time()));
+}
+
+// Adds the pair at which a scan is, with its deadline.
+template <class S, class Cursor>
+Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
+    if constexpr (!S::template has<Capability::expires>) {
+        to.add({.key = rows.key(), .cell = {.value = rows.value()}});
+    } else if constexpr (requires { rows.cell(); }) {
+        to.add({.key = rows.key(), .cell = rows.cell()});
+    } else {
+        KVILT_TRY_ASSIGN(left, detail::NodeAccess::node(from).time_left(rows.key()));
+        if (left) to.add({.key = rows.key(), .cell = {.stamp = deadline_after(*left).bytes(), .value = rows.value()}});
+    }
+    return {};
+}
+
+// Adds the next pairs to `records`, about so many bytes. Begins a scan for each part, so that the source need not keep
+// old versions for a long time.
+template <class S>
+Result<void> read_part(S& from, CopyState& state, Batch& records, std::size_t bytes_max) {
+    for (; state.shard < StoreKeys<S>::shards(from); ++state.shard, state.next.clear()) {
+        auto rows = StoreKeys<S>::scan(from, state.shard, {state.next, std::nullopt});
+        while (rows.next()) {
+            if (records.bytes().size() >= bytes_max) return {};
+            state.next.assign(rows.key()).push_back('\0');
+            if (rows.key() == copy_state_key) continue; // the source is itself a copy that was not finished
+            KVILT_TRY(add_scanned(from, rows, records));
+            state.pairs += !is_catalogue_key(rows.key());
+            state.bytes += rows.key().size() + rows.value().size();
+        }
+        KVILT_TRY(rows.status());
+    }
+    state.complete = true;
+    return {};
+}
+
+// What a store has under a key.
+struct PresentValue {
+    std::optional<std::string> value{};
+    Deadline deadline = no_deadline;
+
+    // Some stores only say how long a value will last, and their answer takes time.
+    bool equals(const PresentValue& other) const {
+        constexpr Deadline tolerance_us = 100'000;
+        const auto [first, last] = std::minmax(deadline, other.deadline);
+        return value == other.value && (!value || last - first <= tolerance_us);
+    }
+    void add_to(Batch& batch, Bytes key) const {
+        const DeadlineStamp stamp(deadline);
+        if (value)
+            batch.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = *value}});
+        else
+            batch.add({.key = key, .cell = {.kind = Kind::tombstone}});
+    }
+};
+
+// Reads the values of some keys.
+template <class S>
+Result<std::vector<PresentValue>> read_present(S& from, const std::vector<std::string>& keys) {
+    auto& node = detail::NodeAccess::node(from);
+    std::vector<PresentValue> values(keys.size());
+    const auto take = [&](std::size_t n, const Record& record) {
+        values[n] = {std::string(record.cell.value), DeadlineStamp::read(record.cell)};
+    };
+    if constexpr (requires { node.view_records(std::span<const Bytes>(), take); }) {
+        const std::vector<Bytes> bytes(keys.begin(), keys.end());
+        KVILT_TRY(node.view_records(std::span<const Bytes>(bytes), take));
+        return values;
+    }
+    for (std::size_t n = 0; n < keys.size(); ++n) {
+        if constexpr (S::template has<Capability::expires> &&
+                      requires { node.view_record(keys[n], std::nullopt, [](const Record&) {}); }) {
+            KVILT_TRY(node.view_record(keys[n], std::nullopt, [&](const Record& record) { take(n, record); }));
+        } else {
+            KVILT_TRY(node.view(keys[n], std::nullopt, [&](Bytes value) { values[n].value = value; }));
+            if constexpr (S::template has<Capability::expires>) {
+                KVILT_TRY_ASSIGN(left, node.time_left(keys[n]));
+                if (left) values[n].deadline = DeadlineStamp::read({.stamp = deadline_after(*left).bytes()});
+            }
+        }
+    }
+    return values;
+}
+
+// ---- writing
+
+// Writes records of another store, with their deadlines, and returns when all are there. If the target commits batches,
+// the state is part of each. So it also is on one shard with a part of each, and no power loss can take away an older
+// batch and leave a later state. Else it is written after the records, so that after a crash some of them are
+// written again, which changes nothing.
+template <class S>
+class CopyTarget {
+    using Node = NodeOf<S>;
+    static constexpr bool commits = requires { typename S::Composition; } && !S::template has<Capability::replicated>;
+    static constexpr bool has_batches = requires(Node& node, const Batch& some) { node.apply(some, WriteOptions()); };
+
+public:
+    explicit CopyTarget(S& store) : store_(store), node_(detail::NodeAccess::node(store)) {}
+
+    // `records` may write a key several times. This changes them.
+    Result<void> write(Batch& records, const CopyState& state) {
+        if constexpr (commits && detail::can_erase_ranges<S>) {
+            KVILT_TRY(prepare(records));
+            records.add({.key = copy_state_key, .cell = {.value = ValueBytes<CopyState>(state)}});
+            return node_.apply(records, WriteOptions());
+        } else {
+            KVILT_TRY(write(records));
+            return write_state(state);
+        }
+    }
+    Result<void> write(Batch& records) {
+        KVILT_TRY(prepare(records));
+        if constexpr (commits && detail::can_erase_ranges<S>) {
+            return node_.apply(records, WriteOptions());
+        } else {
+            // Writes may overtake each other, so each key is written once.
+            std::map<Bytes, const LogRecord*> last;
+            Result<void> done;
+            records.for_each([&](const LogRecord& record) {
+                if (!done) return;
+                if (record.kind() != Kind::range_tombstone) {
+                    last[record.key()] = &record;
+                } else {
+                    done = write_all(std::exchange(last, {}));
+                    if (done) done = erase_range(record.key(), record.value());
+                }
+            });
+            KVILT_TRY(done);
+            return write_all(last);
+        }
+    }
+
+    Result<void> write_state(const CopyState& state) {
+        KVILT_TRY(node_.put(copy_state_key, ValueBytes<CopyState>(state), typename S::PutOptions()));
+        return {};
+    }
+    // Returns the state of a copy that was begun, or an empty optional if the store is empty. Errc::exists: otherwise.
+    Result<std::optional<CopyState>> find_state(Bytes kind) const {
+        KVILT_TRY_ASSIGN(state, read_value<CopyState>(node_, copy_state_key, std::nullopt));
+        const char* reason = nullptr;
+        if (!state) {
+            KVILT_TRY_ASSIGN(empty, is_empty());
+            if (!empty) reason = "the new store has other keys already: begin with an empty one";
+        } else if (state->finished) {
+            reason = "the new store has a complete copy already: use it, or begin with an empty one";
+        } else if (state->kind != kind) {
+            reason = "the new store has a part of a copy that was begun in another way: go on in that way, or begin "
+                     "with an empty store";
+        }
+        if (reason == nullptr) return state;
+        return failure(Errc::exists, "copy store", reason);
+    }
+    // The program may write to the target from now on, so no copy may go on.
+    Result<void> finish(CopyState& state) {
+        KVILT_TRY(make_durable());
+        state.finished = true;
+        KVILT_TRY(write_state(state));
+        return make_durable();
+    }
+    // Nothing that was written gets lost any more, as far as the store can promise that.
+    Result<void> make_durable() {
+        if constexpr (requires { node_.sync(); })
+            return node_.sync();
+        else if constexpr (S::template has<Capability::tables>)
+            return node_.flush();
+        else
+            return {};
+    }
+
+private:
+    // Whether the store has any key. One without scans is empty if it has no maps and tables.
+    Result<bool> is_empty() const {
+        KVILT_TRY_ASSIGN(has_maps, node_.view(map_catalogue_key, std::nullopt, [](Bytes) {}));
+        bool any = has_maps;
+        if constexpr (StoreKeys<S>::can_be_found)
+            KVILT_TRY(StoreKeys<S>::visit(store_, {}, [&](Bytes) {
+                any = true;
+                return Visit::stop;
+            }));
+        return !any;
+    }
+
+    using Records = std::map<Bytes, const LogRecord*>;
+
+    Result<void> prepare(const Batch& records) {
+        bool has_deadlines = false;
+        records.for_each([&](const LogRecord& record) { has_deadlines |= !record.stamp().empty(); });
+        return has_deadlines ? begin_deadlines() : Result<void>();
+    }
+    // The first deadline of a store on disk changes its format.
+    Result<void> begin_deadlines() {
+        if constexpr (!S::template has<Capability::expires>)
+            return failure(Errc::incompatible, "copy store",
+                           "its values expire: give the new store the policy conflict::Expiring");
+        else if constexpr (requires { node_.deadline_of({}); })
+            KVILT_TRY(node_.deadline_of({.expires_in = std::chrono::microseconds::max()}));
+        return {};
+    }
+
+    Result<void> write_all(const Records& records) {
+        constexpr bool each_by_itself = requires(const Batch& each) { node_.write_each(each); };
+        // etcd refuses a transaction with more than 128 writes or 1.5 MiB, unless its options say otherwise.
+        constexpr std::size_t count_max = 100;
+        constexpr std::size_t bytes_max = 1_MiB;
+        Batch some;
+        for (const auto& [key, record] : records) {
+            if constexpr (S::template has<Capability::replicated>)
+                if (record->kind() == Kind::put) KVILT_TRY(check_fits_ring(key, record->value()));
+            if constexpr (!each_by_itself && !has_batches) {
+                KVILT_TRY(write_one(*record));
+                continue;
+            }
+            const bool full = some.count() == count_max || some.bytes().size() + record->bytes() > bytes_max;
+            if (full && !some.empty() && !each_by_itself) {
+                KVILT_TRY(write_some(some));
+                some.clear();
+            }
+            some.add(record->record());
+        }
+        return some.empty() ? Result<void>() : write_some(some);
+    }
+    Result<void> write_some(const Batch& some) {
+        if constexpr (requires { node_.write_each(some); })
+            return node_.write_each(some);
+        else if constexpr (has_batches)
+            return name_refused(some, node_.apply(some, WriteOptions()));
+        else
+            return {};
+    }
+    // A value that is too large for the target is written alone, and somebody has to find it in the source.
+    static Result<void> name_refused(const Batch& some, Result<void> done) {
+        if (done || done.error() != Errc::invalid_argument || some.count() != 1) return done;
+        std::string name;
+        some.for_each([&](const LogRecord& record) { name = record.key().substr(0, 100); });
+        for (char& byte : name)
+            if (byte < ' ' || byte > '~') byte = '.';
+        return failure(Errc::invalid_argument, "copy store", "key \"" + name + "\": " + done.error().subject);
+    }
+    Result<void> write_one(const LogRecord& record) {
+        if (record.kind() == Kind::tombstone) {
+            KVILT_TRY(node_.erase(record.key(), typename S::EraseOptions()));
+            return {};
+        }
+        typename S::PutOptions put{};
+        if constexpr (S::template has<Capability::expires>)
+            if (const Deadline deadline = DeadlineStamp::read(record.cell()); deadline != no_deadline)
+                put.expires_at.emplace(std::chrono::microseconds(static_cast<std::int64_t>(deadline)));
+        KVILT_TRY(node_.put(record.key(), record.value(), put));
+        return {};
+    }
+
+    Result<void> erase_range(Bytes first, Bytes end) {
+        if constexpr (requires(const Batch& ranges) { node_.erase_ranges(ranges, WriteOptions()); }) {
+            Batch range;
+            range.add({.key = first, .cell = {.kind = Kind::range_tombstone, .value = end}});
+            return node_.erase_ranges(range, WriteOptions());
+        }
+        if constexpr (!StoreKeys<S>::can_be_found)
+            return failure(Errc::incompatible, "copy store",
+                           "a range of keys was erased, and the new store keeps its keys in no order");
+        else
+            return erase_each({std::string(first), end.empty() ? std::nullopt : std::optional(std::string(end))});
+    }
+    // Some keys at a time.
+    Result<void> erase_each(const Range& range) {
+        constexpr std::size_t keys_max = 1'000;
+        for (;;) {
+            Batch keys;
+            KVILT_TRY(StoreKeys<S>::visit(store_, range, [&](Bytes key) {
+                if (key != copy_state_key) keys.add({.key = key, .cell = {.kind = Kind::tombstone}});
+                return keys.count() < keys_max ? Visit::more : Visit::stop;
+            }));
+            if (keys.empty()) return {};
+            KVILT_TRY(write(keys));
+        }
+    }
+
+    S& store_;
+    Node& node_;
+};
+
+} // namespace kvilt::collections

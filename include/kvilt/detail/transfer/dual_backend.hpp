@@ -1,0 +1,294 @@
+// What a store that writes to two others forwards its calls to.
+// docs/decisions/0041-two-stores-become-equal-without-locks.md
+#pragma once
+
+#include <kvilt/detail/collections/change_value.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/transfer/copy_rows.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace kvilt::collections {
+
+// Checked before all else, so that the compiler begins with the sentence.
+template <class From, class To>
+struct CanWriteToBoth {
+    static_assert(
+        StoreKeys<From>::can_be_found && StoreKeys<To>::can_be_found,
+        "kvilt: one of these stores keeps its keys in no order and cannot list them, so nobody could copy what it has. "
+        "Use memtable::Art.");
+};
+
+// What the list of tables of a ring asks its node for.
+template <class Node>
+struct PoliciesOf {};
+template <class Node>
+    requires requires { typename Node::P; }
+struct PoliciesOf<Node> {
+    using P = typename Node::P;
+};
+// After each write to the first store, the writer gives the second one what the first then has, and looks whether that
+// is still so; else it does it again. The copier treats all keys in the same way. So whoever writes a key to the second
+// store last sees afterwards that the first one has the same, whatever others write meanwhile. Nobody waits for a lock,
+// and several processes may do this.
+template <class From, class To>
+class DualNode : public PoliciesOf<NodeOf<From>> {
+    using First = NodeOf<From>;
+    using PutOptions = typename From::PutOptions;
+    using EraseOptions = typename From::EraseOptions;
+    static constexpr const char* kind = "writes to both";
+
+public:
+    using SnapshotMark = typename First::SnapshotMark;
+
+    static Result<std::unique_ptr<DualNode>> open(From& from, To& to) {
+        KVILT_TRY(detail::NodeAccess::check(from));
+        KVILT_TRY(detail::NodeAccess::check(to));
+        CopyTarget<To> target(to);
+        KVILT_TRY_ASSIGN(state, target.find_state(kind));
+        if (!state) KVILT_TRY(target.write_state({.kind = kind}));
+        return std::make_unique<DualNode>(from, to);
+    }
+    DualNode(From& from, To& to) : from_(from), to_(to), first_(detail::NodeAccess::node(from)) {}
+
+    Result<void> check() const { return detail::NodeAccess::check(from_); }
+
+    // ---- writing
+
+    auto put(Bytes key, Bytes value, const PutOptions& options) {
+        return write(key, [&] { return first_.put(key, value, options); });
+    }
+    auto erase(Bytes key, const EraseOptions& options) {
+        return write(key, [&] { return first_.erase(key, options); });
+    }
+    // Maps and tables also call it with WriteOptions.
+    template <class Options>
+    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
+                                 const Options& options) {
+        return write(key, [&] { return first_.compare_and_set(key, expected, desired, options); });
+    }
+
+    // The same for maps and tables, with a fence, as far as the first store verifies one.
+    template <class Options>
+    Result<void> put(Bytes key, Bytes value, const Options& options, const Fence& fence)
+        requires FencesPuts<First>
+    {
+        return write(key, [&] { return first_.put(key, value, options, fence); });
+    }
+    Result<void> erase(Bytes key, const WriteOptions& options, const Fence& fence)
+        requires FencesAllWrites<First>
+    {
+        return write(key, [&] { return first_.erase(key, options, fence); });
+    }
+    template <class Options>
+    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
+                                 const Options& options, const Fence& fence) {
+        return write(key, [&] { return first_.compare_and_set(key, expected, desired, options, fence); });
+    }
+
+    // For the catalogue of a first store with shards.
+    Result<void> sync()
+        requires requires(First& first) { first.sync(); }
+    {
+        return first_.sync();
+    }
+    auto hold_back_checkpoints() { return first_.hold_back_checkpoints(); }
+
+    // ---- reading
+
+    template <class Use>
+    Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+        return first_.view(key, at, std::forward<Use>(use));
+    }
+    template <class First_ = First>
+    auto time_left(Bytes key) const -> decltype(std::declval<const First_&>().time_left(key)) {
+        return first_.time_left(key);
+    }
+    template <class... Arguments>
+    auto scan(Arguments&&... arguments) const {
+        return first_.scan(std::forward<Arguments>(arguments)...);
+    }
+    template <class... Arguments>
+    auto scan_shard(std::size_t shard, Arguments&&... arguments) const {
+        return collections::scan_shard(first_, shard, std::forward<Arguments>(arguments)...);
+    }
+    std::size_t shard_count() const noexcept { return collections::shard_count(first_); }
+    std::size_t shard_index(Bytes key) const { return shard_of(first_, key); }
+    bool opened_read_only() const noexcept { return first_.opened_read_only(); }
+    std::shared_ptr<void>& collections_in_use() noexcept { return first_.collections_in_use(); }
+
+    // ---- moving
+
+    // After an error it goes on with what was missed. Else it reads all keys again, also if some were missed since the
+    // last call: other processes may have missed others.
+    Result<CopyProgress> copy(const CopyOptions& options) {
+        const detail::RunningCallback in_first(&detail::NodeAccess::node(from_)); // for options.on_progress
+        const detail::RunningCallback in_second(&detail::NodeAccess::node(to_));
+        const std::uint64_t lost = lost_.load();
+        if (copied_ != lost || !std::exchange(goes_on_, false)) {
+            copied_.reset();
+            progress_ = {};
+            KVILT_TRY(verify_source(from_));
+            KVILT_TRY(for_some(from_, options, [this](auto& keys) { equalize(keys); }));
+            KVILT_TRY(verify_copied(from_));
+            // What the first store no longer has, an earlier attempt may have copied.
+            KVILT_TRY(for_some(to_, options, [this](auto& keys) { erase_absent(keys); }));
+            copied_ = lost;
+        }
+        goes_on_ = true;
+        KVILT_TRY(write_again(missed_));
+        goes_on_ = false;
+        return progress_;
+    }
+
+    Result<void> finish() {
+        if (copied_ != lost_.load())
+            return failure(Errc::invalid_argument, "finish move",
+                           "the new store may lack something: call copy() until it succeeds");
+        KVILT_TRY(write_again(missed_));
+        KVILT_TRY(write_again(unsure_));
+        CopyState state{.kind = kind, .complete = true};
+        return CopyTarget<To>(to_).finish(state);
+    }
+
+    std::size_t missed() const {
+        const std::lock_guard lock(mutex_);
+        return missed_.size() + unsure_.size();
+    }
+
+private:
+    static constexpr std::size_t missed_max = 1'000'000;
+
+    // Whoever leaves a write by an exception may leave the stores different.
+    struct Unfinished {
+        std::atomic<std::uint64_t>* lost;
+        ~Unfinished() {
+            if (lost != nullptr) lost->fetch_add(1);
+        }
+    };
+
+    template <class Write>
+    std::invoke_result_t<Write&> write(Bytes key, Write write_first) {
+        Unfinished unfinished{&lost_};
+        auto written = write_first();
+        bool changed = written.has_value();
+        if constexpr (std::same_as<decltype(written), Result<bool>>) changed = changed && *written;
+        const bool unsure = !written && written.error() != Errc::unavailable;
+        if (changed || unsure) pass_on_or_note(key, unsure);
+        unfinished.lost = nullptr;
+        return written;
+    }
+
+    // An error of the second store must not stop the program. `unsure`: the first one may still change.
+    void pass_on_or_note(Bytes key, bool unsure = false) {
+        std::string copy(key);
+        const Result<void> passed = pass_on(copy);
+        if (passed && !unsure) return;
+        unsure = unsure || passed.error() == Errc::unknown; // or the second one
+        const std::lock_guard lock(mutex_);
+        std::set<std::string>& keys = unsure ? unsure_ : missed_;
+        if (keys.size() < missed_max)
+            keys.insert(std::move(copy));
+        else
+            lost_.fetch_add(1);
+    }
+
+    Result<void> pass_on(const std::string& key) {
+        const std::vector<std::string> keys{key};
+        KVILT_TRY_ASSIGN(values, read_present(from_, keys));
+        for (;;) {
+            Batch batch;
+            values[0].add_to(batch, key);
+            KVILT_TRY(CopyTarget<To>(to_).write(batch));
+            KVILT_TRY_ASSIGN(now, read_present(from_, keys));
+            if (now[0].equals(values[0])) return {};
+            values = std::move(now);
+        }
+    }
+
+    // The same for many keys, in fewer steps.
+    void equalize(const std::vector<std::string>& keys) {
+        const auto values = read_present(from_, keys);
+        Result<void> written;
+        Batch batch;
+        for (std::size_t n = 0; values && n < keys.size(); ++n) {
+            (*values)[n].add_to(batch, keys[n]);
+            progress_.bytes += keys[n].size() + ((*values)[n].value ? (*values)[n].value->size() : 0);
+        }
+        progress_.pairs += keys.size();
+        if (values) written = CopyTarget<To>(to_).write(batch);
+        const bool unsure = !written && written.error() == Errc::unknown;
+        const auto now = read_present(from_, keys);
+        for (std::size_t n = 0; n < keys.size(); ++n)
+            if (!values || !written || !now || !(*now)[n].equals((*values)[n])) pass_on_or_note(keys[n], unsure);
+    }
+    void erase_absent(const std::vector<std::string>& keys) {
+        const auto values = read_present(from_, keys);
+        for (std::size_t n = 0; n < keys.size(); ++n)
+            if (!values || !(*values)[n].value) pass_on_or_note(keys[n]);
+    }
+
+    // Calls act(keys) for all keys of a store, some at a time, whose values have about options.memory_bytes_max bytes.
+    template <class S, class Act>
+    Result<void> for_some(S& store, const CopyOptions& options, Act act) {
+        constexpr std::size_t count_max = 256;
+        std::size_t count = 16;
+        std::vector<std::string> keys;
+        const auto act_on_keys = [&] {
+            const std::uint64_t before = progress_.bytes;
+            act(keys);
+            const auto bytes = static_cast<std::size_t>(progress_.bytes - before) + 1;
+            count = std::clamp(keys.size() * options.memory_bytes_max / bytes, std::size_t{1}, count_max);
+            keys.clear();
+            if (options.on_progress) options.on_progress(progress_);
+        };
+        KVILT_TRY(StoreKeys<S>::visit(store, {}, [&](Bytes key) {
+            if (key != copy_state_key) keys.emplace_back(key);
+            if (keys.size() >= count) act_on_keys();
+            return Visit::more;
+        }));
+        if (!keys.empty()) act_on_keys();
+        return {};
+    }
+
+    // Errc: why the second store still does not take some key.
+    Result<void> write_again(std::set<std::string>& keys) {
+        std::unique_lock lock(mutex_);
+        while (!keys.empty()) {
+            auto key = keys.extract(keys.begin());
+            lock.unlock();
+            Unfinished unfinished{&lost_};
+            const Result<void> passed = pass_on(key.value());
+            unfinished.lost = nullptr;
+            lock.lock();
+            if (passed) continue;
+            keys.insert(std::move(key));
+            return passed;
+        }
+        return {};
+    }
+
+    From& from_;
+    To& to_;
+    First& first_;
+    CopyProgress progress_{};
+    mutable std::mutex mutex_{};
+    // Guarded by mutex_: keys that the second store may have otherwise. A write to the others may still happen, so they
+    // are written when the program has stopped.
+    std::set<std::string> missed_{};
+    std::set<std::string> unsure_{};
+    std::atomic<std::uint64_t> lost_{0};    // how often a key may have differed without being in missed_
+    std::optional<std::uint64_t> copied_{}; // lost_ when copy() has begun that has read all keys
+    bool goes_on_ = false;                  // it could then not write some that were missed
+};
+
+} // namespace kvilt::collections

@@ -1,0 +1,206 @@
+// What a store with a monitor has measured since it was opened: to print, and for Prometheus.
+// docs/operating.md
+#pragma once
+
+#include <kvilt/core/error.hpp>
+#include <kvilt/core/histogram.hpp>
+#include <kvilt/detail/engine/stats.hpp>
+#include <kvilt/monitoring/event.hpp>
+
+#include <array>
+#include <charconv>
+#include <initializer_list>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace kvilt {
+
+inline constexpr std::array<std::string_view, 4> task_names{"flush", "compaction", "cleaning", "load"};
+
+inline constexpr std::size_t error_codes = static_cast<std::size_t>(Errc::clock_ahead) + 1;
+
+namespace detail {
+
+// Writes the text format of Prometheus, version 0.0.4.
+class PrometheusText {
+public:
+    using Labels = std::initializer_list<std::pair<std::string_view, std::string_view>>;
+
+    explicit PrometheusText(std::string_view prefix) : prefix_(prefix) {}
+
+    // Begins a metric, whose samples follow.
+    void begin(std::string_view name, std::string_view type, std::string_view help) {
+        name_ = std::string(prefix_).append(name);
+        text_.append("# HELP ").append(name_).append(" ").append(help).append("\n");
+        text_.append("# TYPE ").append(name_).append(" ").append(type).append("\n");
+    }
+    void sample(Labels labels, double value, std::string_view suffix = {}) {
+        text_.append(name_).append(suffix);
+        char before = '{';
+        for (const auto& [label, content] : labels) {
+            if (content.empty()) continue; // the same as no label
+            text_.append(1, before).append(label).append("=\"").append(content).append("\"");
+            before = ',';
+        }
+        text_.append(before == ',' ? "} " : " ").append(number(value)).append("\n");
+    }
+    void count(Labels labels, std::uint64_t value, std::string_view suffix = {}) {
+        sample(labels, static_cast<double>(value), suffix);
+    }
+    // With a bucket for every power of two between a quarter of a microsecond and 17 seconds.
+    void histogram(std::string_view label, std::string_view content, const Histogram& histogram) {
+        for (std::uint64_t ns = 256; ns <= std::uint64_t{1} << 34; ns *= 2)
+            count({{label, content}, {"le", number(seconds(ns))}}, histogram.count_within(ns), "_bucket");
+        count({{label, content}, {"le", "+Inf"}}, histogram.count(), "_bucket");
+        sample({{label, content}}, seconds(histogram.sum_ns), "_sum");
+        count({{label, content}}, histogram.count(), "_count");
+    }
+
+    static double seconds(std::uint64_t ns) noexcept { return static_cast<double>(ns) / 1e9; }
+
+    std::string take() noexcept { return std::move(text_); }
+
+private:
+    static std::string number(double value) {
+        std::array<char, 32> digits;
+        const auto end = std::to_chars(digits.data(), digits.data() + digits.size(), value);
+        return {digits.data(), end.ptr};
+    }
+
+    std::string_view prefix_;
+    std::string name_{};
+    std::string text_{};
+};
+
+} // namespace detail
+
+// A copy: later calls do not change it.
+struct Metrics {
+    std::array<Histogram, call_names.size()> calls{};
+    std::array<Histogram, stall_causes> waits{};
+    std::array<Histogram, task_names.size()> tasks{}; // the time in which a thread worked on each flush, and so on
+    std::array<std::uint64_t, task_names.size()> task_bytes{};
+    std::array<std::uint64_t, error_codes> errors{}; // that calls have returned, and those of background work
+    TableSearches searches{};                        // of get(), in single tables
+    std::uint64_t oldest_snapshot_us = 0;            // age of the oldest snapshot or scan; 0 if there is none
+    std::uint64_t lost_events = 0;                   // because the hook was too slow
+    Stats stats{};
+    std::vector<Stats> shards{}; // of each shard; empty if the store has none
+
+    const Histogram& operator[](StoreCall call) const noexcept { return calls[static_cast<std::size_t>(call)]; }
+    const Histogram& operator[](StallCause cause) const noexcept { return waits[static_cast<std::size_t>(cause)]; }
+    const Histogram& operator[](Task task) const noexcept { return tasks[static_cast<std::size_t>(task)]; }
+    std::uint64_t operator[](TableSearch result) const noexcept { return searches[static_cast<std::size_t>(result)]; }
+    std::uint64_t operator[](Errc code) const noexcept { return errors[static_cast<std::size_t>(code)]; }
+
+    // Returns a line for each kind of call, wait and task that there was, with its latencies in microseconds.
+    std::string to_string() const {
+        std::string text;
+        const auto row = [&](std::initializer_list<std::string> cells) {
+            std::size_t width = 18;
+            for (const std::string& cell : cells) {
+                if (width == 18)
+                    text.append(cell).append(width - std::min(width, cell.size()), ' ');
+                else
+                    text.append(width - std::min(width, cell.size()), ' ').append(cell);
+                width = 11;
+            }
+            text.append("\n");
+        };
+        const auto us = [](std::uint64_t ns) {
+            return std::to_string(ns / 1000) + "." + std::to_string(ns / 100 % 10);
+        };
+        const auto part = [&](std::string title, const auto& names, const auto& histograms) {
+            for (std::size_t n = 0; n < names.size(); ++n) {
+                const Histogram& one = histograms[n];
+                if (one.count() == 0) continue;
+                if (!title.empty()) row({std::exchange(title, {}), "count", "p50 us", "p99 us", "p99.9 us", "max us"});
+                row({std::string(names[n]), std::to_string(one.count()), us(one.percentile_ns(0.5)),
+                     us(one.percentile_ns(0.99)), us(one.percentile_ns(0.999)), us(one.longest_ns())});
+            }
+        };
+        part("call", call_names, calls);
+        part("wait", stall_names, waits);
+        part("task", task_names, tasks);
+        return text;
+    }
+
+    // Returns the text format of Prometheus. The names of all metrics begin with `prefix`.
+    std::string prometheus(std::string_view prefix = "kvilt_") const {
+        detail::PrometheusText text(prefix);
+        write_latencies(text);
+        write_counts(text);
+        write_sizes(text);
+        return text.take();
+    }
+
+    template <class Stream>
+    friend Stream& operator<<(Stream& stream, const Metrics& metrics) {
+        stream << metrics.to_string();
+        return stream;
+    }
+
+private:
+    void write_latencies(detail::PrometheusText& text) const {
+        const auto all = [&](std::string_view label, const auto& names, const auto& histograms) {
+            for (std::size_t n = 0; n < names.size(); ++n) text.histogram(label, names[n], histograms[n]);
+        };
+        text.begin("call_duration_seconds", "histogram", "How long calls of the store have taken.");
+        all("call", call_names, calls);
+        text.begin("wait_duration_seconds", "histogram", "How long calls had to wait, by cause.");
+        all("cause", stall_names, waits);
+        text.begin("task_duration_seconds", "histogram", "How long threads have worked on each background task.");
+        all("task", task_names, tasks);
+    }
+
+    void write_counts(detail::PrometheusText& text) const {
+        text.begin("task_written_bytes_total", "counter", "Bytes that background tasks have written to tables.");
+        for (std::size_t n = 0; n < task_names.size(); ++n) text.count({{"task", task_names[n]}}, task_bytes[n]);
+        text.begin("errors_total", "counter", "Errors of calls and of background tasks, by kind.");
+        for (std::size_t code = 1; code < error_codes; ++code)
+            text.count({{"kind", name_of(static_cast<Errc>(code))}}, errors[code]);
+        text.begin("table_searches_total", "counter", "Searches of get in single tables; filters let it skip some.");
+        for (std::size_t n = 0; n < search_names.size(); ++n) text.count({{"result", search_names[n]}}, searches[n]);
+        text.begin("cache_lookups_total", "counter", "Look-ups in the block cache.");
+        text.count({{"result", "hit"}}, stats.cache_hits);
+        text.count({{"result", "miss"}}, stats.cache_misses);
+        text.begin("lost_events_total", "counter", "Events that the hook was too slow to take.");
+        text.count({}, lost_events);
+        text.begin("oldest_snapshot_age_seconds", "gauge", "Age of the oldest snapshot or scan; 0 if there is none.");
+        text.sample({}, detail::PrometheusText::seconds(oldest_snapshot_us * 1000));
+    }
+
+    // These have a label for the shard, if there are several.
+    void write_sizes(detail::PrometheusText& text) const {
+        const auto each = [&](std::string_view name, std::string_view type, std::string_view help, auto value) {
+            text.begin(name, type, help);
+            if (shards.empty()) text.count({}, static_cast<std::uint64_t>(value(stats)));
+            for (std::size_t n = 0; n < shards.size(); ++n)
+                text.count({{"shard", std::to_string(n)}}, static_cast<std::uint64_t>(value(shards[n])));
+        };
+        const auto gauge = [&](std::string_view name, std::string_view help, auto value) {
+            each(name, "gauge", help, [&](const Stats& of) { return of.*value; });
+        };
+        gauge("writable", "1, or 0 if the store is read-only.", &Stats::writable);
+        gauge("memtable_bytes", "Memory of the indexes of the memtables.", &Stats::memtable_bytes);
+        gauge("memtable_keys", "Keys in the memtables.", &Stats::memtable_keys);
+        gauge("frozen_memtables", "Memtables that wait to be flushed.", &Stats::frozen_memtables);
+        gauge("log_memory_bytes", "Memory of the log.", &Stats::log_bytes);
+        gauge("log_disk_bytes", "Size of the log on disk.", &Stats::log_disk_bytes);
+        gauge("snapshot_bytes", "Memory of old versions that snapshots see.", &Stats::snapshot_bytes);
+        gauge("snapshots", "Snapshots and scans.", &Stats::snapshots);
+        gauge("tables", "Table files.", &Stats::tables);
+        gauge("runs", "Sorted runs of tables, each of which a read may have to search.", &Stats::runs);
+        gauge("table_bytes", "Size of all tables on disk.", &Stats::table_bytes);
+        gauge("table_entries", "Entries of all tables, with old versions.", &Stats::table_entries);
+        gauge("table_tombstones", "Entries of erased keys in the tables.", &Stats::table_tombstones);
+        gauge("compaction_debt_bytes", "Bytes that compactions should still rewrite.", &Stats::compaction_debt_bytes);
+        gauge("cache_bytes", "Memory of the block cache.", &Stats::cache_bytes);
+        each("cleaned_segments_total", "counter", "Segments of the log that the cleaner has emptied.",
+             [](const Stats& of) { return of.cleaned_segments; });
+    }
+};
+
+} // namespace kvilt

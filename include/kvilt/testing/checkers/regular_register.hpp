@@ -1,0 +1,75 @@
+// Checks whether reads of one key are regular: no read misses a write that was acknowledged before the read began. This
+// is the promise of strict quorums without write-back. docs/testing.md
+#pragma once
+
+#include <kvilt/testing/checkers/write_history.hpp>
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::sim {
+
+// An answered read must return a write that began before the read ended, and no write acknowledged before the read
+// began may be newer than the one it returns. If both writes have versions, the greater version is newer, as in a
+// quorum that returns the greatest version; otherwise a write is newer if it began after the other ended. So with one
+// writer a read returns the last completed write or a concurrent one: Lamport, "On interprocess communication" (1986).
+// With many writers and no versions this is condition MWR1 of Shao, Welch, Pierce and Lee, "Multiwriter consistency
+// conditions for shared memory registers" (2011): for each single read there is an order of all writes, consistent with
+// time, in which the read directly follows the write that it returns.
+//
+// In one respect this is stricter than linearizability: a value whose version is less than that of an acknowledged
+// write must not be read, even while its own write is in flight. Otherwise it is weaker: two reads may see two writes
+// in different orders, and while a write is in flight a later read may return an older value than an earlier read.
+// Returns the first violation, or an empty string. Each value must be written only once. Cost: reads times writes.
+inline std::string check_regular(const Operations& operations) {
+    const WriteHistory write_history(operations);
+    if (!write_history.violation().empty()) return write_history.violation();
+    for (const Operation& read : operations) {
+        if (!WriteHistory::is_read(read)) continue;
+        const auto before = [&](const WriteEvent& write) { return write.operation()->before(read); };
+        if (std::string violation = write_history.contradiction(read, write_history.acknowledged(), before);
+            !violation.empty())
+            return "not regular: " + violation;
+    }
+    return {};
+}
+
+// Checks that versions order the writes as time does: no two writes have the same version, and a write that begins
+// after another was acknowledged has a greater one. Otherwise the last writer may lose, even if reads are regular by
+// versions. Returns a sentence or an empty string. Each value must be written only once. Cost: n log n.
+inline std::string check_versions(const Operations& operations) {
+    const WriteHistory write_history(operations);
+    if (!write_history.violation().empty()) return write_history.violation();
+    std::vector<const WriteEvent*> by_start;
+    std::map<std::uint64_t, const WriteEvent*> by_version;
+    const auto given = [&](const WriteEvent& source) -> const WriteEvent* {
+        return source.version() == 0 ? nullptr : by_version.emplace(source.version(), &source).first->second;
+    };
+    for (const WriteEvent& source : write_history.all()) {
+        if (const WriteEvent* const first = given(source); first != nullptr && first != &source)
+            return "two writes have the same version: " + source.text() + ", and " + first->text();
+        const bool answered = source.operation()->outcome == Operation::Outcome::ok;
+        if (answered && source.version() != 0) by_start.push_back(&source);
+    }
+    std::vector<const WriteEvent*> by_end = by_start;
+    std::sort(by_start.begin(), by_start.end(), [](const WriteEvent* a, const WriteEvent* b) {
+        return std::pair(a->operation()->start_us, a) < std::pair(b->operation()->start_us, b);
+    });
+    std::sort(by_end.begin(), by_end.end(), [](const WriteEvent* a, const WriteEvent* b) {
+        return std::pair(a->operation()->end_us, a) < std::pair(b->operation()->end_us, b);
+    });
+    const WriteEvent* greatest = nullptr;
+    auto ended = by_end.begin();
+    for (const WriteEvent* const write : by_start) {
+        for (; ended != by_end.end() && (*ended)->operation()->before(*write->operation()); ++ended)
+            if (greatest == nullptr || greatest->version() < (*ended)->version()) greatest = *ended;
+        if (greatest != nullptr && greatest->version() >= write->version())
+            return "versions run backwards: " + write->text() + ", but before that " + greatest->text();
+    }
+    return {};
+}
+
+} // namespace kvilt::sim

@@ -1,0 +1,102 @@
+// The laws of key and value codecs, for kvilt's codecs and your own.
+#pragma once
+
+#include <kvilt/core/codec.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+
+#include <memory>
+#include <string>
+#include <vector>
+
+namespace kvilt::laws {
+
+namespace detail {
+
+// Decodes from a heap block of exactly this size, so that AddressSanitizer detects a read beyond its end.
+template <class Codec>
+auto decode_exactly(Bytes bytes) {
+    const auto block = std::make_unique<char[]>(bytes.size());
+    if (!bytes.empty()) std::memcpy(block.get(), bytes.data(), bytes.size());
+    return Codec::decode({block.get(), bytes.size()});
+}
+
+// Calls visit(damaged) for every truncation and every flipped bit, and for each prefix followed by some random bytes.
+template <class Visitor>
+std::string for_each_damage(const std::string& good, std::uint64_t seed, Visitor visit) {
+    for (std::size_t size = 0; size < good.size(); ++size)
+        if (std::string violation = visit(Bytes(good).substr(0, size)); !violation.empty()) return violation;
+    for (std::size_t bit = 0; bit < 8 * good.size(); ++bit) {
+        std::string flipped = good;
+        flipped[bit / 8] = static_cast<char>(flipped[bit / 8] ^ (1 << bit % 8));
+        if (std::string violation = visit(flipped); !violation.empty()) return violation;
+    }
+    for (std::size_t keep = 0; keep <= good.size(); ++keep) {
+        std::string random = good.substr(0, keep);
+        const std::size_t size = keep + mix(seed, keep) % 24;
+        while (random.size() < size) random.push_back(static_cast<char>(mix(seed, 64 * keep + random.size())));
+        if (std::string violation = visit(random); !violation.empty()) return violation;
+    }
+    return {};
+}
+
+} // namespace detail
+
+// Returns an empty string if KeyCodec<T> obeys the laws for `samples`, comparing every pair: encoded keys have the same
+// order as the keys, a decoded key equals the original, and damaged bytes give an error or are the exact encoding of
+// another key. `less` is the order of T.
+template <CodableKey T, class Less = std::less<T>>
+std::string check_key_codec(const std::vector<T>& samples, std::uint64_t seed = 1, Less less = {}) {
+    using Codec = KeyCodec<T>;
+    std::vector<std::string> encoded;
+    for (const T& sample : samples) Codec::append(encoded.emplace_back(), sample);
+    const auto violation = [](std::string law, std::size_t a, std::size_t b) {
+        return law + " (samples " + std::to_string(a) + " and " + std::to_string(b) + ")";
+    };
+    for (std::size_t a = 0; a < samples.size(); ++a) {
+        const auto decoded = detail::decode_exactly<Codec>(encoded[a]);
+        if (!decoded) return violation("a key does not decode: " + decoded.error().message(), a, a);
+        if (less(*decoded, samples[a]) || less(samples[a], *decoded))
+            return violation("a key decodes to another", a, a);
+        for (std::size_t b = 0; b < samples.size(); ++b)
+            if (less(samples[a], samples[b]) != (encoded[a] < encoded[b]))
+                return violation("the bytes of keys are not in the order of the keys", a, b);
+        std::string damage = detail::for_each_damage(encoded[a], mix(seed, a), [](Bytes damaged) -> std::string {
+            const auto other = detail::decode_exactly<Codec>(damaged);
+            if (!other) return {};
+            std::string again;
+            Codec::append(again, *other);
+            return again == damaged ? "" : "bytes that are not the encoding of a key are decoded";
+        });
+        if (!damage.empty()) return violation(std::move(damage), a, a);
+    }
+    return {};
+}
+
+// Returns an empty string if ValueCodec<T> obeys the laws for `samples`: a decoded value equals the original, and
+// damaged bytes give an error (corruption or incompatible) or a value that can be encoded again.
+template <CodableValue T>
+std::string check_value_codec(const std::vector<T>& samples, std::uint64_t seed = 1) {
+    using Codec = ValueCodec<T>;
+    for (std::size_t i = 0; i < samples.size(); ++i) {
+        const auto violation = [i](const std::string& law) { return law + " (sample " + std::to_string(i) + ")"; };
+        std::string encoded = "before";
+        Codec::append(encoded, samples[i]);
+        if (!encoded.starts_with("before")) return violation("append changes what was there before");
+        encoded.erase(0, 6);
+        const auto decoded = detail::decode_exactly<Codec>(encoded);
+        if (!decoded) return violation("a value does not decode: " + decoded.error().message());
+        if (!(*decoded == samples[i])) return violation("a value decodes to another");
+        std::string damage = detail::for_each_damage(encoded, mix(seed, i), [](Bytes damaged) -> std::string {
+            const auto other = detail::decode_exactly<Codec>(damaged);
+            if (!other && (other.error() == Errc::corruption || other.error() == Errc::incompatible)) return {};
+            if (!other) return "damage is reported as " + std::string(name_of(other.error().code));
+            std::string again;
+            Codec::append(again, *other);
+            return detail::decode_exactly<Codec>(again) ? "" : "a value made of damage does not decode again";
+        });
+        if (!damage.empty()) return violation(damage);
+    }
+    return {};
+}
+
+} // namespace kvilt::laws

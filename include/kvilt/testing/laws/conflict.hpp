@@ -1,0 +1,148 @@
+// The laws of the conflict slot, for any policy.
+#pragma once
+
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/testing/laws/conflict_harness.hpp>
+
+#include <functional>
+#include <initializer_list>
+#include <string>
+#include <vector>
+
+namespace kvilt::laws {
+
+namespace detail {
+
+inline bool lies_in(Bytes part, Bytes whole) noexcept {
+    const std::less_equal<const char*> not_above;
+    return part.empty() ||
+           (not_above(whole.data(), part.data()) && not_above(part.data() + part.size(), whole.data() + whole.size()));
+}
+
+inline bool lies_in_one(Bytes part, std::initializer_list<Bytes> places) noexcept {
+    return std::any_of(places.begin(), places.end(), [part](Bytes place) { return lies_in(part, place); });
+}
+
+template <ConflictPolicy C>
+std::vector<std::string> values_of(const Cell& cell) {
+    std::vector<std::string> values;
+    C::for_each_value(cell, [&values](Bytes value) { values.emplace_back(value); });
+    return values;
+}
+
+template <ConflictPolicy C>
+std::string check_cell(const Cell& cell) {
+    std::string scratch;
+    if (!C::well_formed(cell)) return "a cell is not well formed";
+    if (C::well_formed({Kind::tombstone, cell.stamp, cell.value}))
+        return "a tombstone is well formed, but the engine would drop it";
+    if (cell.stamp.size() < C::stamp_bytes) return "a stamp has less than stamp_bytes";
+    const std::vector<std::string> values = values_of<C>(cell);
+    if (values.size() != C::values(cell)) return "values() is not the number of values that are visited";
+    if (C::total_order && values.size() > 1) return "there are siblings in a total order";
+    if (values.size() > 1 && !KeepsSiblings<C>) return "there are siblings without the capability and without merged()";
+    if (!same_cell(C::join(cell, cell, scratch), cell)) return "join is not idempotent";
+    if (!C::covers(cell, cell)) return "a cell does not cover itself";
+    if constexpr (has_deadlines<C>) {
+        const Cell expired = C::expired(cell, scratch);
+        if (!C::well_formed(expired) || C::values(expired) != 0 || C::deadline(expired) != no_deadline)
+            return "expired() does not make a tombstone";
+        if (!C::covers(expired, cell)) return "the tombstone of an expired value does not cover the value";
+        if (C::time(expired) != C::time(cell)) return "the tombstone of an expired value has another time";
+    }
+    return {};
+}
+
+template <ConflictPolicy C>
+std::string check_pair(const Cell& a, const Cell& b) {
+    std::string scratch, other_room, third_room;
+    const Cell ab = C::join(a, b, scratch);
+    if (!same_cell(ab, C::join(b, a, other_room))) return "join is not commutative";
+    if (!C::well_formed(ab)) return "a join is not well formed";
+    if (!lies_in_one(ab.stamp, {a.stamp, b.stamp, scratch}) || !lies_in_one(ab.value, {a.value, b.value, scratch}))
+        return "the bytes of a join lie neither in a cell nor in the buffer";
+    if (C::total_order && !same_cell(ab, a) && !same_cell(ab, b)) return "join makes a third cell in a total order";
+    if (!same_cell(C::join(ab, a, third_room), ab) || !same_cell(C::join(ab, b, third_room), ab))
+        return "joining an input again changes the join";
+    if (C::covers(a, b) != same_cell(ab, a)) return "covers contradicts join";
+    if (!C::covers(ab, a) || !C::covers(ab, b)) return "a join does not cover its inputs";
+    if (C::values(a) == 0 && C::covers(a, b) && C::values(ab) != 0)
+        return "a value comes back when its erase is joined with a cell that the erase covers";
+    if (C::time(ab) < std::max(C::time(a), C::time(b))) return "the time of a join is less than that of an input";
+    const std::vector<std::string> of_a = values_of<C>(a), of_b = values_of<C>(b);
+    for (const std::string& value : values_of<C>(ab))
+        if (std::find(of_a.begin(), of_a.end(), value) == of_a.end() &&
+            std::find(of_b.begin(), of_b.end(), value) == of_b.end())
+            return "a join has a value that no input has";
+    if constexpr (requires { C::drops_incoming(a, b); })
+        if (C::drops_incoming(a, b) != (same_cell(ab, a) && !same_cell(a, b))) return "loses contradicts join";
+    return {};
+}
+
+template <ConflictPolicy C>
+std::string check_triple(const Cell& a, const Cell& b, const Cell& c) {
+    std::string rooms[4];
+    const Cell left = C::join(C::join(a, b, rooms[0]), c, rooms[1]);
+    const Cell right = C::join(a, C::join(b, c, rooms[2]), rooms[3]);
+    return same_cell(left, right) ? "" : "join is not associative";
+}
+
+template <ConflictPolicy C>
+std::string check_deadlines() {
+    using PutOptions = typename C::PutOptions;
+    for (const Deadline now : {Deadline{1}, Deadline{1'700'000'000'000'000}}) {
+        if (PutOptions{}.has_deadline() || PutOptions{}.deadline(now) != no_deadline)
+            return "a write without options has a deadline";
+        if (C::time_left(no_deadline, now) <= C::time_left(now + 1'000'000'000'000'000, now))
+            return "a value with a deadline stays longer than one without";
+        for (const Deadline left : {Deadline{0}, Deadline{1}, Deadline{3'600'000'000}}) {
+            const PutOptions options{.expires_in = C::time_left(now + left, now)};
+            if (!options.has_deadline() || options.deadline(now) != now + left)
+                return "a write with the time that a value has left gets another deadline";
+        }
+        if (C::time_left(now, now + 1) != C::time_left(now, now)) return "an expired value has less than no time left";
+    }
+    return {};
+}
+
+} // namespace detail
+
+// Returns an empty string if the laws hold for `samples`, which are cells of one key; otherwise the law that is broken.
+// Use at most a few dozen, since every triple is joined.
+template <ConflictPolicy C>
+    requires(C::stamp_bytes != 0)
+std::string check_conflict(const std::vector<OwnedCell>& samples) {
+    std::string wrong;
+    for (const OwnedCell& a : samples) {
+        if (wrong = detail::check_cell<C>(a.cell()); !wrong.empty()) return wrong;
+        for (const OwnedCell& b : samples)
+            if (wrong = detail::check_pair<C>(a.cell(), b.cell()); !wrong.empty()) return wrong;
+    }
+    for (const OwnedCell& a : samples)
+        for (const OwnedCell& b : samples)
+            for (const OwnedCell& c : samples)
+                if (wrong = detail::check_triple<C>(a.cell(), b.cell(), c.cell()); !wrong.empty()) return wrong;
+    return {};
+}
+
+// Checks the laws for cells that random writes create at several replicas. Also checks that a write covers the context
+// it was given and, if the policy keeps siblings, that no value vanishes or comes back. A policy without a stamp must
+// have a total order.
+template <ConflictPolicy C>
+std::string check_conflict(std::uint64_t seed = 1) {
+    if (C::total_order != C::provides.has(Capability::total_order))
+        return "total_order contradicts the capability total_order";
+    if constexpr (C::provides.has(Capability::expires))
+        if (std::string wrong = detail::check_deadlines<C>(); !wrong.empty()) return wrong;
+    if constexpr (C::stamp_bytes == 0) {
+        return C::total_order ? "" : "without a stamp there is no join, so there must be a total order";
+    } else {
+        ConflictHarness<C> harness({.seed = seed, .crashes = true});
+        std::string wrong = harness.run();
+        if (!wrong.empty()) return wrong;
+        wrong = check_conflict<C>(harness.samples());
+        return wrong.empty() ? wrong : wrong + " (seed " + std::to_string(seed) + ")";
+    }
+}
+
+} // namespace kvilt::laws

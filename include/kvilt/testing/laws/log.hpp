@@ -1,0 +1,86 @@
+// The laws of the log slot, for any policy. testing/laws/log_crash.hpp has those for power loss.
+#pragma once
+
+#include <kvilt/testing/laws/log_harness.hpp>
+
+namespace kvilt::laws {
+
+// Options with segments so small that a short run rotates, frees and reuses many of them.
+template <LogPolicy L>
+typename L::Options small_segments() {
+    typename L::Options options;
+    options.segment_bytes_min = 4_KiB;
+    options.segment_bytes_max = 16_KiB;
+    if constexpr (requires { options.spare_bytes_max; }) options.spare_bytes_max = 64_KiB;
+    return options;
+}
+
+// One step of a random history: mostly appends, but also syncs, rotations, frees and preallocations. Returns false if
+// the log returned an error.
+template <class Harness>
+bool step_log(Harness& harness, std::uint64_t draw) {
+    switch (draw % 16) {
+    case 0:
+        return harness.sync();
+    case 1:
+        return harness.rotate();
+    case 2:
+    case 3:
+        harness.free_oldest();
+        return true;
+    case 4:
+        harness.prepare_ahead();
+        return true;
+    case 5:
+        return harness.end_segment();
+    case 6:
+        harness.log().limit_spare_bytes(16_KiB);
+        return harness.append();
+    case 7:
+        harness.remove_freed();
+        return true;
+    default:
+        return harness.append();
+    }
+}
+
+// Returns an empty string if the laws hold, otherwise the broken law and the seed. `directory` must exist and be empty.
+//   - Committed records are found again in commit order: in memory at once, and after reopening, with or without
+//   seal().
+//   - Freed segments never come back, however their files are reused.
+//   - Segment numbers only grow.
+template <LogPolicy L>
+std::string check_log(const Environment& environment, const std::string& directory, std::uint64_t seed = 1) {
+    const LogContext context{.environment = environment, .directory = directory, .identity = mix(seed)};
+    LogHarness<L> harness(context, small_segments<L>(), seed);
+    constexpr bool durable = L::provides.has(Capability::durable);
+    if (std::string violation = harness.recover(0, 0); !violation.empty()) return violation;
+    SegmentNumber highest = 0;
+    for (std::uint64_t step = 0; step < 600; ++step) {
+        const std::uint64_t draw = mix(seed, step);
+        const SegmentNumber before = harness.log().active();
+        if (!step_log(harness, draw >> 8)) return harness.says("a call fails: " + harness.error->message());
+        const SegmentNumber active = harness.log().active();
+        if (active != 0 && active != before && active <= highest) return harness.says("a segment number is used twice");
+        highest = std::max(highest, active);
+        if (harness.log().synced() > harness.log().end()) return harness.says("more is synced than committed");
+        if (draw % 8 == 0)
+            if (std::string violation = harness.check_segments(); !violation.empty()) return violation;
+        if (durable && draw % 64 == 1) {
+            const bool sealed = draw % 128 == 1;
+            if (sealed && !harness.seal()) return harness.says("seal fails: " + harness.error->message());
+            harness.close();
+            const std::uint64_t least = sealed || L::survives_process ? harness.model.committed : harness.model.synced;
+            const std::uint64_t most = harness.model.committed;
+            if (std::string violation = harness.recover(std::max(least, harness.model.first), most); !violation.empty())
+                return violation;
+            highest = harness.log().next_number() - 1; // a number that never reached a file counts as unused
+            if (sealed && harness.scan.bytes_cut > 0) return harness.says("recovery has truncated a sealed log");
+            if (auto checked = harness.log().verify(); !checked)
+                return harness.says("verify fails: " + checked.error().message());
+        }
+    }
+    return harness.check_segments();
+}
+
+} // namespace kvilt::laws

@@ -1,0 +1,126 @@
+// The laws of the log slot under power loss, for any policy.
+#pragma once
+
+#include <kvilt/testing/laws/log.hpp>
+#include <kvilt/testing/memory_world.hpp>
+
+namespace kvilt::laws {
+
+// Runs a random history. Simulates power loss and the death of the process before and after calls to the environment,
+// also during recoveries; one of `calls_every` calls, chosen by chance. Whichever unsynced changes survive, the
+// following must hold:
+//   - Recovery finds a prefix of the commits that contains everything synced. If only the process died and the log
+//     survives that, it finds all commits.
+//   - A recovery that is interrupted and started again finds the same.
+//   - What is written after a recovery is not lost.
+template <LogPolicy L>
+class LogCrashCampaign {
+public:
+    explicit LogCrashCampaign(std::uint64_t seed, std::uint64_t steps = 60, std::uint64_t calls_every = 1)
+        : seed_(seed), steps_(steps), calls_every_(calls_every) {}
+
+    // Returns an empty string if the laws hold, otherwise a sentence.
+    std::string run() {
+        MemoryWorld world({.seed = seed_, .file_bytes_max = 1_MiB});
+        if (!world.files().create_directory(directory)) return "the memory world has no directory";
+        LogHarness<L> harness(context(world), small_segments<L>(), seed_);
+        watch(world, harness, 0);
+        if (std::string violation = harness.recover(); !violation.empty()) return violation;
+        for (std::uint64_t step = 0; step < steps_ && violation_.empty(); ++step) {
+            const std::uint64_t draw = mix(seed_, step);
+            if (!step_log(harness, draw >> 8)) return harness.says("a call fails: " + harness.error->message());
+            if (draw % 16 != 0) continue;
+            if (draw % 32 == 0 && !harness.seal()) return harness.says("seal fails: " + harness.error->message());
+            harness.close();
+            if (std::string violation = harness.recover(); !violation.empty()) return violation;
+        }
+        return violation_;
+    }
+
+    std::uint64_t crashes() const noexcept { return crashes_; }
+
+private:
+    using Harness = LogHarness<L>;
+    static constexpr const char* directory = "log";
+    static constexpr std::uint64_t identity = 0x1234'5678'9abc'def0;
+
+    static LogContext context(MemoryWorld& world) {
+        return {.environment = world.environment(), .directory = directory, .identity = identity};
+    }
+
+    // Crashes `world` at every call from now on, in every way. During recoveries it crashes at few calls, and in one
+    // way only.
+    void watch(MemoryWorld& world, const Harness& harness, unsigned depth) {
+        world.on_call([&, depth](const Call& call) {
+            const std::uint64_t draw = mix(seed_, ++draws_);
+            if (!violation_.empty() || (draw >> 16) % (depth == 0 ? calls_every_ : 16) != 0) return;
+            for (unsigned way = 0; way < ways; ++way)
+                if (depth == 0 || (draw >> 8) % ways == way) crash_at(world, harness.model, way, depth, draw);
+            if (!violation_.empty() && depth == 0)
+                violation_ += std::string("; crashed ") + (call.done ? "after" : "before") + " call " +
+                              std::to_string(call.number) + ", " + name_of(call.kind) + " " + call.path;
+        });
+    }
+
+    void crash_at(const MemoryWorld& world, const LogModel& model, unsigned way, unsigned depth, std::uint64_t draw) {
+        const std::uint64_t safe = std::max(model.first, model.synced);
+        const std::uint64_t alive = std::max(model.first, L::survives_process ? model.committed : model.synced);
+        switch (way) {
+        case 0:
+            return recover_crashed(world.crash(CrashChoice::nothing_unsynced()), model, safe, depth,
+                                   "no unsynced change kept");
+        case 1:
+            return recover_crashed(world.crash(CrashChoice::everything()), model, safe, depth,
+                                   "all unsynced changes kept");
+        case 2:
+            return recover_crashed(world.crash(CrashChoice::seeded(draw, 50)), model, safe, depth,
+                                   "half of the unsynced changes kept");
+        case 3:
+            return recover_crashed(world.crash(CrashChoice::seeded(draw, 95)), model, safe, depth,
+                                   "most unsynced changes kept");
+        default:
+            return recover_crashed(world.kill(), model, alive, depth, "only the process died");
+        }
+    }
+    static constexpr unsigned ways = 5;
+
+    void recover_crashed(std::unique_ptr<MemoryWorld> world, const LogModel& model, std::uint64_t least, unsigned depth,
+                         const char* what) {
+        if (!violation_.empty()) return;
+        ++crashes_;
+        Harness harness(context(*world), small_segments<L>(), seed_);
+        harness.model = model;
+        harness.model.committed = least;
+        if (depth < 2) watch(*world, harness, depth + 1);
+        std::string violation = harness.recover(least, model.begun);
+        world->on_call({});
+        if (violation.empty()) violation = write_after_recovery(*world, harness);
+        if (!violation.empty() && violation_.empty()) violation_ = violation + "; " + what;
+    }
+
+    // Checks that a recovered log accepts writes, and that it loses neither these nor the recovered ones.
+    std::string write_after_recovery(MemoryWorld& world, Harness& harness) {
+        if (std::string violation = harness.check_segments(); !violation.empty()) return violation;
+        for (unsigned frame = 0; frame < 3; ++frame)
+            if (!harness.append()) return harness.says("append after recovery fails: " + harness.error->message());
+        if (!harness.sync()) return harness.says("sync after recovery fails: " + harness.error->message());
+        const auto after = world.crash(CrashChoice::nothing_unsynced());
+        Harness again(context(*after), small_segments<L>(), seed_);
+        again.model = harness.model;
+        return again.recover(harness.model.committed, harness.model.committed);
+    }
+
+    std::uint64_t seed_;
+    std::uint64_t steps_;
+    std::uint64_t calls_every_;
+    std::uint64_t draws_ = 0;
+    std::uint64_t crashes_ = 0;
+    std::string violation_{};
+};
+
+template <LogPolicy L>
+std::string check_log_crashes(std::uint64_t seed, std::uint64_t steps = 60) {
+    return LogCrashCampaign<L>(seed, steps).run();
+}
+
+} // namespace kvilt::laws

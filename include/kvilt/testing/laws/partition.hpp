@@ -1,0 +1,153 @@
+// The laws of the partition slot, for any policy.
+// docs/policies/partition.md
+#pragma once
+
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/partition/concept.hpp>
+
+#include <algorithm>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::laws {
+
+namespace detail {
+
+// Checks a map of a policy and compares it with a second map built from the same options. Functions return the broken
+// law, or an empty string.
+template <PartitionPolicy P>
+class PartitionHarness {
+public:
+    PartitionHarness(const typename P::Options& options, std::size_t copies)
+        : copies_(copies), map_(options, copies), twin_(options, copies) {}
+
+    std::string check(const std::vector<std::string>& sorted_keys, std::uint64_t seed) const {
+        if (std::string violation = check_shape(); !violation.empty()) return violation;
+        if (std::string violation = check_keys(sorted_keys); !violation.empty()) return violation;
+        return check_shards(seed);
+    }
+
+private:
+    using Map = typename P::Map;
+
+    std::string check_shape() const {
+        const std::size_t nodes = map_.nodes().size();
+        if (map_.shards() == 0) return "there is no shard";
+        if (nodes == 0) return "there is no node";
+        if (nodes < copies_) return "there are fewer nodes than copies";
+        if (map_.layout() != twin_.layout()) return "the layout differs for the same options";
+        if (map_.placement_version() != twin_.placement_version())
+            return "the placement version differs for the same options";
+        if (Map::ordered && scatters<P>) return "a map that keeps order declares `scattered`";
+        if ((Map::ordered || scatters<P>) != P::provides.has(Capability::ordered_placement))
+            return "Map::ordered contradicts the capability ordered_placement";
+        if (map_.shards() > 1 && !P::provides.has(Capability::sharded))
+            return "there are several shards without the capability sharded";
+        return {};
+    }
+
+    std::string check_keys(const std::vector<std::string>& sorted_keys) const {
+        ShardId last = 0;
+        for (const std::string& key : sorted_keys) {
+            const ShardId shard = map_.shard_of(key);
+            if (shard >= map_.shards()) return "a key is placed in a shard that does not exist";
+            if (shard != map_.shard_of(std::string(key)) || shard != twin_.shard_of(key)) return "a key has two shards";
+            if (Map::ordered && shard < last) return "a lower key is in a higher shard";
+            last = shard;
+        }
+        return {};
+    }
+
+    // Checks all shards if there are few, otherwise random ones.
+    std::string check_shards(std::uint64_t seed) const {
+        constexpr std::size_t tried = 256;
+        for (std::size_t n = 0; n < std::min(tried, map_.shards()); ++n) {
+            const std::size_t shard = map_.shards() <= tried ? n : mix(seed, n) % (map_.shards() - 1);
+            if (std::string violation = check_shard(static_cast<ShardId>(shard)); !violation.empty()) return violation;
+        }
+        return {};
+    }
+
+    std::string check_shard(ShardId shard) const {
+        const std::size_t nodes = map_.nodes().size();
+        const NodeId owner = map_.owner(shard);
+        if (owner.number >= nodes) return "a shard is owned by a node that does not exist";
+        if (owner != map_.owner(shard) || owner != twin_.owner(shard)) return "a shard has two owners";
+        if (Map::ordered && shard + 1 < map_.shards() && map_.owner(shard + 1) < owner)
+            return "a lower shard is on a higher owner";
+
+        std::vector<NodeId> order{NodeId{7}, no_node}; // left over from an earlier call
+        map_.preference_list(shard, order);
+        std::vector<NodeId> other;
+        twin_.preference_list(shard, other);
+        if (order != other) return "a shard has two preference lists";
+        if (order.empty() || order.front() != owner)
+            return "the preference list of a shard does not begin with its owner";
+        std::sort(other.begin(), other.end());
+        bool permutation = other.size() == nodes;
+        for (std::size_t n = 0; permutation && n < nodes; ++n) permutation = other[n].number == n;
+        if (!permutation) return "the preference list of a shard does not contain every node once";
+        order.resize(copies_);
+        return check_replicas(order);
+    }
+
+    std::string check_replicas(const std::vector<NodeId>& replicas) const {
+        using Rack = std::pair<std::string, std::string>;
+        std::set<std::string> sites;
+        std::set<Rack> racks;
+        std::set<std::string> all_sites;
+        std::set<Rack> all_racks;
+        for (const NodeId replica : replicas) {
+            sites.insert(map_.nodes()[replica].site);
+            racks.insert({map_.nodes()[replica].site, map_.nodes()[replica].rack});
+        }
+        for (const NodeSpec& node : map_.nodes()) {
+            all_sites.insert(node.site);
+            all_racks.insert({node.site, node.rack});
+        }
+        if (sites.size() < std::min(copies_, all_sites.size())) return "the replicas of a shard are on too few sites";
+        if (racks.size() < std::min(copies_, all_racks.size())) return "the replicas of a shard are in too few racks";
+        return {};
+    }
+
+    std::size_t copies_;
+    Map map_;
+    Map twin_;
+};
+
+inline std::vector<std::string> random_keys(std::uint64_t seed) {
+    std::vector<std::string> keys;
+    for (std::uint64_t i = 0; i < 2000; ++i) {
+        std::string key;
+        const std::size_t size = mix(seed, 3 * i) % 12;
+        for (std::size_t at = 0; at < size; ++at)
+            key.push_back(static_cast<char>(mix(mix(seed, 3 * i + 1), at) % (i % 2 == 0 ? 256 : 3)));
+        keys.push_back(std::move(key));
+    }
+    return keys;
+}
+
+} // namespace detail
+
+// Returns an empty string if the laws hold for these options, otherwise the broken law and the seed. Tests one replica
+// per key, and two and three if there are enough nodes. `keys` are tested in addition to random keys: pass those near
+// your boundaries.
+template <PartitionPolicy P>
+std::string check_partition(const typename P::Options& options = {}, std::uint64_t seed = 1,
+                            std::vector<std::string> keys = {}) {
+    const auto says = [seed](const std::string& law) { return law + " (seed " + std::to_string(seed) + ")"; };
+    if (!P::validate(options)) return says("validate refuses the options");
+    keys.emplace_back();
+    for (std::string& key : detail::random_keys(seed)) keys.push_back(std::move(key));
+    std::sort(keys.begin(), keys.end());
+    for (std::size_t copies = 1; copies <= 3; ++copies) {
+        if (copies > 1 && !check_nodes<P>(options, copies)) break;
+        const std::string violation = detail::PartitionHarness<P>(options, copies).check(keys, seed);
+        if (!violation.empty()) return says(violation);
+    }
+    return {};
+}
+
+} // namespace kvilt::laws

@@ -1,0 +1,80 @@
+// The laws of the table slot, for any policy. Tables are flushed, compacted and reopened at random, and compactions are
+// abandoned. Every reader must see the right content, no file may be left over, and data that no reader can see must be
+// removed in the end.
+#pragma once
+
+#include <kvilt/testing/laws/table_harness.hpp>
+
+namespace kvilt::laws {
+
+namespace detail {
+
+// Runs one random step of a history and then checks the tables.
+template <class Harness>
+std::string table_step(Harness& harness, TestRandom& random) {
+    std::string wrong;
+    switch (random.below(12)) {
+    case 0:
+        harness.take_snapshot();
+        break;
+    case 1:
+        harness.drop_snapshot();
+        break;
+    case 2:
+        wrong = harness.open();
+        break;
+    case 3:
+        if (random.one_in(3)) wrong = harness.compact(true);
+        break;
+    case 4:
+    case 5:
+    case 6:
+    case 7:
+        harness.write(1 + random.below(150), random.below(60));
+        wrong = harness.flush();
+        break;
+    default:
+        wrong = harness.compact(false);
+    }
+    if (wrong.empty() && random.one_in(2)) wrong = harness.check_ahead();
+    if (wrong.empty()) wrong = harness.inspect();
+    return wrong;
+}
+
+template <class Harness>
+std::string table_end(Harness& harness, const std::string& link_directory) {
+    harness.drop_snapshots();
+    std::string wrong = harness.compact(true);
+    if (wrong.empty()) wrong = harness.inspect_settled();
+    if (wrong.empty()) wrong = harness.compare();
+    if (wrong.empty()) wrong = harness.compare_linked(link_directory);
+    harness.erase_all();
+    if (wrong.empty()) wrong = harness.flush();
+    if (wrong.empty()) wrong = harness.compare();
+    if (wrong.empty()) wrong = harness.compact(true);
+    if (wrong.empty()) wrong = harness.inspect_settled();
+    if (wrong.empty()) wrong = harness.inspect();
+    return wrong;
+}
+
+} // namespace detail
+
+// Runs `steps` random steps on tables of policy T. `context.directory` must be empty and used by nothing else;
+// `link_directory` is another empty directory on the same disk. Small sizes in `options` create many files and levels.
+// Returns an empty string if the laws hold, otherwise the broken law and the seed.
+template <TablePolicy T, ThreadsTag Threads = threads::One>
+std::string check_table(const TableContext& context, const typename T::Options& options,
+                        const std::string& link_directory, std::uint64_t seed, std::size_t steps = 100) {
+    detail::TableHarness<T, Threads> harness(context, options, seed, 150);
+    TestRandom random(mix(seed));
+    std::string wrong = harness.open();
+    for (std::size_t step = 0; wrong.empty() && step < steps; ++step) {
+        wrong = detail::table_step(harness, random);
+        if (wrong.empty() && step % 4 == 3) wrong = harness.compare();
+    }
+    if (wrong.empty()) wrong = detail::table_end(harness, link_directory);
+    if (wrong.empty()) return wrong;
+    return std::string(T::name) + ": " + wrong + " (seed " + std::to_string(seed) + ")";
+}
+
+} // namespace kvilt::laws

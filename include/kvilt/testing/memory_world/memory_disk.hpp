@@ -1,0 +1,82 @@
+// State shared by all files of an in-memory environment: directory tree, space, locks, faults and call counters.
+#pragma once
+
+#include <kvilt/detail/env/os_error.hpp>
+#include <kvilt/testing/memory_world/fault.hpp>
+#include <kvilt/testing/memory_world/memory_tree.hpp>
+
+#include <array>
+#include <functional>
+#include <mutex>
+
+namespace kvilt::memory {
+
+// Files and mappings share ownership of it, so they may outlive the environment.
+struct Disk {
+    using Hook = std::function<void(const Call&)>;
+
+    std::mutex mutex;
+    Tree tree;
+    FaultInjector faults;
+    std::shared_ptr<const Hook> hook;
+    std::uint64_t calls = 0;
+    std::array<std::uint64_t, call_kind_count> calls_of{};
+    std::map<NodePtr, int> locks; // number of shared holders, or -1 for an exclusive one
+    std::vector<std::weak_ptr<Node>> opened;
+    std::uint64_t capacity_bytes = unlimited;
+    std::size_t file_bytes_max = 0;
+
+    // Carries out one call: counts it, calls the hook, then either fails with an injected fault or calls `act` under
+    // the lock. The hook runs without the lock and may throw. `on_fault(fault)` applies the side effects of a failing
+    // call.
+    template <class Act, class Spoil>
+    std::invoke_result_t<Act> perform(Call call, Act act, Spoil on_fault) {
+        std::optional<Fault> fault;
+        std::shared_ptr<const Hook> callback;
+        {
+            const std::lock_guard lock(mutex);
+            call.number = ++calls;
+            ++calls_of[static_cast<std::size_t>(call.kind)];
+            fault = faults.match(call.kind, call.path);
+            callback = hook;
+        }
+        if (callback) (*callback)(call);
+        auto result = [&]() -> std::invoke_result_t<Act> {
+            const std::lock_guard lock(mutex);
+            if (!fault) return act();
+            on_fault(*fault);
+            return detail::os_failure(name_of(call.kind), call.path, fault->os_code);
+        }();
+        if (callback) {
+            call.done = true;
+            call.failed = !result.has_value();
+            (*callback)(call);
+        }
+        return result;
+    }
+
+    template <class Act>
+    std::invoke_result_t<Act> perform(Call call, Act act) {
+        return perform(std::move(call), std::move(act), [](const Fault&) {});
+    }
+
+    // A removed file keeps its space until it is closed.
+    std::uint64_t pages_taken() {
+        auto nodes = tree.named();
+        std::erase_if(opened, [](const auto& node) { return node.expired(); });
+        for (const auto& weak : opened)
+            if (auto node = weak.lock(); node && node->handles != 0) nodes.insert(std::move(node));
+        std::uint64_t taken = 0;
+        for (const NodePtr& node : nodes)
+            if (node->content) taken += node->content->pages_taken();
+        return taken;
+    }
+
+    std::uint64_t pages_free() {
+        if (capacity_bytes == unlimited) return unlimited;
+        const std::uint64_t taken = pages_taken();
+        return capacity_bytes / page_bytes - std::min(capacity_bytes / page_bytes, taken);
+    }
+};
+
+} // namespace kvilt::memory

@@ -1,0 +1,100 @@
+// The current bytes of a file in the in-memory environment: zero-filled address space of fixed address and size.
+#pragma once
+
+#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/testing/memory_world/memory_pages.hpp>
+
+#include <algorithm>
+#include <mutex>
+#include <new>
+#include <sys/mman.h>
+#include <utility>
+
+namespace kvilt::memory {
+
+struct AddressSpace {
+    char* data = nullptr;
+    std::size_t bytes = 0;
+};
+
+// Reuses the address space of small files, filled with zeros again. A campaign opens hundreds of thousands of files,
+// and mapping each anew took half of its time. Thread-safe.
+class AddressSpacePool {
+public:
+    static constexpr std::size_t count_max = 64;
+    static constexpr std::size_t touched_bytes_max = std::size_t{1} << 20;
+
+    // Never destroyed, since environments may have static storage duration.
+    static AddressSpacePool& instance() {
+        static auto* spare = new AddressSpacePool;
+        return *spare;
+    }
+
+    // Returns at least `bytes` bytes. Throws std::bad_alloc.
+    AddressSpace acquire(std::size_t bytes) {
+        {
+            const std::lock_guard lock(mutex_);
+            const auto fits = std::find_if(spare_.rbegin(), spare_.rend(),
+                                           [bytes](const AddressSpace& space) { return space.bytes >= bytes; });
+            if (fits != spare_.rend()) {
+                std::swap(*fits, spare_.back());
+                const AddressSpace found = spare_.back();
+                spare_.pop_back();
+                return found;
+            }
+        }
+        void* at = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+        if (at == MAP_FAILED) detail::throw_bad_alloc();
+#ifdef MADV_NOHUGEPAGE
+        ::madvise(at, bytes, MADV_NOHUGEPAGE); // most files in tests are far smaller than a huge page
+#endif
+        return {static_cast<char*>(at), bytes};
+    }
+
+    // The caller has stored nothing behind the first `touched_bytes`.
+    void release(AddressSpace space, std::size_t touched_bytes) noexcept {
+        if (reuses_ && touched_bytes <= touched_bytes_max) {
+            std::memset(space.data, 0, touched_bytes);
+            const std::lock_guard lock(mutex_);
+            if (spare_.size() < count_max) {
+                spare_.push_back(space);
+                return;
+            }
+        }
+        ::munmap(space.data, space.bytes);
+    }
+
+private:
+    AddressSpacePool() { spare_.reserve(count_max); }
+
+    // With AddressSanitizer no space is reused, so that it reports reads from a mapping that was destroyed.
+#if defined(__SANITIZE_ADDRESS__)
+    static constexpr bool reuses_ = false;
+#elif defined(__has_feature)
+    static constexpr bool reuses_ = !__has_feature(address_sanitizer);
+#else
+    static constexpr bool reuses_ = true;
+#endif
+    std::mutex mutex_;
+    std::vector<AddressSpace> spare_;
+};
+
+// Only pages that are touched take memory. Throws std::bad_alloc.
+class Image {
+public:
+    explicit Image(std::size_t bytes) : space_(AddressSpacePool::instance().acquire(bytes)) {}
+    Image(const Image&) = delete;
+    Image& operator=(const Image&) = delete;
+    ~Image() { AddressSpacePool::instance().release(space_, used_bytes_); }
+
+    char* data() const noexcept { return space_.data; }
+
+    // Call before storing to bytes below `end`. Stores behind the end of a mapping, in its last page, count too.
+    void extend_used(std::size_t end) noexcept { used_bytes_ = std::max(used_bytes_, pages_for(end) * page_bytes); }
+
+private:
+    AddressSpace space_;
+    std::size_t used_bytes_ = 0;
+};
+
+} // namespace kvilt::memory

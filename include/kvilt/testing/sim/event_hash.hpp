@@ -1,0 +1,35 @@
+// A running hash of all events of a simulation. Equal events give equal hashes on every compiler and machine.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/detail/core/checksum.hpp>
+
+#include <initializer_list>
+
+namespace kvilt::sim {
+
+// To check that a simulation is deterministic, run a seed twice and compare the hashes.
+class EventHash {
+public:
+    // The user numbers the kinds of events.
+    void add(std::uint64_t time_us, std::uint64_t kind, std::initializer_list<std::uint64_t> numbers = {},
+             Bytes bytes = {}) noexcept {
+        mix_in(time_us);
+        mix_in(kind);
+        mix_in(numbers.size());
+        for (const std::uint64_t number : numbers) mix_in(number);
+        mix_in(checksum64(bytes, bytes.size()));
+        ++events_;
+    }
+
+    std::uint64_t value() const noexcept { return value_; }
+    std::uint64_t events() const noexcept { return events_; }
+
+private:
+    void mix_in(std::uint64_t number) noexcept { value_ = mix(value_, mix(number)); }
+
+    std::uint64_t value_ = 0;
+    std::uint64_t events_ = 0;
+};
+
+} // namespace kvilt::sim

@@ -1,0 +1,87 @@
+// Delivers messages between simulated nodes: a NetworkModel decides their delays, and an EventQueue runs them.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/testing/sim/event_queue.hpp>
+#include <kvilt/testing/sim/network_model.hpp>
+
+#include <cstdint>
+#include <functional>
+#include <utility>
+#include <vector>
+
+namespace kvilt::sim {
+
+// A message is a function that runs at the receiver. For one thread. The queue, the model and this object must outlive
+// the events that it adds.
+class Network {
+public:
+    using Message = std::function<void()>;
+
+    Network(EventQueue& queue, NetworkModel& model) : queue_(queue), model_(model), nodes_(model.nodes()) {}
+    Network(const Network&) = delete; // not movable: events refer to it
+    Network& operator=(const Network&) = delete;
+
+    // Runs `arrive` at `to` when the message arrives: never, once or twice. The message is lost if the link is cut or
+    // the receiver is down at that time; if the receiver is paused, it waits until the receiver resumes. A node that is
+    // down sends nothing.
+    void send(NodeId from, NodeId to, Message arrive) {
+        if (nodes_[from.number].down) return;
+        for (const std::uint64_t delay_us : model_.send(from, to))
+            queue_.after(delay_us, [this, from, to, arrive] {
+                if (model_.connected(from, to)) run(to, arrive);
+            });
+    }
+
+    // A timer of a node. It waits while the node is paused, and does not run if the node has restarted since.
+    EventQueue::Timer after(NodeId node, std::uint64_t delay_us, Message act) {
+        return queue_.after(delay_us, [this, node, life = nodes_[node.number].life, act = std::move(act)] {
+            if (nodes_[node.number].life == life) run(node, act);
+        });
+    }
+
+    // A node that is down loses the messages that wait for it and those that arrive. Its old timers never run.
+    void crash(NodeId node) {
+        nodes_[node.number].down = true;
+        ++nodes_[node.number].life;
+        nodes_[node.number].waiting.clear();
+    }
+    void restart(NodeId node) { nodes_[node.number].down = false; }
+    bool down(NodeId node) const { return nodes_[node.number].down; }
+    std::uint64_t crashes(NodeId node) const { return nodes_[node.number].life; }
+
+    // Call when the model has resumed a paused node: runs the waiting messages in order, as new events at the current
+    // time.
+    void wake(NodeId node) {
+        std::vector<Message> waiting = std::exchange(nodes_[node.number].waiting, {});
+        for (Message& message : waiting)
+            queue_.after(0, [this, node, life = nodes_[node.number].life, act = std::move(message)] {
+                if (nodes_[node.number].life == life) run(node, act);
+            });
+    }
+
+    NetworkModel& model() noexcept { return model_; }
+    EventQueue& queue() noexcept { return queue_; }
+
+private:
+    struct Node {
+        bool down = false;
+        std::uint64_t life = 0;
+        std::vector<Message> waiting{};
+    };
+
+    void run(NodeId at, const Message& message) {
+        Node& node = nodes_[at.number];
+        if (node.down) return;
+        if (model_.paused(at))
+            node.waiting.push_back(message);
+        else
+            message();
+    }
+
+    EventQueue& queue_;
+    NetworkModel& model_;
+    std::vector<Node> nodes_;
+};
+
+} // namespace kvilt::sim

@@ -1,0 +1,54 @@
+// A message between nodes with its own copy of the bytes, for messages in flight in a simulated network.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/detail/core/message.hpp>
+
+#include <string>
+#include <utility>
+
+namespace kvilt::sim {
+
+// Not copyable: the message refers to the other members.
+class OwnedMessage {
+public:
+    explicit OwnedMessage(const Message& message)
+        : message_(message), key_(message.key), context_(message.context), payload_(message.payload) {
+        message_.key = key_;
+        message_.context = context_;
+        message_.payload = payload_;
+        if (message.cell) set_cell(*message.cell);
+    }
+    OwnedMessage(const OwnedMessage&) = delete;
+    OwnedMessage& operator=(const OwnedMessage&) = delete;
+
+    const Message& message() const noexcept { return message_; }
+
+    // For tests that inject faults. Bytes that the changed message refers to must live as long as it does.
+    Message& message() noexcept { return message_; }
+    void set_cell(const Cell& cell) {
+        std::string stamp(cell.stamp);
+        std::string value(cell.value);
+        stamp_ = std::move(stamp);
+        value_ = std::move(value);
+        message_.cell = Cell{cell.kind, stamp_, value_};
+    }
+    void set_payload(std::string payload) {
+        payload_ = std::move(payload);
+        message_.payload = payload_;
+    }
+    void set_context(Bytes context) {
+        context_ = std::string(context);
+        message_.context = context_;
+    }
+
+private:
+    Message message_;
+    std::string key_;
+    std::string context_;
+    std::string payload_;
+    std::string stamp_{};
+    std::string value_{};
+};
+
+} // namespace kvilt::sim

@@ -1,0 +1,113 @@
+// The network of a simulated ring. It carries the messages of real nodes and delays, loses, duplicates or cuts them off
+// as a NetworkModel decides.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/env/network.hpp>
+#include <kvilt/testing/sim/event_hash.hpp>
+#include <kvilt/testing/sim/network.hpp>
+#include <kvilt/testing/sim/owned_message.hpp>
+
+#include <functional>
+#include <memory>
+#include <utility>
+#include <vector>
+
+namespace kvilt::sim {
+
+// A node that serves requests and receives the replies to its own.
+class RingEndpoint : public Endpoint {
+public:
+    virtual void receive_reply(const Message& reply) = 0;
+
+protected:
+    ~RingEndpoint() = default;
+};
+
+// It does not know which nodes are up or reachable. An update arrives at most once, as env/network.hpp requires; all
+// other messages may arrive twice. For one thread. The queue, the model and the endpoints must outlive the events that
+// it adds, and so must this object.
+class RingNetwork final : public kvilt::Network {
+public:
+    // What happens to a request or reply when it is sent. Used by tests that inject faults.
+    enum class Fate : std::uint8_t {
+        send,
+        drop,
+        duplicate,   // even if it is an update
+        acknowledge, // the receiver acknowledges without doing anything
+    };
+    using Tamper = std::function<Fate(OwnedMessage&)>;
+
+    RingNetwork(EventQueue& queue, NetworkModel& model) : links_(queue, model), endpoints_(model.nodes()) {}
+
+    void attach(NodeId node, RingEndpoint& endpoint) noexcept { endpoints_[node.number] = &endpoint; }
+    void tamper(Tamper tamper) { tamper_ = std::move(tamper); }
+
+    bool send(const Message& request, ReplySink&) override {
+        post(request);
+        return true;
+    }
+    bool reachable(NodeId, NodeId) const override { return true; }
+
+    // For a receiver that replies after the call.
+    ReplySink& reply_sink() noexcept { return reply_sink_; }
+
+    sim::Network& links() noexcept { return links_; }
+    EventHash& hash() noexcept { return hash_; }
+    std::uint64_t delivered() const noexcept { return delivered_; }
+
+private:
+    using Shared = std::shared_ptr<OwnedMessage>;
+
+    struct PostReply final : ReplySink {
+        explicit PostReply(RingNetwork& of) : network(of) {}
+        void reply(const Message& message) override { network.post(message); }
+        RingNetwork& network;
+    };
+
+    void post(const Message& message) {
+        auto kept = std::make_shared<OwnedMessage>(message);
+        const Fate fate = tamper_ ? tamper_(*kept) : Fate::send;
+        if (fate == Fate::drop) return;
+        const bool once = message.kind == MessageKind::update && fate != Fate::duplicate;
+        const NodeId from = message.from;
+        const NodeId to = message.to;
+        const auto arrive = [this, kept, fate, once, arrived = std::make_shared<bool>(false)] {
+            if (!std::exchange(*arrived, true) || !once) deliver(kept->message(), fate);
+        };
+        links_.send(from, to, arrive);
+        if (fate == Fate::duplicate) links_.send(from, to, arrive);
+    }
+
+    void deliver(const Message& message, Fate fate) {
+        ++delivered_;
+        add_to_hash(message);
+        RingEndpoint* const endpoint = endpoints_[message.to.number];
+        if (message.kind == MessageKind::reply) return endpoint->receive_reply(message);
+        if (fate == Fate::acknowledge) {
+            Message done = reply_to(message);
+            done.payload = message.payload;
+            return post(done);
+        }
+        endpoint->receive(message, reply_sink_);
+    }
+
+    void add_to_hash(const Message& message) {
+        const std::uint64_t cell =
+            message.cell ? checksum64(message.cell->value, checksum64(message.cell->stamp, 1)) : 0;
+        hash_.add(links_.queue().now_us(), static_cast<std::uint64_t>(message.kind),
+                  {message.from.number, message.to.number, message.operation, message.fence_epoch, message.number,
+                   static_cast<std::uint64_t>(message.error.value_or(Errc{})), cell,
+                   checksum64(message.payload, checksum64(message.context, 1))},
+                  message.key);
+    }
+
+    sim::Network links_;
+    PostReply reply_sink_{*this};
+    std::vector<RingEndpoint*> endpoints_;
+    Tamper tamper_{};
+    EventHash hash_{};
+    std::uint64_t delivered_ = 0;
+};
+
+} // namespace kvilt::sim

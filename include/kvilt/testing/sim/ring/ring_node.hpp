@@ -1,0 +1,300 @@
+// One node of a simulated ring: a real cluster member, a disk that may lose unsynced data, and a clock that may be
+// wrong.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/detail/ring/member.hpp>
+#include <kvilt/testing/memory_world.hpp>
+#include <kvilt/testing/sim/failure_detector.hpp>
+#include <kvilt/testing/sim/node_clock.hpp>
+#include <kvilt/testing/sim/ring/ring_network.hpp>
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::sim {
+
+// The options that a ring is opened with.
+template <class Ring>
+struct RingSetting {
+    engine::EngineOptions<typename Ring::P> engine{};
+    typename Ring::Partition::Options partition{};
+    typename Ring::Replication::Options replication{};
+    typename Ring::Conflict::Options conflict{};
+};
+
+// Makes some reads wait until the node's next device sync begins, or for a limited time. They are then served before
+// the data being synced is durable, and power may be lost at that moment.
+struct ReadsDuringSync {
+    unsigned reads_percent = 0;
+    std::uint64_t wait_us_max = 3'000;
+    unsigned power_lost_percent = 0; // share of the syncs during which a read was served
+    unsigned unsynced_kept_percent = 30;
+};
+
+// For one thread. Everything that the context refers to must outlive the node.
+template <class Ring>
+class RingNode final : public RingEndpoint {
+public:
+    using P = typename Ring::P;
+    using Member = cluster::Member<Ring>;
+    using Engine = engine::Engine<P>;
+
+    struct Context {
+        const RingSetting<Ring>& setting;
+        const typename Ring::Placement& placement; // that the node begins with
+        RingNetwork& network;
+        typename Ring::StampClock* shared_clock;
+        std::uint64_t seed;
+        ReadsDuringSync reads_during_sync{};
+        std::function<void(NodeId)> power_lost{}; // called after the node has crashed
+    };
+
+    RingNode(NodeId self, const Context& context)
+        : self_(self), context_(context), placement_(context.placement), clock_(context.network.links().queue()),
+          detector_(context.network.links(), mix(context.seed, 0xde7)), random_(mix(context.seed, 0x5b5)) {
+        context_.network.attach(self, *this);
+    }
+
+    NodeId self() const noexcept { return self_; }
+    bool is_running() const noexcept { return member_ != nullptr; }
+    bool is_serving() const noexcept { return serving_; }
+    Member& member() noexcept { return *member_; }
+    NodeClock& clock() noexcept { return clock_; }
+    SimulatedFailureDetector& detector() noexcept { return detector_; }
+    const typename Ring::Placement& placement() const noexcept { return placement_; }
+    MemoryWorld& world() noexcept { return *world_; }
+
+    // ---- start, restart and crash
+
+    // Starts with an empty disk. Set `is_complete` for a node of a new ring, which has all its data from the start.
+    // `placement` is what an operator tells the node; null: that of a new ring.
+    Result<void> begin(bool is_complete, const typename Ring::Placement* placement = nullptr) {
+        placement_ = placement == nullptr ? context_.placement : *placement;
+        world_ = std::make_unique<MemoryWorld>(
+            MemoryWorld::Options{.seed = mix(context_.seed, ++disks_), .file_bytes_max = 64_MiB});
+        KVILT_TRY(open(true));
+        if (is_complete) KVILT_TRY(member_->metadata().set_complete());
+        serving_ = is_complete;
+        knows_fences_ = false;
+        return {};
+    }
+    // For a node with an empty disk. From now on it takes part in changes of the ring's members, although it serves
+    // nothing else before its rebuild is complete: otherwise a table that only some nodes have would block the rebuild.
+    Result<void> enter_fence_epoch(std::uint64_t fence_epoch) {
+        KVILT_TRY(member_->enter_fence_epoch(fence_epoch));
+        knows_fences_ = true;
+        return {};
+    }
+
+    // Restarts with the existing disk. The node serves requests if its data is complete. Errc::corruption: the disk is
+    // damaged.
+    Result<void> restart() {
+        knows_fences_ = false;
+        placement_ = context_.placement; // a node remembers only what is on its disk
+        KVILT_TRY(open(false));
+        KVILT_TRY_ASSIGN(is_complete, member_->metadata().is_complete());
+        serving_ = is_complete;
+        return {};
+    }
+
+    // Call when the node has received all its data from the others.
+    Result<void> finish_rebuild() {
+        KVILT_TRY(member_->metadata().set_complete());
+        serving_ = true;
+        return {};
+    }
+
+    // Simulates a power loss. The node's own operations get no answer, and its disk keeps what was synced and some of
+    // the rest.
+    void crash(const CrashChoice& choice) { end(world_->crash(choice)); }
+
+    // Flips a bit in a byte that was there when the node last started. Such a byte is durable and cannot be taken for a
+    // torn tail, so the damage must be detected. Returns false if there is no such byte. Crash the node afterwards: the
+    // running engine may have read the byte before.
+    Result<bool> flip(DeterministicRandom& random) {
+        KVILT_TRY_ASSIGN(names, world_->files().list("node"));
+        std::vector<std::pair<std::string, std::uint64_t>> files;
+        for (const std::string& name : names)
+            if (const auto found = files_at_start_.find(name); found != files_at_start_.end()) {
+                KVILT_TRY_ASSIGN(now, world_->contents("node/" + name));
+                if (now.starts_with(found->second)) files.emplace_back("node/" + name, found->second.size());
+            }
+        if (files.empty()) return false;
+        const auto& [where, length] = files[random.below(files.size())];
+        const std::uint64_t offset = random.below(length);
+        const auto mask = static_cast<unsigned char>(1u << random.below(8));
+        KVILT_TRY(world_->flip(where, offset, mask));
+        return true;
+    }
+
+    // ---- operations that this node coordinates
+
+    struct Timeouts {
+        std::uint64_t retry_us = 20'000;
+        std::uint64_t expire_us = 60'000;
+    };
+
+    // Starts an operation and calls done(Op*) once after it has finished, or done(nullptr) if the node crashes first.
+    template <class Op, class Done>
+    void launch(std::unique_ptr<Op> operation, const Timeouts& timeouts, Done done) {
+        Op* const raw = operation.get();
+        auto call = std::make_shared<Call>();
+        call->operation = std::move(operation);
+        call->done = [raw, done = std::move(done)](cluster::Operation* finished) {
+            done(finished == nullptr ? nullptr : raw);
+        };
+        const std::uint64_t number = raw->number();
+        calls_.emplace(number, call);
+        Network& links = context_.network.links();
+        call->retry = links.after(self_, timeouts.retry_us,
+                                  [this, number] { act(number, [](cluster::Operation& of) { of.retry(); }); });
+        call->expire = links.after(self_, timeouts.expire_us,
+                                   [this, number] { act(number, [](cluster::Operation& of) { of.expire(); }); });
+        act(number, [](cluster::Operation& of) { of.start(); });
+    }
+
+    // Ends concurrent reads and wrong failure detection.
+    void stop_faults() {
+        context_.reads_during_sync = {};
+        detector_.stop_faults();
+    }
+
+    // ---- messages
+
+    void receive(const Message& request, ReplySink& sink) override {
+        const bool of_members = request.kind == MessageKind::read_members || request.kind == MessageKind::adopt_members;
+        if (!serving_ && !(of_members && is_running() && knows_fences_)) return;
+        if (request.kind == MessageKind::read && random_.below(100) < context_.reads_during_sync.reads_percent)
+            return wait_for_sync(request);
+        serve(request, sink);
+    }
+
+    void receive_reply(const Message& reply) override {
+        act(cluster::Operation::number_of(reply), [&](cluster::Operation& of) { of.reply(reply); });
+    }
+
+private:
+    struct Call {
+        std::unique_ptr<cluster::Operation> operation{};
+        std::function<void(cluster::Operation*)> done{};
+        EventQueue::Timer retry{};
+        EventQueue::Timer expire{};
+    };
+
+    // ---- reads during a device sync
+
+    void wait_for_sync(const Message& request) {
+        const auto waiting = std::make_shared<OwnedMessage>(request);
+        waiting_.push_back(waiting);
+        const std::uint64_t wait_us = 1 + random_.below(context_.reads_during_sync.wait_us_max);
+        context_.network.links().after(self_, wait_us, [this, waiting] {
+            if (std::erase(waiting_, waiting) != 0 && serving_)
+                serve(waiting->message(), context_.network.reply_sink());
+        });
+    }
+
+    void serve(const Message& request, ReplySink& sink) {
+        syncing_request_ = true;
+        member_->receive(request, sink);
+        syncing_request_ = false;
+        if (after_power_loss_ == nullptr) return;
+        end(std::move(after_power_loss_));
+        context_.power_lost(self_);
+    }
+
+    // A device sync for a request begins: readers can see the data, though it is not durable yet.
+    void on_device_sync() {
+        if (!syncing_request_ || waiting_.empty()) return;
+        syncing_request_ = false;
+        for (const auto& request : std::exchange(waiting_, {}))
+            member_->receive(request->message(), context_.network.reply_sink());
+        syncing_request_ = true;
+        if (random_.below(100) >= context_.reads_during_sync.power_lost_percent) return;
+        after_power_loss_ =
+            world_->crash(CrashChoice::seeded(random_.next(), context_.reads_during_sync.unsynced_kept_percent));
+        context_.network.links().crash(self_); // messages that it sends from now on are lost
+    }
+
+    // The process ends. The next one will start with `world`.
+    void end(std::unique_ptr<MemoryWorld> world) {
+        auto calls = std::exchange(calls_, {});
+        serving_ = false;
+        waiting_.clear();
+        for (auto& [number, call] : calls) {
+            call->operation.reset();
+            call->done(nullptr);
+        }
+        member_.reset();
+        world_ = std::move(world);
+    }
+
+    template <class Act>
+    void act(std::uint64_t number, Act what) {
+        const auto found = calls_.find(number);
+        if (found == calls_.end()) return;
+        const std::shared_ptr<Call> call = found->second;
+        what(*call->operation);
+        if (!call->operation->done()) return;
+        calls_.erase(number);
+        EventQueue& queue = context_.network.links().queue();
+        queue.cancel(call->retry);
+        queue.cancel(call->expire);
+        call->done(call->operation.get());
+    }
+
+    Result<void> open(bool fresh) {
+        engine::EngineOptions<P> options = context_.setting.engine;
+        options.create = fresh;
+        if (context_.reads_during_sync.reads_percent != 0)
+            world_->on_call([this](const kvilt::Call& call) {
+                if (call.kind == CallKind::sync && !call.done) on_device_sync();
+            });
+        Environment environment = world_->environment();
+        environment.clock = &clock_;
+        KVILT_TRY_ASSIGN(engine, Engine::open(std::move(options), "node", environment));
+        if (!fresh) KVILT_TRY(record_files());
+        const cluster::RingContext<Ring> context{
+            placement_, context_.network,     environment, context_.setting.replication, context_.setting.conflict,
+            &detector_, context_.shared_clock};
+        KVILT_TRY_ASSIGN(member, Member::open(self_, std::move(engine), context));
+        member_ = std::move(member);
+        return fresh ? record_files() : Result<void>{};
+    }
+
+    // Remembers the files without their trailing zeros. Their content is followed by a synced frame, at the latest when
+    // the node is complete.
+    Result<void> record_files() {
+        files_at_start_.clear();
+        KVILT_TRY_ASSIGN(names, world_->files().list("node"));
+        for (const std::string& name : names) {
+            KVILT_TRY_ASSIGN(text, world_->contents("node/" + name));
+            text.resize(text.find_last_not_of('\0') + 1);
+            if (!text.empty()) files_at_start_[name] = std::move(text);
+        }
+        return {};
+    }
+
+    NodeId self_;
+    Context context_;
+    typename Ring::Placement placement_; // as this node knows it
+    NodeClock clock_;
+    SimulatedFailureDetector detector_;
+    DeterministicRandom random_;
+    std::uint64_t disks_ = 0;
+    std::unique_ptr<MemoryWorld> world_{};
+    std::unique_ptr<MemoryWorld> after_power_loss_{}; // the environment after a power loss during a request
+    std::unique_ptr<Member> member_{};                // uses world_
+    bool serving_ = false;
+    bool knows_fences_ = false;    // only of interest while it does not serve
+    bool syncing_request_ = false; // serving a request that may sync
+    std::vector<std::shared_ptr<OwnedMessage>> waiting_{};
+    std::map<std::string, std::string> files_at_start_{};    // content of its files when the node last started
+    std::map<std::uint64_t, std::shared_ptr<Call>> calls_{}; // they refer to member_
+};
+
+} // namespace kvilt::sim

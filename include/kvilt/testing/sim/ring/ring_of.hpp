@@ -1,0 +1,24 @@
+// Gives the type of a store's ring, for simulations.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/ring.hpp>
+
+namespace kvilt::sim {
+
+namespace detail {
+template <class S>
+struct RingOf;
+template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
+struct RingOf<Store<MemTable, Log, Table, Partition, Replication, Conflict>> {
+    static_assert(Replication::copies > 1, "kvilt: a store without copies is no ring to simulate; its crashes are: "
+                                           "testing/sim/crash_campaign.hpp.");
+    using type = typename kvilt::detail::BackendOf<MemTable, Log, Table, Partition, Replication, Conflict>::Ring;
+};
+} // namespace detail
+
+// The type argument for RingSimulation<> and RingCampaign<>. They run the same node code as the store.
+template <class S>
+using RingOf = typename detail::RingOf<S>::type;
+
+} // namespace kvilt::sim

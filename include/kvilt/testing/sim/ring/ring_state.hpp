@@ -1,0 +1,131 @@
+// What the parts of a simulated ring share: its nodes, their network, and what has happened so far.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/testing/sim/ring/ring_options.hpp>
+
+#include <algorithm>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::sim {
+
+// Not movable: nodes and events refer to it. For one thread.
+template <class Ring>
+struct RingState {
+    using Node = RingNode<Ring>;
+    using Timeouts = typename Node::Timeouts;
+    using StampClock = typename Ring::StampClock;
+
+    // Calls lose_power(Node&) when a node has lost power during a request.
+    RingState(const RingOptions<Ring>& given, std::function<void(Node&)> lose_power)
+        : options(given), power_lost(std::move(lose_power)), random(mix(given.seed, 0x7269)),
+          placement(typename Ring::Partition::Map(given.setting.partition, first_copies(given)), first_copies(given)),
+          model({.nodes = placement.nodes() + new_copies() + given.joins_max, .seed = given.seed, .link = given.link}),
+          network(queue, model) {
+        using Clock = cluster::ClockOf<typename Ring::Conflict>;
+        if (Clock::type::shared) stamp_clock.emplace(Clock::options(given.setting.conflict), 0);
+        network.tamper(given.tamper);
+        while (nodes.size() < placement.nodes()) add_node();
+    }
+    RingState(const RingState&) = delete;
+    RingState& operator=(const RingState&) = delete;
+
+    // The node gets the next number, and a disk when it begins.
+    Node& add_node() {
+        const NodeId added{static_cast<std::uint32_t>(nodes.size())};
+        lost.push_back(false);
+        retired.push_back(false);
+        return nodes.emplace_back(
+            added, typename Node::Context{options.setting, placement, network, stamp_clock ? &*stamp_clock : nullptr,
+                                          mix(options.seed, added.number), options.reads_during_sync,
+                                          [this](NodeId of) { power_lost(nodes[of.number]); }});
+    }
+
+    // Replicas that each key gets in addition to those that it had before this program opened the ring.
+    std::size_t new_copies() const noexcept {
+        return Ring::Replication::copies - std::min(Ring::Replication::copies, placement.copies());
+    }
+
+    bool is_lost(const Node& node) const { return lost[node.self().number]; }
+    void set_lost(const Node& node, bool is_lost) { lost[node.self().number] = is_lost; }
+    std::vector<NodeId> lost_besides(const Node& node) const {
+        std::vector<NodeId> others;
+        for (const Node& other : nodes)
+            if (&other != &node && is_lost(other)) others.push_back(other.self());
+        return others;
+    }
+
+    // Whether the data of another disk can be lost without losing an acknowledged write. A whole site may be lost, if
+    // the options name it.
+    bool can_lose_disk_of(const Node& node) const {
+        const std::vector<NodeId> others = lost_besides(node);
+        if constexpr (sites_of<typename Ring::Replication> > 1)
+            if (options.lost_site) {
+                const auto is_there = [&](NodeId other) { return placement.site_of(other) == *options.lost_site; };
+                return is_there(node.self()) && std::all_of(others.begin(), others.end(), is_there);
+            }
+        const auto plan = Ring::Replication::write_plan(Level::standard, options.setting.replication);
+        return others.size() + 1 < std::max<std::size_t>(plan->needed, 2);
+    }
+
+    // ---- rings whose members change
+
+    // Nobody starts the node again. With `is_lost` it still counts as a lost replica.
+    void retire(const Node& node, bool is_lost) {
+        retired[node.self().number] = true;
+        set_lost(node, is_lost);
+    }
+    void revive(const Node& node) {
+        retired[node.self().number] = false;
+        set_lost(node, false);
+    }
+    bool is_retired(const Node& node) const { return retired[node.self().number]; }
+    // Whether the node has no data to offer, and may never have.
+    bool is_out(const Node& node) const { return is_lost(node) || is_retired(node); }
+
+    // Whether a node with an empty disk waits for its data.
+    bool must_rebuild() const {
+        return std::any_of(nodes.begin(), nodes.end(),
+                           [this](const Node& node) { return is_lost(node) && !is_retired(node); });
+    }
+
+    // The latest placement that a running node knows.
+    const typename Ring::Placement& latest_placement() const {
+        const typename Ring::Placement* latest = &placement;
+        for (const Node& node : nodes)
+            if (node.is_serving() && !is_retired(node) &&
+                node.placement().placement_version() > latest->placement_version())
+                latest = &node.placement();
+        return *latest;
+    }
+
+    void require_success(const Result<void>& result, const char* what) {
+        if (!result && violation.empty()) violation = std::string(what) + ": " + result.error().message();
+    }
+
+    static std::size_t first_copies(const RingOptions<Ring>& given) noexcept {
+        return given.former_copies != 0 ? given.former_copies : Ring::Replication::copies;
+    }
+
+    RingOptions<Ring> options;
+    std::function<void(Node&)> power_lost;
+    DeterministicRandom random;
+    EventQueue queue{};
+    typename Ring::Placement placement; // at the beginning
+    NetworkModel model;
+    RingNetwork network;
+    std::optional<StampClock> stamp_clock{}; // if all nodes share one
+    std::vector<bool> lost{};                // nodes whose disk is lost and not rebuilt yet
+    std::vector<bool> retired{};             // nodes that have left, or are dead: nobody starts them again
+    std::deque<Node> nodes{};
+    RingCounts counts{};
+    std::string violation{}; // the first unexpected failure
+    bool stopping = false;   // all faults and clients are done
+};
+
+} // namespace kvilt::sim

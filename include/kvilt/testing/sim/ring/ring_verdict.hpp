@@ -1,0 +1,173 @@
+// Checks a simulated ring after it has run and healed.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/testing/checkers/expiry.hpp>
+#include <kvilt/testing/checkers/linearizability.hpp>
+#include <kvilt/testing/checkers/lost_updates.hpp>
+#include <kvilt/testing/checkers/regular_register.hpp>
+#include <kvilt/testing/checkers/resurrection.hpp>
+#include <kvilt/testing/sim/ring/ring_simulation.hpp>
+#include <kvilt/testing/sim/ring/sites.hpp>
+
+#include <map>
+#include <string>
+#include <utility>
+
+namespace kvilt::sim {
+
+// A node must have nothing of shards that have moved away, and all must know the same members.
+template <class Ring>
+std::string find_leftovers(RingSimulation<Ring>& simulation, const typename Ring::Placement& placement) {
+    for (auto& node : simulation.nodes()) {
+        if (simulation.is_retired(node)) continue;
+        const std::string name = "node " + std::to_string(node.self().number);
+        if (node.placement().placement_version() != placement.placement_version())
+            return name + " does not know the latest members";
+        if (node.member().hints().count() != 0) return name + " still has hints";
+        bool empty = true;
+        for (ShardId shard = 0; shard < placement.shards(); ++shard)
+            if (!placement.is_replica(shard, node.self()))
+                static_cast<void>(node.member().replica_store().walk(
+                    shard, {}, false, [&](Bytes, const Cell&) { return empty = false; }));
+        if (!empty) return name + " still has data of a shard that has moved away";
+    }
+    return {};
+}
+
+// Checks that all replicas of each shard hold the same cells, and that the digests of every two nodes agree. Returns a
+// sentence, or an empty string.
+template <class Ring>
+std::string check_converged(RingSimulation<Ring>& simulation) {
+    const typename Ring::Placement placement = simulation.placement();
+    using Cells = std::map<std::string, std::pair<std::string, std::string>>;
+    std::string violation;
+    for (ShardId shard = 0; shard < placement.shards(); ++shard) {
+        std::optional<Cells> first;
+        for (const NodeId replica : placement.replicas(shard)) {
+            Cells cells;
+            auto& replica_store = simulation.nodes()[replica.number].member().replica_store();
+            auto walked = replica_store.walk(shard, {}, false, [&](Bytes key, const Cell& cell) {
+                cells.emplace(key, std::pair(cell.stamp, cell.value));
+                return true;
+            });
+            if (walked) walked = replica_store.refresh(shard);
+            if (!walked) return "a replica cannot be read: " + walked.error().message();
+            if (first && *first != cells)
+                return "not converged: shard " + std::to_string(shard) + ", at node " + std::to_string(replica.number);
+            first = std::move(cells);
+        }
+    }
+    if constexpr (Ring::has_member_table)
+        if (violation = find_leftovers(simulation, placement); !violation.empty()) return violation;
+    for (auto& a : simulation.nodes())
+        for (auto& b : simulation.nodes()) {
+            if (simulation.is_retired(a) || simulation.is_retired(b)) continue;
+            const auto common = placement.common(a.self(), b.self());
+            const auto root = [&](auto& node) {
+                return cluster::SharedDigestTree(node.member().replica_store().tree(), common).root();
+            };
+            if (!common.empty() && root(a) != root(b))
+                return "equal replicas have different digests: nodes " + std::to_string(a.self().number) + " and " +
+                       std::to_string(b.self().number);
+        }
+    return violation;
+}
+
+// The siblings of a key at the end.
+template <class Ring>
+ValueIds final_values(RingSimulation<Ring>& simulation, const std::string& key) {
+    ValueIds values;
+    const ShardId shard = simulation.placement().shard_of(key);
+    auto& replica = simulation.nodes()[simulation.placement().replicas(shard)[0].number];
+    static_cast<void>(replica.member().replica_store().read(shard, key, [&](const Cell& cell) {
+        Ring::Conflict::for_each_value(
+            cell, [&](Bytes value) { values.push_back(static_cast<ValueId>(std::stoull(std::string(value)))); });
+    }));
+    return values;
+}
+
+// The violations, one field for each promise; empty if the promise was kept.
+struct RingVerdict {
+    std::string failed{};   // a maintenance operation failed that must succeed
+    std::string diverged{}; // replicas differ after healing
+    std::string unlinearizable{};
+    std::string irregular{};
+    std::string resurrected{};
+    std::string lost{};
+    std::string false_siblings{}; // a read shows a value that an acknowledged write had replaced
+    bool undecided = false;
+};
+
+template <class Ring>
+class RingChecker {
+public:
+    RingVerdict check(RingSimulation<Ring>& simulation) {
+        RingVerdict verdict;
+        verdict.failed = simulation.run();
+        if (verdict.failed.empty()) verdict.failed = simulation.heal();
+        if (!verdict.failed.empty()) return verdict;
+        verdict.diverged = check_converged(simulation);
+        for (const auto& [key, operations] : simulation.clients().histories()) {
+            if constexpr (RingClients<Ring>::siblings)
+                check_siblings(simulation, key, operations, verdict);
+            else if constexpr (has_deadlines<typename Ring::Conflict>)
+                check_register(key, with_expiries(registers_of(operations)), verdict);
+            else if constexpr (sites_of<typename Ring::Replication> > 1)
+                check_sites(key, registers_of(operations), simulation.options().lost_site, verdict);
+            else
+                check_register(key, registers_of(operations), verdict);
+        }
+        return verdict;
+    }
+
+private:
+    static void note_first(std::string& of, const std::string& key, const std::string& violation) {
+        if (of.empty() && !violation.empty()) of = "key \"" + key + "\": " + violation;
+    }
+
+    void check_register(const std::string& key, const Operations& operations, RingVerdict& verdict) {
+        const Linearizability linear = checker_.check(operations);
+        if (linear.verdict == Linearizability::Verdict::undecided)
+            verdict.undecided = true;
+        else
+            note_first(verdict.unlinearizable, key, linear.text);
+        note_first(verdict.irregular, key, check_regular(operations));
+        note_first(verdict.resurrected, key, check_resurrection(operations));
+    }
+
+    // Reads are regular at each site, and so are those that ask every site.
+    static void check_sites(const std::string& key, const Operations& operations, std::optional<std::size_t> lost_site,
+                            RingVerdict& verdict) {
+        for (std::uint32_t site = 0; site <= sites_of<typename Ring::Replication>; ++site) {
+            const bool asks_all = site == sites_of<typename Ring::Replication>;
+            if (lost_site && (asks_all || *lost_site == site)) continue;
+            const Operations seen = seen_from(asks_all ? every_site : site, operations);
+            note_first(verdict.irregular, key, check_regular(seen));
+            note_first(verdict.resurrected, key, check_resurrection(seen));
+        }
+    }
+
+    static void check_siblings(RingSimulation<Ring>& simulation, const std::string& key,
+                               const SiblingOperations& operations, RingVerdict& verdict) {
+        note_first(verdict.lost, key, check_lost_updates(operations, final_values(simulation, key)));
+        note_first(verdict.resurrected, key, check_resurrection(operations));
+        note_first(verdict.false_siblings, key, check_resurrection(replacing(operations)));
+    }
+
+    // Adds to each write an erase of the values that it replaces.
+    static SiblingOperations replacing(SiblingOperations operations) {
+        const std::size_t count = operations.size();
+        for (std::size_t at = 0; at < count; ++at) {
+            if (operations[at].operation.kind != Operation::Kind::write) continue;
+            operations.push_back(operations[at]);
+            operations.back().operation.kind = Operation::Kind::erase;
+            operations.back().operation.value = no_value;
+        }
+        return operations;
+    }
+
+    LinearizabilityChecker<> checker_{};
+};
+
+} // namespace kvilt::sim

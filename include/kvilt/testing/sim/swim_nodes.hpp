@@ -1,0 +1,144 @@
+// Runs the membership protocol of many simulated nodes, over links that lose and delay packets.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/detail/ring/gossip/swim.hpp>
+#include <kvilt/testing/sim/network.hpp>
+
+#include <deque>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::sim {
+
+struct SwimNodesOptions {
+    cluster::SwimOptions protocol{};
+    std::uint64_t seed = 1;
+    std::function<void(NodeId at, const cluster::PeerChange&)> on_change{}; // a node has learned something
+    // Sees each packet when it arrives, and may change it. Returns false if the packet is to be dropped.
+    std::function<bool(NodeId at, std::string& packet)> tamper{};
+};
+
+// A node that crashes remembers only which other nodes there are: when it restarts it joins through them. For one
+// thread. The network must outlive this object, and this object the events that it adds.
+class SwimNodes {
+public:
+    struct Sent {
+        std::uint64_t packets = 0;
+        std::uint64_t bytes = 0;
+    };
+
+    SwimNodes(Network& links, SwimNodesOptions options)
+        : links_(links), options_(std::move(options)), nodes_(links.model().nodes()) {}
+    SwimNodes(const SwimNodes&) = delete; // events refer to it
+    SwimNodes& operator=(const SwimNodes&) = delete;
+
+    // Without contacts it knows all nodes from the start.
+    void start(NodeId self, std::vector<NodeId> contacts = {}) {
+        if (contacts.empty())
+            for (std::uint32_t node = 0; node < nodes_.size(); ++node) contacts.push_back(NodeId{node});
+        Node& node = nodes_[self.number];
+        node.contacts = std::move(contacts);
+        begin(self, node);
+    }
+    void start_all() {
+        for (std::uint32_t node = 0; node < nodes_.size(); ++node) start(NodeId{node});
+    }
+    // No node does anything from now on, so that the queue becomes empty.
+    void stop() noexcept { stopped_ = true; }
+
+    // Calls act(protocol, now_us, output) at a node that is running, and sends the packets.
+    template <class Act>
+    void act(NodeId self, Act what) {
+        Node& node = nodes_[self.number];
+        if (node.crashes != links_.crashes(self)) begin(self, node);
+        act_and_send(self, node, what);
+    }
+
+    bool is_started(NodeId self) const { return nodes_[self.number].protocol.has_value(); }
+    // The reference stays valid when the node restarts.
+    const cluster::Swim<>& detector(NodeId self) const { return *nodes_[self.number].protocol; }
+    cluster::PeerState state(NodeId at, NodeId of) const {
+        return detector(at).use([&](const cluster::SwimProtocol& protocol) { return protocol.state(of); });
+    }
+    const Sent& sent(NodeId self) const { return nodes_[self.number].sent; }
+
+private:
+    struct Node {
+        std::optional<cluster::Swim<>> protocol{};
+        std::vector<NodeId> contacts{};
+        std::uint64_t crashes = 0;
+        EventQueue::Timer timer{};
+        Sent sent{};
+    };
+
+    std::uint64_t now_us() const noexcept { return links_.queue().now_us(); }
+
+    void begin(NodeId self, Node& node) {
+        if (node.protocol) {
+            node.contacts.clear();
+            for (std::uint32_t other = 0; other < nodes_.size(); ++other)
+                if (state(self, NodeId{other}).status != cluster::PeerStatus::unknown)
+                    node.contacts.push_back(NodeId{other});
+        }
+        node.crashes = links_.crashes(self);
+        node.protocol.emplace(self, options_.protocol, mix(options_.seed, node.crashes), now_us());
+        act_and_send(self, node, [&](cluster::SwimProtocol& protocol, std::uint64_t at_us, cluster::SwimOutput&) {
+            protocol.join(node.contacts, at_us);
+        });
+    }
+
+    void step(NodeId self) {
+        Node& node = nodes_[self.number];
+        node.timer = {};
+        if (stopped_) return;
+        if (links_.down(self) || links_.model().paused(self))
+            return wake_at(now_us() + 1 + options_.protocol.probe_us / 8, self, node);
+        act(self, [](cluster::SwimProtocol& protocol, std::uint64_t at_us, cluster::SwimOutput& output) {
+            protocol.tick(at_us, output);
+        });
+    }
+
+    void receive(NodeId self, std::string packet) {
+        Node& node = nodes_[self.number];
+        if (stopped_ || !node.protocol || (options_.tamper && !options_.tamper(self, packet))) return;
+        act(self, [&](cluster::SwimProtocol& protocol, std::uint64_t at_us, cluster::SwimOutput& output) {
+            protocol.receive(packet, at_us, output);
+        });
+    }
+
+    template <class Act>
+    void act_and_send(NodeId self, Node& node, Act what) {
+        node.protocol->use([&](cluster::SwimProtocol& protocol) { what(protocol, now_us(), output_); });
+        for (cluster::SwimOutput::Packet& packet : output_.packets) {
+            ++node.sent.packets;
+            node.sent.bytes += packet.bytes.size();
+            links_.send(self, packet.to,
+                        [this, to = packet.to, bytes = std::move(packet.bytes)] { receive(to, bytes); });
+        }
+        output_.packets.clear();
+        if (options_.on_change)
+            for (const cluster::PeerChange& change : output_.changes) options_.on_change(self, change);
+        output_.changes.clear();
+        wake_at(node.protocol->use([](const cluster::SwimProtocol& protocol) { return protocol.next_us(); }), self,
+                node);
+    }
+
+    // Keeps an earlier timer: a call of tick() when nothing is due does no harm.
+    void wake_at(std::uint64_t time_us, NodeId self, Node& node) {
+        if (node.timer.number != 0 && node.timer.time_us <= time_us) return;
+        links_.queue().cancel(node.timer);
+        node.timer = links_.queue().at(time_us, [this, self] { step(self); });
+    }
+
+    Network& links_;
+    SwimNodesOptions options_;
+    std::deque<Node> nodes_;
+    cluster::SwimOutput output_{}; // of the call that runs
+    bool stopped_ = false;
+};
+
+} // namespace kvilt::sim
