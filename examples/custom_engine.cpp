@@ -14,7 +14,7 @@ public:
     struct Options {
         std::vector<std::string> endpoints{};
     };
-    struct SnapshotMark {}; // this engine has no snapshots
+    struct ReadPoint {}; // this engine has no snapshots
 
     static Result<std::unique_ptr<Client>> open(const Options&) { return std::make_unique<Client>(); }
     Result<void> close() { return {}; }
@@ -41,7 +41,7 @@ public:
     }
 
     template <class Use>
-    Result<bool> view(Bytes key, std::optional<SnapshotMark>, Use&& use) const {
+    Result<bool> view(Bytes key, std::optional<ReadPoint>, Use&& use) const {
         const std::lock_guard lock(mutex_);
         const auto present = values_.find(std::string(key));
         if (present == values_.end()) return false;
@@ -49,7 +49,7 @@ public:
         return true;
     }
     template <class Use>
-    Result<bool> view_at(Level, Bytes key, Use&& use) const {
+    Result<bool> view_at(ConsistencyLevel, Bytes key, Use&& use) const {
         return view(key, {}, use); // with replicas, the level says how many of them to ask
     }
 
@@ -63,13 +63,13 @@ private:
 };
 
 struct OurEngine {
-    using Node = Client;
+    using Backend = Client;
     using Options = Client::Options;
     using PutOptions = WriteOptions;
     static constexpr std::string_view name = "OurEngine";
     static constexpr Capabilities provides{Capability::total_order, Capability::threads_many};
-    template <Level level>
-    static constexpr bool offers = level == Level::standard;
+    template <ConsistencyLevel level>
+    static constexpr bool offers = level == ConsistencyLevel::standard;
 };
 
 int main() {

@@ -19,7 +19,7 @@ int main() {
 
     sessions.cluster().stop(NodeId{2}).value();
     expect(sessions.get("ann").value() == "token 1", "a session is there for half an hour");
-    expect(*sessions.time_left("ann").value() <= 30min, "but not longer");
+    expect(*sessions.ttl("ann").value() <= 30min, "but not longer");
     expect(!sessions.get("bob").value(), "the other one has ended");
 
     sessions.cluster().rebuild(NodeId{2}).value(); // it was only in memory

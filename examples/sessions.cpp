@@ -48,7 +48,7 @@ public:
     void log_out(const std::string& token) { sessions_.erase(token).value(); }
 
     auto all() const { return sessions_.scan(); }
-    auto time_left(const std::string& token) const { return sessions_.time_left(token).value(); }
+    auto ttl(const std::string& token) const { return sessions_.ttl(token).value(); }
 
 private:
     kvilt::Map<std::string, Session, WebStore> sessions_;
@@ -80,7 +80,7 @@ int main() {
         requests += session.requests;
     }
     expect(tokens.size() == 4 && requests == 1'000, "the sessions have survived the process");
-    expect(*sessions.time_left(tokens.front()) <= 30min, "and still end in time");
+    expect(*sessions.ttl(tokens.front()) <= 30min, "and still end in time");
     sessions.log_out(tokens.front());
     expect(!sessions.serve(tokens.front()), "after logging out there is no session");
 

@@ -139,7 +139,7 @@ Program program_of(int version, S& store, Table table) {
         if (drops_index)
             KVILT_TRY(table.drop_index({"group"}));
         else
-            KVILT_TRY(table.convert_older_rows());
+            KVILT_TRY(table.migrate());
         return {};
     };
     return program;

@@ -38,14 +38,14 @@ public:
     template <Capability one>
     static constexpr bool has = provides.has(one);
 
-    explicit Directory(std::unique_ptr<Store> store) : node_(std::make_unique<Node>(std::move(store))) {}
-    Result<void> close() { return node_->store->close(); }
+    explicit Directory(std::unique_ptr<Store> store) : backend_(std::make_unique<Backend>(std::move(store))) {}
+    Result<void> close() { return backend_->store->close(); }
 
 private:
-    friend struct kvilt::detail::NodeAccess;
+    friend struct kvilt::detail::BackendAccess;
 
-    struct Node {
-        using SnapshotMark = int; // there is none
+    struct Backend {
+        using ReadPoint = int; // there is none
         struct ScanCursor {
             bool next() { return rows->next(); }
             Bytes key() const { return rows->key(); }
@@ -56,11 +56,11 @@ private:
             std::unique_ptr<Cursor> rows;
         };
 
-        ScanCursor scan(kvilt::Range range, const std::optional<SnapshotMark>&) const {
+        ScanCursor scan(kvilt::Range range, const std::optional<ReadPoint>&) const {
             return {store->scan(std::move(range))};
         }
         template <class Use>
-        Result<bool> view(Bytes key, const std::optional<SnapshotMark>&, Use use) const {
+        Result<bool> view(Bytes key, const std::optional<ReadPoint>&, Use use) const {
             const auto found = store->scan(kvilt::between(key, key));
             if (found->next()) return use(found->value()), true;
             KVILT_TRY(found->status());
@@ -87,11 +87,12 @@ private:
         std::unique_ptr<Store> store;
     };
 
-    explicit Directory(kvilt::detail::NodeOwner<Node> node) : node_(std::move(node)) {} // for NodeAccess::borrow()
+    explicit Directory(kvilt::detail::BackendOwner<Backend> backend)
+        : backend_(std::move(backend)) {} // for BackendAccess::borrow()
 
     Result<void> check_not_forked() const { return {}; }
 
-    kvilt::detail::NodeOwner<Node> node_;
+    kvilt::detail::BackendOwner<Backend> backend_;
 };
 
 struct Place {

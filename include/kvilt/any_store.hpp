@@ -192,9 +192,9 @@ private:
     };
 
     struct Reads {
-        using SnapshotMark = std::monostate;
+        using ReadPoint = std::monostate;
         template <class Use>
-        Result<bool> view(Bytes key, std::optional<SnapshotMark>, Use&& use) const {
+        Result<bool> view(Bytes key, std::optional<ReadPoint>, Use&& use) const {
             const auto call = [](void* context, Bytes value) {
                 (*static_cast<std::remove_reference_t<Use>*>(context))(value);
             };

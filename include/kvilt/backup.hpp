@@ -57,17 +57,18 @@ public:
     /// @retval Errc::locked Another object uses the directory.
     template <class S>
     [[nodiscard]] Result<Backup> add(S& store) {
-        KVILT_TRY(detail::NodeAccess::check(store));
-        auto& node = detail::NodeAccess::node(store);
-        const detail::RunningCallback running(&node); // for on_progress()
-        if constexpr (!S::template has<Capability::durable> && requires { node.opened_read_only(); })
-            if (!node.opened_read_only()) KVILT_TRY(node.flush()); // otherwise what is not in tables is in the log
-        if constexpr (requires { node.node_slot(NodeId{}); })
-            return add_nodes(node);
-        else if constexpr (requires { node.shards(); })
-            return add_shards(node, node.disk());
+        KVILT_TRY(detail::BackendAccess::check(store));
+        auto& backend = detail::BackendAccess::backend(store);
+        const detail::RunningCallback running(&backend); // for on_progress()
+        if constexpr (!S::template has<Capability::durable> && requires { backend.opened_read_only(); })
+            if (!backend.opened_read_only())
+                KVILT_TRY(backend.flush()); // otherwise what is not in tables is in the log
+        if constexpr (requires { backend.node_slot(NodeId{}); })
+            return add_nodes(backend);
+        else if constexpr (requires { backend.shards(); })
+            return add_shards(backend, backend.disk());
         else
-            return add_engines(std::vector{state_of(node)}, nullptr, [] { return 0; });
+            return add_engines(std::vector{state_of(backend)}, nullptr, [] { return 0; });
     }
 
     // From now on, add(), restore() and verify() call show(done, all) again and again, with how many bytes they have
@@ -239,16 +240,16 @@ private:
         return &engine.state();
     }
 
-    template <class Node>
-    Result<Backup> add_shards(Node& node, const engine::StoreDirectory& disk) {
-        std::vector<decltype(state_of(*node.shards().front()))> engines;
-        for (const auto& shard : node.shards()) engines.push_back(state_of(*shard));
-        return add_engines(engines, &disk, [&] { return node.hold_back_checkpoints(); });
+    template <class Backend>
+    Result<Backup> add_shards(Backend& backend, const engine::StoreDirectory& disk) {
+        std::vector<decltype(state_of(*backend.shards().front()))> engines;
+        for (const auto& shard : backend.shards()) engines.push_back(state_of(*shard));
+        return add_engines(engines, &disk, [&] { return backend.hold_back_checkpoints(); });
     }
 
-    template <class Node>
-    Result<Backup> add_nodes(Node& ring) {
-        if constexpr (!Node::Ring::P::durable) KVILT_TRY(ring.flush());
+    template <class Backend>
+    Result<Backup> add_nodes(Backend& ring) {
+        if constexpr (!Backend::Ring::P::durable) KVILT_TRY(ring.flush());
         // Until the moment is chosen, no shard moves between nodes and no tombstone is purged.
         std::unique_lock members(ring.upkeep().members_mutex);
         std::unique_lock others(ring.operator_mutex());

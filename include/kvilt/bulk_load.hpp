@@ -47,19 +47,19 @@ struct CanBulkLoad {
                   "thousand pairs, or add table::Lsm<>.");
 };
 
-// What a node consists of: engines that have tables.
+// What a backend consists of: engines that have tables.
 template <class P>
 engine::Engine<P>& as_engine(engine::Engine<P>& engine) noexcept {
     return engine;
 }
-template <class Node>
-auto& engine_of(Node& node, std::size_t shard) noexcept {
-    if constexpr (requires { node.shards(); })
-        return *node.shards()[shard];
-    else if constexpr (requires { as_engine(node); })
-        return as_engine(node);
+template <class Backend>
+auto& engine_of(Backend& backend, std::size_t shard) noexcept {
+    if constexpr (requires { backend.shards(); })
+        return *backend.shards()[shard];
+    else if constexpr (requires { as_engine(backend); })
+        return as_engine(backend);
     else
-        return node; // a ring, which is refused
+        return backend; // a ring, which is refused
 }
 template <class Engine>
 struct BulkRunOf {
@@ -91,8 +91,8 @@ struct BulkRunOf<engine::Engine<P>> {
 // Threads: one at a time. Several threads may each have a BulkLoad of the same store.
 template <class S>
 class BulkLoad : detail::CanBulkLoad<S> {
-    using Node = collections::NodeOf<S>;
-    using Engine = std::remove_reference_t<decltype(detail::engine_of(std::declval<Node&>(), 0))>;
+    using Backend = collections::BackendOf<S>;
+    using Engine = std::remove_reference_t<decltype(detail::engine_of(std::declval<Backend&>(), 0))>;
     using Run = typename detail::BulkRunOf<Engine>::type;
     using Threads = typename detail::BulkRunOf<Engine>::Threads;
 
@@ -100,12 +100,12 @@ public:
     explicit BulkLoad(S& store, const BulkLoadOptions& options = {})
         : group_bytes_max_(std::min(options.memory_bytes_max / 2, group_bytes_most)),
           group_bytes_(std::min(group_bytes_max_, ordered_bytes)) {
-        keep_error(detail::NodeAccess::check(store));
+        keep_error(detail::BackendAccess::check(store));
         if (error_) return;
-        node_ = detail::NodeAccess::ref(store);
-        abandoner_ = {node_.lifetime(), [this] { return Abandoner{*this}; }};
-        for (std::size_t shard = 0; shard < collections::shard_count(*node_); ++shard) {
-            auto& state = detail::engine_of(*node_, shard).state();
+        backend_ = detail::BackendAccess::ref(store);
+        abandoner_ = {backend_.lifetime(), [this] { return Abandoner{*this}; }};
+        for (std::size_t shard = 0; shard < collections::shard_count(*backend_); ++shard) {
+            auto& state = detail::engine_of(*backend_, shard).state();
             keep_error(state.health.check_writable());
             runs_.push_back(std::make_unique<Run>(*state.tables, options.direct_io));
         }
@@ -150,7 +150,7 @@ public:
         add_one([&] {
             const KeyBytes<Key> bytes(key);
             keep_error(check_no_row_key(bytes));
-            if (!error_) keep_error(node_->add_to(pairs_, bytes, ValueBytes<Value>(value), options));
+            if (!error_) keep_error(backend_->add_to(pairs_, bytes, ValueBytes<Value>(value), options));
         });
     }
     template <class Map, class Key = typename Map::KeyType, class S_ = S>
@@ -162,7 +162,7 @@ public:
 
     // Adds the puts of a batch. Errc::invalid_argument: it also erases something.
     void add(const Batch& batch) {
-        add_one([&] { keep_error(batch.check_rows(node_.get())); });
+        add_one([&] { keep_error(batch.check_rows(backend_.get())); });
         add_one([&] {
             for (const auto& fence : batch.fences()) pairs_.require(*fence);
         });
@@ -183,7 +183,7 @@ public:
     // The first error so far, for programs that want to stop early.
     [[nodiscard]] Result<void> status() const {
         if (error_) return std::unexpected(*error_);
-        return interrupted_ ? interruption() : node_.check();
+        return interrupted_ ? interruption() : backend_.check();
     }
 
     // Adds all pairs to the store. When it returns they survive power loss, and so does all that was written before.
@@ -193,7 +193,7 @@ public:
     [[nodiscard]] Result<void> commit() {
         keep_error(status());
         interrupted_ = true; // if the rest throws, the store may have only some of the files, or none
-        keep_error(guard_.check(node_));
+        keep_error(guard_.check(backend_));
         if (creator_.is_current()) {
             if (!error_) write_group(true);
             worker_.reset();
@@ -243,7 +243,8 @@ private:
         if constexpr (S::template has<Capability::expires>) {
             typename S::PutOptions options{};
             options.expires_in.emplace();
-            if (auto begun = node_->deadline_of(options); !begun) keep_error(std::unexpected(std::move(begun).error()));
+            if (auto begun = backend_->deadline_of(options); !begun)
+                keep_error(std::unexpected(std::move(begun).error()));
         } else {
             keep_error(failure(Errc::incompatible, "bulk load",
                                "its values expire: give the store the policy conflict::Expiring"));
@@ -254,7 +255,7 @@ private:
     // interrupted_ stays set for good.
     template <class Add>
     [[gnu::always_inline]] void add_one(Add add) {
-        if (error_ || interrupted_ || !node_.is_open()) return;
+        if (error_ || interrupted_ || !backend_.is_open()) return;
         interrupted_ = true;
         const std::size_t before = pairs_.bytes().size();
         add();
@@ -268,7 +269,7 @@ private:
     // pair waits for the next group: that may begin with the same key.
     [[gnu::noinline]] void write_group(bool last) {
         keep_error(creator_.check_is_current());
-        keep_error(pairs_.check_rows(node_.get()));
+        keep_error(pairs_.check_rows(backend_.get()));
         keep_error(pairs_.check());
         const std::size_t end = last ? pairs_.bytes().size() : last_at_;
         if (error_ || end == 0) return;
@@ -315,7 +316,7 @@ private:
         const LogRecord* record = nullptr;
         for (std::size_t at = 0; at < group.end; at += record->bytes()) {
             record = record_at(group.pairs, at);
-            const std::size_t shard = collections::shard_of(*node_, record->key());
+            const std::size_t shard = collections::shard_of(*backend_, record->key());
             KVILT_TRY(runs_[shard]->append(*record, group.sequences[shard]));
         }
         return {};
@@ -326,7 +327,7 @@ private:
         if (error_ || std::find(absent_.begin(), absent_.end(), row_prefix) != absent_.end()) return;
         absent_.push_back(row_prefix);
         runs_[0]->refuse_two_values();
-        keep_error(engine::check_absent(detail::engine_of(*node_, 0), std::span<const std::string>(absent_)));
+        keep_error(engine::check_absent(detail::engine_of(*backend_, 0), std::span<const std::string>(absent_)));
     }
 
     // Both threads call this.
@@ -340,7 +341,8 @@ private:
         if (has_two_values && group.one_value) return Run::two_values();
         if (runs_.size() == 1) return runs_[0]->write(records, group.sequences[0], in_order);
         std::vector<std::vector<const LogRecord*>> parts(runs_.size());
-        for (const LogRecord* record : records) parts[collections::shard_of(*node_, record->key())].push_back(record);
+        for (const LogRecord* record : records)
+            parts[collections::shard_of(*backend_, record->key())].push_back(record);
         for (std::size_t shard = 0; shard < parts.size(); ++shard)
             KVILT_TRY(runs_[shard]->write(parts[shard], group.sequences[shard], in_order));
         return {};
@@ -357,8 +359,9 @@ private:
             if (handed_error_) keep_error(std::unexpected(*handed_error_)); // and drop the group
             if (error_) return true;
             if (!worker_)
-                worker_ =
-                    detail::engine_of(*node_, 0).state().disk.environment.executor->start([this] { write_handed(); });
+                worker_ = detail::engine_of(*backend_, 0).state().disk.environment.executor->start([this] {
+                    write_handed();
+                });
             std::swap(group, handed_);
         } else {
             return false;
@@ -383,9 +386,10 @@ private:
         const auto finish = [&](std::size_t shard) { return runs_[shard]->finish(published(shard)); };
         for (std::size_t shard = 0; shard < runs_.size(); ++shard) KVILT_TRY(finish(shard));
         [[maybe_unused]] const auto held = hold_back_batches();
-        if constexpr (requires { node_->shards(); }) KVILT_TRY(node_->sync()); // a shard without pairs does not flush
+        if constexpr (requires { backend_->shards(); })
+            KVILT_TRY(backend_->sync()); // a shard without pairs does not flush
         for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
-            Engine& engine = detail::engine_of(*node_, shard);
+            Engine& engine = detail::engine_of(*backend_, shard);
             for (bool installed = runs_[shard]->empty(); !installed;) {
                 KVILT_TRY(finish(shard));
                 KVILT_TRY(fences_.check_fences());
@@ -396,17 +400,17 @@ private:
         return {};
     }
 
-    Sequence published(std::size_t shard) const { return detail::engine_of(*node_, shard).state().published.load(); }
+    Sequence published(std::size_t shard) const { return detail::engine_of(*backend_, shard).state().published.load(); }
 
     // Over shards: a batch, or a checkpoint, is before or after the whole load.
     [[nodiscard]] auto hold_back_batches() {
-        if constexpr (requires { node_->hold_back_checkpoints(); })
-            return node_->hold_back_checkpoints();
+        if constexpr (requires { backend_->hold_back_checkpoints(); })
+            return backend_->hold_back_checkpoints();
         else
             return 0;
     }
 
-    detail::NodeRef<Node> node_{};
+    detail::BackendRef<Backend> backend_{};
     std::size_t group_bytes_max_;
     std::size_t group_bytes_;                  // of the next group
     std::vector<std::unique_ptr<Run>> runs_{}; // one for each shard

@@ -40,15 +40,15 @@ struct CanBeFollowed {
     static_assert(
         S::template has<Capability::replicated> || requires { S::Composition::Log::keeps_history; },
         "kvilt: the log of this store keeps no history for followers. Use log::WithHistory<log::Mapped>.");
-    using Feed = cluster::ChangeFeed<collections::NodeOf<S>>;
+    using Feed = cluster::ChangeFeed<collections::BackendOf<S>>;
 };
 
 // The present moment: a snapshot, and the places in the logs that belong to it.
-template <class Node>
+template <class Backend>
 class FollowedMoment {
 public:
-    explicit FollowedMoment(Node& node) : ends_(ends_of(node)), snapshot_(node) {
-        const auto states = cluster::states_of(node);
+    explicit FollowedMoment(Backend& backend) : ends_(ends_of(backend)), snapshot_(backend) {
+        const auto states = cluster::states_of(backend);
         for (std::size_t shard = 0; shard < states.size(); ++shard)
             positions_.push_back(engine::present_position(*states[shard], ends_[shard], mark_of(shard)));
     }
@@ -57,9 +57,9 @@ public:
     const std::vector<engine::HistoryPosition>& positions() const noexcept { return positions_; }
 
 private:
-    static std::vector<LogPosition> ends_of(Node& node) {
+    static std::vector<LogPosition> ends_of(Backend& backend) {
         std::vector<LogPosition> ends;
-        for (const auto* state : cluster::states_of(node)) ends.push_back(state->log->end());
+        for (const auto* state : cluster::states_of(backend)) ends.push_back(state->log->end());
         return ends;
     }
     Sequence mark_of([[maybe_unused]] std::size_t shard) const {
@@ -70,7 +70,7 @@ private:
     }
 
     std::vector<LogPosition> ends_; // read before the snapshot is taken
-    ReadPoint<Node> snapshot_;
+    SnapshotGuard<Backend> snapshot_;
     std::vector<engine::HistoryPosition> positions_{};
 };
 
@@ -84,15 +84,15 @@ private:
 template <class S>
 [[nodiscard]] Result<typename detail::CanBeFollowed<S>::Feed> follow(S& store, Bytes position = {}) {
     using Feed = typename detail::CanBeFollowed<S>::Feed;
-    KVILT_TRY(detail::NodeAccess::check(store));
-    const auto ref = detail::NodeAccess::ref(store);
-    auto& node = *ref;
+    KVILT_TRY(detail::BackendAccess::check(store));
+    const auto ref = detail::BackendAccess::ref(store);
+    auto& backend = *ref;
     if (!position.empty()) {
-        KVILT_TRY_ASSIGN(positions, cluster::decode_positions(position, cluster::states_of(node).size()));
+        KVILT_TRY_ASSIGN(positions, cluster::decode_positions(position, cluster::states_of(backend).size()));
         return Feed::open(ref, positions);
     }
-    const detail::FollowedMoment moment(node);
-    KVILT_TRY(node.sync());
+    const detail::FollowedMoment moment(backend);
+    KVILT_TRY(backend.sync());
     return Feed::open(ref, moment.positions());
 }
 
@@ -107,15 +107,15 @@ template <class S, class Use>
                   "memtable::Art, or follow() the store from its first write on.");
     constexpr std::size_t part_bytes = 256_KiB;
     using Feed = typename detail::CanBeFollowed<S>::Feed;
-    KVILT_TRY(detail::NodeAccess::check(store));
-    const auto ref = detail::NodeAccess::ref(store);
-    auto& node = *ref;
-    const detail::RunningCallback running(&node);
-    const detail::FollowedMoment moment(node);
-    KVILT_TRY(node.sync());
+    KVILT_TRY(detail::BackendAccess::check(store));
+    const auto ref = detail::BackendAccess::ref(store);
+    auto& backend = *ref;
+    const detail::RunningCallback running(&backend);
+    const detail::FollowedMoment moment(backend);
+    KVILT_TRY(backend.sync());
     Batch records;
     for (std::size_t shard = 0; shard < moment.positions().size(); ++shard) {
-        auto rows = collections::scan_shard(node, shard, all(), moment.mark());
+        auto rows = collections::scan_shard(backend, shard, all(), moment.mark());
         while (rows.next()) {
             records.add({.key = rows.key(), .cell = rows.cell()});
             if (records.bytes().size() >= part_bytes) KVILT_TRY(pass_on(records, {}, use));
@@ -133,10 +133,11 @@ template <class S, class Use>
 // promote the copy.
 template <class S, class Key>
 [[nodiscard]] Result<void> apply(S& copy, const Commit& commit, const Key& position_key) {
-    KVILT_TRY(detail::NodeAccess::check(copy));
+    KVILT_TRY(detail::BackendAccess::check(copy));
     if (commit.has_deadlines()) {
         if constexpr (S::template has<Capability::expires>)
-            KVILT_TRY(detail::NodeAccess::node(copy).deadline_of({.expires_in = std::chrono::microseconds::max()}));
+            KVILT_TRY(
+                detail::BackendAccess::backend(copy).deadline_of({.expires_in = std::chrono::microseconds::max()}));
         else
             return failure(Errc::incompatible, "apply commit",
                            "its values expire: give the copy the policy conflict::Expiring");
@@ -157,8 +158,8 @@ template <class S, class Key>
         records.add({.key = collections::catalogue_key(collections::replica_key_prefix, ""),
                      .cell = {.value = KeyBytes<Key>(position_key)}});
     const Result<void> applied = copy.apply(records);
-    if (changes_catalogue && detail::NodeAccess::check(copy))
-        collections::CollectionsInUse::of(detail::NodeAccess::node(copy))->invalidate();
+    if (changes_catalogue && detail::BackendAccess::check(copy))
+        collections::CollectionsInUse::of(detail::BackendAccess::backend(copy))->invalidate();
     return applied;
 }
 

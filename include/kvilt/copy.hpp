@@ -36,14 +36,14 @@ template <class From, class To>
 class CopyInParts : CanBeCopied<From> {
 public:
     CopyInParts(From& from, To& to, const CopyOptions& options)
-        : from_(NodeAccess::borrow(from)), to_(NodeAccess::borrow(to)), options_(options) {}
+        : from_(BackendAccess::borrow(from)), to_(BackendAccess::borrow(to)), options_(options) {}
 
     // Errc::closed: one of the stores was closed, or belongs to the parent process.
     Result<void> check() const {
         KVILT_TRY(from_.check());
         KVILT_TRY(to_.check());
-        KVILT_TRY(NodeAccess::check(*from_));
-        return NodeAccess::check(*to_);
+        KVILT_TRY(BackendAccess::check(*from_));
+        return BackendAccess::check(*to_);
     }
 
     // Reads where an earlier attempt has stopped. If there was none, calls begin(), which returns the position in the

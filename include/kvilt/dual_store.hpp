@@ -24,7 +24,7 @@ namespace kvilt {
 // one calls copy(). Both stores may be moved. Once one is closed or destroyed, calls fail with Errc::closed.
 template <class From, class To>
 class DualStore : collections::CanWriteToBoth<From, To>, public detail::SingleKeyCalls<DualStore<From, To>> {
-    using Node = collections::DualNode<From, To>;
+    using Backend = collections::DualBackend<From, To>;
 
 public:
     using PutOptions = typename From::PutOptions;
@@ -44,21 +44,21 @@ public:
     // the two writes of a key.
     [[nodiscard]] Result<CopyProgress> copy(const CopyOptions& options = {}) {
         KVILT_TRY(check_not_forked());
-        return node_->copy(options);
+        return backend_->copy(options);
     }
 
     // Call it when nobody writes any more. Writes again what the second store has missed; then go on with that. No
     // DualStore can write to it from then on. Errc::invalid_argument: copy() has not succeeded.
     [[nodiscard]] Result<void> finish() {
         KVILT_TRY(check_not_forked());
-        return node_->finish();
+        return backend_->finish();
     }
 
     // How many keys the second store has missed, because it could not be reached.
-    [[nodiscard]] std::size_t missed() const { return node_->missed(); }
+    [[nodiscard]] std::size_t missed() const { return backend_->missed(); }
 
 private:
-    friend struct detail::NodeAccess; // for <kvilt/map.hpp>
+    friend struct detail::BackendAccess; // for <kvilt/map.hpp>
     template <class A, class B>
     friend Result<DualStore<A, B>> write_to_both(A& from, B& to);
 
@@ -68,24 +68,24 @@ private:
         ~EndsHandles() { lifetime->end(); }
     };
 
-    DualStore(detail::Lease<From> from, detail::Lease<To> to, std::unique_ptr<Node> node)
-        : from_(std::move(from)), to_(std::move(to)), node_(std::move(node)), ends_with_from_(ends_with(*from_)),
+    DualStore(detail::Lease<From> from, detail::Lease<To> to, std::unique_ptr<Backend> backend)
+        : from_(std::move(from)), to_(std::move(to)), backend_(std::move(backend)), ends_with_from_(ends_with(*from_)),
           ends_with_to_(ends_with(*to_)) {}
 
     template <class S>
     detail::Lease<EndsHandles> ends_with(S& store) const {
-        return {detail::NodeAccess::ref(store).lifetime(), [this] { return EndsHandles{node_.lifetime()}; }};
+        return {detail::BackendAccess::ref(store).lifetime(), [this] { return EndsHandles{backend_.lifetime()}; }};
     }
 
     Result<void> check_not_forked() const {
         KVILT_TRY(from_.check());
         KVILT_TRY(to_.check());
-        return node_->check();
+        return backend_->check();
     }
 
-    detail::Lease<From> from_; // the node refers to these two
+    detail::Lease<From> from_; // the backend refers to these two
     detail::Lease<To> to_;
-    detail::NodeOwner<Node> node_;
+    detail::BackendOwner<Backend> backend_;
     detail::Lease<EndsHandles> ends_with_from_;
     detail::Lease<EndsHandles> ends_with_to_;
 };
@@ -94,12 +94,12 @@ private:
 // empty, or have been written by such an object. Errc::exists: it has other keys.
 template <class From, class To>
 [[nodiscard]] Result<DualStore<From, To>> write_to_both(From& from, To& to) {
-    KVILT_TRY(detail::NodeAccess::check(from));
-    KVILT_TRY(detail::NodeAccess::check(to));
-    auto first = detail::NodeAccess::borrow(from);
-    auto second = detail::NodeAccess::borrow(to);
-    KVILT_TRY_ASSIGN(node, (collections::DualNode<From, To>::open(*first, *second)));
-    return DualStore<From, To>(std::move(first), std::move(second), std::move(node));
+    KVILT_TRY(detail::BackendAccess::check(from));
+    KVILT_TRY(detail::BackendAccess::check(to));
+    auto first = detail::BackendAccess::borrow(from);
+    auto second = detail::BackendAccess::borrow(to);
+    KVILT_TRY_ASSIGN(backend, (collections::DualBackend<From, To>::open(*first, *second)));
+    return DualStore<From, To>(std::move(first), std::move(second), std::move(backend));
 }
 
 } // namespace kvilt

@@ -21,16 +21,16 @@ namespace kvilt::remote {
 struct Etcd {
     using Options = etcd::Options;
     using PutOptions = ExpiringWriteOptions;
-    using Node = etcd::Node;
+    using Backend = etcd::Backend;
     static constexpr std::string_view name = "remote::Etcd";
     static constexpr Capabilities provides{Capability::ordered_keys,     Capability::ordered_placement,
-                                           Capability::versions,         Capability::total_order,
+                                           Capability::snapshots,        Capability::total_order,
                                            Capability::threads_many,     Capability::linearizable,
                                            Capability::reads_see_writes, Capability::survives_process,
                                            Capability::durable,          Capability::syncs,
                                            Capability::expires};
-    template <Level L>
-    static constexpr bool offers = etcd::Node::offers(L);
+    template <ConsistencyLevel L>
+    static constexpr bool offers = etcd::Backend::offers(L);
 };
 
 } // namespace kvilt::remote
@@ -56,11 +56,11 @@ struct CanBeFollowed<RemoteStore<remote::Etcd>> {
 // Errc::gap, also from next(): etcd has compacted changes since the position, or was restored from a backup, or the
 // position belongs to another cluster. Then call copy_and_follow().
 [[nodiscard]] inline Result<remote::etcd::ChangeFeed> follow(RemoteStore<remote::Etcd>& store, Bytes position = {}) {
-    KVILT_TRY(detail::NodeAccess::check(store));
+    KVILT_TRY(detail::BackendAccess::check(store));
     using remote::etcd::ChangeFeed;
-    const remote::etcd::KeySpace& keys = detail::NodeAccess::node(store).keys();
+    const remote::etcd::PrefixedKeys& keys = detail::BackendAccess::backend(store).keys();
     KVILT_TRY_ASSIGN(seen, position.empty() ? ChangeFeed::current_position(keys) : ChangeFeed::decode(position));
-    return remote::etcd::ChangeFeed::open(detail::NodeAccess::ref(store), seen);
+    return remote::etcd::ChangeFeed::open(detail::BackendAccess::ref(store), seen);
 }
 
 // Copies the present content of a store, and returns the feed of what comes after it. Calls use(const Commit&) with
@@ -69,20 +69,20 @@ struct CanBeFollowed<RemoteStore<remote::Etcd>> {
 template <class Use>
 [[nodiscard]] Result<remote::etcd::ChangeFeed> copy_and_follow(RemoteStore<remote::Etcd>& store, Use&& use) {
     constexpr std::size_t part_bytes = 256_KiB;
-    KVILT_TRY(detail::NodeAccess::check(store));
-    const remote::etcd::Node& node = detail::NodeAccess::node(store);
-    const detail::RunningCallback running(&node);
-    KVILT_TRY_ASSIGN(seen, remote::etcd::ChangeFeed::current_position(node.keys()));
-    const Deadline now = node.now();
+    KVILT_TRY(detail::BackendAccess::check(store));
+    const remote::etcd::Backend& backend = detail::BackendAccess::backend(store);
+    const detail::RunningCallback running(&backend);
+    KVILT_TRY_ASSIGN(seen, remote::etcd::ChangeFeed::current_position(backend.keys()));
+    const Deadline now = backend.now();
     Batch records;
     const auto copy_pair = [&](remote::etcd::Scan& rows) -> Result<void> {
         if (remote::etcd::deadline_of(rows.stored().lease) > now) records.add({.key = rows.key(), .cell = rows.cell()});
         return records.bytes().size() >= part_bytes ? pass_on(records, {}, use) : Result<void>();
     };
-    KVILT_TRY_ASSIGN(digest, remote::etcd::ChangeFeed::read_content(node.keys(), seen.revision, copy_pair));
+    KVILT_TRY_ASSIGN(digest, remote::etcd::ChangeFeed::read_content(backend.keys(), seen.revision, copy_pair));
     seen.digest = digest;
     KVILT_TRY(pass_on(records, remote::etcd::ChangeFeed::encode(seen), use));
-    return remote::etcd::ChangeFeed::open(detail::NodeAccess::ref(store), seen);
+    return remote::etcd::ChangeFeed::open(detail::BackendAccess::ref(store), seen);
 }
 
 } // namespace kvilt

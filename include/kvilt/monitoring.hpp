@@ -29,9 +29,9 @@ struct MonitoredStore<Store<M, L, T, P, R, C>, Hook> {
     using type = Store<MonitoredMemTable<M, Hook>, L, T, P, R, C>;
 };
 
-template <engine::Monitored P, class Node>
-struct MonitoredNodeOf<P, Node> {
-    using type = cluster::MonitoredNode<Node, P>;
+template <engine::Monitored P, class Backend>
+struct MonitoredBackendOf<P, Backend> {
+    using type = cluster::MonitoredBackend<Backend, P>;
 };
 
 } // namespace detail
@@ -57,24 +57,24 @@ template <class S>
         requires { typename S::Composition::MemTable::EventHook; },
         "kvilt: this store measures nothing. Let its type be kvilt::Monitored<S>, or call stats(), which every store "
         "has.");
-    detail::NodeAccess::check(store).value();
-    return detail::NodeAccess::node(store).metrics();
+    detail::BackendAccess::check(store).value();
+    return detail::BackendAccess::backend(store).metrics();
 }
 
 // The monitor measures each attempt of a transaction as a whole, from its beginning to the end of its commit. The hook
 // runs after the attempt: inside it, its writes would be refused or wait for the locks of the transaction.
 template <class Base, class P>
-struct TransactionMonitor<cluster::MonitoredNode<Base, P>> {
-    using Node = cluster::MonitoredNode<Base, P>;
+struct TransactionMonitor<cluster::MonitoredBackend<Base, P>> {
+    using Backend = cluster::MonitoredBackend<Base, P>;
     using Unmonitored = Base;
 
-    explicit TransactionMonitor(Node& node) : node_(node), span_(node, StoreCall::transaction) {}
-    Result<bool> reported(Result<bool> committed) const { return node_.reported(std::move(committed)); }
+    explicit TransactionMonitor(Backend& backend) : backend_(backend), span_(backend, StoreCall::transaction) {}
+    Result<bool> reported(Result<bool> committed) const { return backend_.reported(std::move(committed)); }
 
 private:
     detail::HookDeferral deferral_{}; // ends last
-    Node& node_;
-    typename Node::Span span_;
+    Backend& backend_;
+    typename Backend::Span span_;
 };
 
 } // namespace kvilt

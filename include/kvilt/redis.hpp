@@ -20,7 +20,7 @@ namespace kvilt::remote {
 // There is no order of keys, no snapshot and no batch; values may expire, at a millisecond.
 // Servers: Redis 6.2 or later. Source: Redis Cluster Specification, redis.io.
 struct Redis {
-    using Node = redis::Node;
+    using Backend = redis::Backend;
     using Options = redis::Options;
     using PutOptions = ExpiringWriteOptions;
 
@@ -28,8 +28,8 @@ struct Redis {
     static constexpr Capabilities provides{Capability::sharded,           Capability::total_order,
                                            Capability::threads_many,      Capability::survives_process,
                                            Capability::volatile_replicas, Capability::expires};
-    template <Level level>
-    static constexpr bool offers = level == Level::standard || level == Level::one;
+    template <ConsistencyLevel level>
+    static constexpr bool offers = level == ConsistencyLevel::standard || level == ConsistencyLevel::one;
 };
 
 } // namespace kvilt::remote

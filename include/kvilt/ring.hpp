@@ -18,7 +18,7 @@ namespace kvilt::detail {
 // A replicated store forwards its calls to a cluster of nodes.
 template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
     requires(Replication::kind != ReplicationKind::none)
-struct BackendOf<MemTable, Log, Table, Partition, Replication, Conflict> {
+struct ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict> {
     using EnginePolicies =
         engine::EnginePolicies<MemTable, Log, Table, cluster::StoredConflictPolicy<Conflict, Replication>>;
     using Ring = cluster::RingParts<EnginePolicies, Partition, Replication>;

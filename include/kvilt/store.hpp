@@ -33,7 +33,7 @@ struct Fetched;
 template <class Ring>
 class RingClient;
 template <class Ring>
-class RingHandle;
+class ClusterAdmin;
 
 // A key-value store made of six policies. It contains the code of these policies and nothing else. Move-only.
 // Keys have at most 64 KiB, values at most 1 GiB; both may contain any bytes. Codecs convert other types (typed/).
@@ -49,9 +49,9 @@ class Store : compose::Rules<compose::Composition<MemTable, Log, Table, Partitio
               public detail::RangeErase<Store<MemTable, Log, Table, Partition, Replication, Conflict>> {
     static constexpr bool replicated = Replication::kind != ReplicationKind::none;
     static constexpr bool sharded = Partition::provides.has(Capability::sharded);
-    using Chosen = detail::BackendOf<MemTable, Log, Table, Partition, Replication, Conflict>;
+    using Chosen = detail::ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict>;
     using EnginePolicies = typename Chosen::EnginePolicies;
-    using Node = typename detail::MonitoredNodeOf<EnginePolicies, typename Chosen::type>::type;
+    using Backend = typename detail::MonitoredBackendOf<EnginePolicies, typename Chosen::type>::type;
     static constexpr bool on_disk = EnginePolicies::on_disk;
 
 public:
@@ -71,13 +71,13 @@ public:
     // Creates a store in memory. Throws kvilt::Exception if an option is invalid; open() returns that error instead.
     explicit Store(const Options& options = {})
         requires(!on_disk)
-        : node_(make(options).value()) {}
+        : backend_(make(options).value()) {}
 
     [[nodiscard]] static Result<Store> open(const Options& options = {})
         requires(!on_disk)
     {
-        KVILT_TRY_ASSIGN(node, make(options));
-        return Store(Owner(std::move(node)));
+        KVILT_TRY_ASSIGN(backend, make(options));
+        return Store(Owner(std::move(backend)));
     }
 
     // Opens the store in `directory`, or creates one if there is none. `environment` must outlive the store. Errc:
@@ -86,8 +86,8 @@ public:
                                             const Environment& environment = Environment::system())
         requires on_disk
     {
-        KVILT_TRY_ASSIGN(node, make(options, directory, environment));
-        return Store(Owner(std::move(node)));
+        KVILT_TRY_ASSIGN(backend, make(options, directory, environment));
+        return Store(Owner(std::move(backend)));
     }
 
     // ---- writing
@@ -98,7 +98,7 @@ public:
     [[nodiscard]] PutResult put(const Key& key, const Value& value, const PutOptions& options = {}) {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_writable(bytes));
-        return node_->put(bytes, ValueBytes<Value>(value), options);
+        return backend_->put(bytes, ValueBytes<Value>(value), options);
     }
 
     // Removes `key` and its value. Erasing an absent key succeeds. For many keys: erase_range().
@@ -106,7 +106,7 @@ public:
     [[nodiscard]] PutResult erase(const Key& key, const EraseOptions& options = {}) {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_writable(bytes));
-        return node_->erase(bytes, options);
+        return backend_->erase(bytes, options);
     }
 
     // Writes everything in the batch or nothing, even if the process crashes and if the keys are in several shards.
@@ -114,8 +114,8 @@ public:
         requires(!replicated)
     {
         KVILT_TRY(check_not_forked());
-        KVILT_TRY(batch.check_rows(node_.get()));
-        return node_->apply(batch, options);
+        KVILT_TRY(batch.check_rows(backend_.get()));
+        return backend_->apply(batch, options);
     }
 
     /// Adds a put with a TTL to a batch that this store will apply. The TTL counts from this call, not from apply().
@@ -128,7 +128,7 @@ public:
     {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_writable(bytes));
-        return node_->add_to(batch, bytes, ValueBytes<Value>(value), options);
+        return backend_->add_to(batch, bytes, ValueBytes<Value>(value), options);
     }
 
     // Writes `value` if `key` is absent. Returns whether it wrote.
@@ -138,7 +138,7 @@ public:
     {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_writable(bytes));
-        return node_->compare_and_set(bytes, std::nullopt, Bytes(ValueBytes<Value>(value)), options);
+        return backend_->compare_and_set(bytes, std::nullopt, Bytes(ValueBytes<Value>(value)), options);
     }
 
     // Writes `desired` if the present value has the same bytes as `expected`. Returns whether it wrote.
@@ -150,7 +150,7 @@ public:
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_writable(bytes));
         return detail::compare_encodings(expected, [&](Bytes present) {
-            return node_->compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
+            return backend_->compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
         });
     }
 
@@ -162,14 +162,14 @@ public:
     [[nodiscard]] Result<std::optional<Value>> get(const Key& key) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_readable(bytes));
-        return read_value<Value>(*node_, bytes, std::nullopt);
+        return read_value<Value>(*backend_, bytes, std::nullopt);
     }
 
     // Returns what get() returns for each key, in order, but faster. To read keys as of one moment, use a snapshot.
     template <class Value = std::string, class Key>
     [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(std::span<const Key> keys) const {
         KVILT_TRY(check_usable());
-        return read_values<Value>(*node_, keys);
+        return read_values<Value>(*backend_, keys);
     }
     template <class Value = std::string, class Key>
     [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(std::initializer_list<Key> keys) const {
@@ -182,27 +182,27 @@ public:
     [[nodiscard]] Result<bool> view(const Key& key, Use&& use) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_readable(bytes));
-        return node_->view(bytes, std::nullopt, std::forward<Use>(use));
+        return backend_->view(bytes, std::nullopt, std::forward<Use>(use));
     }
 
     // The same for many keys: calls use(n, Bytes) with the value of keys[n], in order, and leaves out absent keys.
     template <class Key, class Use>
     [[nodiscard]] Result<void> view_many(std::span<const Key> keys, Use&& use) const {
         KVILT_TRY(check_usable());
-        return view_values(*node_, keys, use);
+        return view_values(*backend_, keys, use);
     }
 
     /// Returns the remaining TTL of `key`. Costs one point lookup, and needs <kvilt/expiry.hpp>.
     ///
     /// @return `forever` if the value has no TTL; an empty optional if the key is absent or has expired.
     template <class Key>
-    [[nodiscard]] Result<std::optional<std::chrono::microseconds>> time_left(const Key& key) const
+    [[nodiscard]] Result<std::optional<std::chrono::microseconds>> ttl(const Key& key) const
         requires(has<Capability::expires>)
     {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_not_forked());
         KVILT_TRY(check_no_row_key(bytes));
-        return node_->time_left(bytes);
+        return backend_->ttl(bytes);
     }
 
     // Returns the pairs of `range` in key order, as of now: for (auto [key, value] : store.scan(prefix("a"))) ...
@@ -214,11 +214,11 @@ public:
         requires(has<Capability::ordered_keys>) && (has<Capability::ordered_placement>)
     {
         check_usable().value();
-        return detail::make_scan_range<Key, Value>(node_.lifetime(),
-                                                   [&] { return Chosen::scan(*node_, std::move(range), options); });
+        return detail::make_scan_range<Key, Value>(backend_.lifetime(),
+                                                   [&] { return Chosen::scan(*backend_, std::move(range), options); });
     }
 
-    template <class Key = Bytes, class Value = Bytes, Level L>
+    template <class Key = Bytes, class Value = Bytes, ConsistencyLevel L>
     [[nodiscard]] auto scan(Range range, LevelTag<L>) const
         requires replicated && (Replication::template offers<L>)
     {
@@ -237,10 +237,11 @@ public:
 
     // Returns the store as of now, for reading. Throws kvilt::Exception after close().
     [[nodiscard]] auto snapshot() const
-        requires(has<Capability::versions>) && (!replicated)
+        requires(has<Capability::snapshots>) && (!replicated)
     {
         check_usable().value();
-        return Snapshot < Node, has<Capability::ordered_keys> && has < Capability::ordered_placement >> (node_.ref());
+        return Snapshot < Backend,
+               has<Capability::ordered_keys> && has < Capability::ordered_placement >> (backend_.ref());
     }
 
     // ---- replication
@@ -254,14 +255,14 @@ public:
         KVILT_TRY(check_usable());
         return front().template get<Value>(key, options);
     }
-    template <class Value = std::string, class Key, Level L>
+    template <class Value = std::string, class Key, ConsistencyLevel L>
     [[nodiscard]] Result<std::optional<Value>> get(const Key& key, LevelTag<L>) const
         requires replicated && (Replication::template offers<L>)
     {
         return get<Value>(key, RingReadOptions{L});
     }
 
-    template <class Key, class Value, Level L>
+    template <class Key, class Value, ConsistencyLevel L>
     [[nodiscard]] PutResult put(const Key& key, const Value& value, LevelTag<L>)
         requires replicated && (Replication::template offers<L>)
     {
@@ -282,7 +283,7 @@ public:
         requires replicated
     {
         check_not_forked().value();
-        return RingClient<typename Chosen::Ring>(node_.ref(), node);
+        return RingClient<typename Chosen::Ring>(backend_.ref(), node);
     }
 
     // Returns the operator's interface: see which nodes own a key, stop and start nodes, repair replicas.
@@ -290,7 +291,7 @@ public:
         requires replicated
     {
         check_not_forked().value();
-        return RingHandle<typename Chosen::Ring>(node_.ref());
+        return ClusterAdmin<typename Chosen::Ring>(backend_.ref());
     }
 
     // ---- maintenance
@@ -300,7 +301,7 @@ public:
         requires(has<Capability::syncs>)
     {
         KVILT_TRY(check_not_forked());
-        return node_->sync();
+        return backend_->sync();
     }
 
     // Writes the content of the memtables to tables, which also empties the log.
@@ -308,13 +309,13 @@ public:
         requires(has<Capability::tables>)
     {
         KVILT_TRY(check_not_forked());
-        return node_->flush();
+        return backend_->flush();
     }
 
     // Rewrites all data without overwritten and erased records. Without tables, writers wait until it has finished.
     [[nodiscard]] Result<void> compact() {
         KVILT_TRY(check_not_forked());
-        return node_->compact();
+        return backend_->compact();
     }
 
     // Writes a copy of the store as of one moment to `directory`, which must be empty or absent. The copy opens as a
@@ -323,7 +324,7 @@ public:
         requires(on_disk && !replicated)
     {
         KVILT_TRY(check_not_forked());
-        return node_->checkpoint(directory);
+        return backend_->checkpoint(directory);
     }
 
     // Reads all files of the store and verifies their checksums. Returns the number of bytes that it read.
@@ -331,7 +332,7 @@ public:
         requires on_disk
     {
         KVILT_TRY(check_not_forked());
-        return node_->verify();
+        return backend_->verify();
     }
 
     /// Makes a store writable again that has become read-only. Remove the cause first.
@@ -344,10 +345,10 @@ public:
         requires on_disk
     {
         KVILT_TRY(check_not_forked());
-        return node_->resume();
+        return backend_->resume();
     }
 
-    [[nodiscard]] Stats stats() const { return node_.get() ? node_->stats() : Stats{.writable = false}; }
+    [[nodiscard]] Stats stats() const { return backend_.get() ? backend_->stats() : Stats{.writable = false}; }
 
     // Makes every acknowledged write durable, closes the files and unlocks the directory, also if it returns an error.
     // Every later call fails with Errc::closed, also through maps, scans and other handles; an uncommitted bulk load
@@ -355,53 +356,54 @@ public:
     // Errc::invalid_argument: a callback of this store has called it, and the store stays open: see docs/threads.md.
     [[nodiscard]] Result<void> close() {
         KVILT_TRY(check_not_forked());
-        KVILT_TRY(detail::check_may_close(*node_));
-        return node_.close();
+        KVILT_TRY(detail::check_may_close(*backend_));
+        return backend_.close();
     }
 
 private:
-    friend struct detail::NodeAccess; // for <kvilt/map.hpp>
+    friend struct detail::BackendAccess; // for <kvilt/map.hpp>
 
-    using Owner = detail::NodeOwner<Node, on_disk>;
+    using Owner = detail::BackendOwner<Backend, on_disk>;
 
-    explicit Store(Owner node) : node_(std::move(node)) {}
+    explicit Store(Owner backend) : backend_(std::move(backend)) {}
 
     auto front() const
         requires replicated
     {
-        return RingClient<typename Chosen::Ring>(detail::NodeRef<Node>::during_call(*node_), node_->front());
+        return RingClient<typename Chosen::Ring>(detail::BackendRef<Backend>::during_call(*backend_),
+                                                 backend_->front());
     }
 
     Result<void> check_usable() const {
-        if (node_.get() != nullptr) [[likely]]
+        if (backend_.get() != nullptr) [[likely]]
             return {};
         return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");
     }
-    Result<void> check_readable(Bytes key) const { return node_.get() ? check_no_row_key(key) : check_usable(); }
+    Result<void> check_readable(Bytes key) const { return backend_.get() ? check_no_row_key(key) : check_usable(); }
     [[gnu::always_inline]] Result<void> check_writable(Bytes key) const {
         KVILT_TRY(check_not_forked());
         return check_no_row_key(key);
     }
     // For calls that write or that wait for a thread: a forked child must not make them.
     Result<void> check_not_forked() const {
-        if constexpr (on_disk) KVILT_TRY(node_.creator().check_is_current());
+        if constexpr (on_disk) KVILT_TRY(backend_.creator().check_is_current());
         return check_usable();
     }
 
     // `where` is the directory and the environment if the composition has files, else empty.
     template <class... Where>
-    static Result<std::unique_ptr<Node>> make(const Options& options, const Where&... where) {
+    static Result<std::unique_ptr<Backend>> make(const Options& options, const Where&... where) {
         KVILT_TRY(Composition::validate(options));
         auto each = detail::engine_options<Composition, EnginePolicies>(options);
         if constexpr (replicated)
-            return Node::open({std::move(each), options.partition, options.replication, options.conflict}, where...);
+            return Backend::open({std::move(each), options.partition, options.replication, options.conflict}, where...);
         else if constexpr (sharded)
-            return Node::open(std::move(each), options.partition, where...);
+            return Backend::open(std::move(each), options.partition, where...);
         else
-            return Node::open(std::move(each), where...);
+            return Backend::open(std::move(each), where...);
     }
 
-    Owner node_;
+    Owner backend_;
 };
 
 namespace compose {

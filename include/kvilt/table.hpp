@@ -19,10 +19,10 @@ template <class S>
     // The tables of a ring of kvilt 0.6.0, or of its copy, are in no directory.
     std::vector<std::string> unlisted;
     if constexpr (S::template has<Capability::ordered_keys>) {
-        auto& node = detail::NodeAccess::node(store);
+        auto& backend = detail::BackendAccess::backend(store);
         const Bytes first = collections::ring_entry_key_prefix;
-        const std::size_t shard = collections::shard_of(node, collections::catalogue_key(first, ""));
-        auto rows = collections::scan_shard(node, shard, prefix(first));
+        const std::size_t shard = collections::shard_of(backend, collections::catalogue_key(first, ""));
+        auto rows = collections::scan_shard(backend, shard, prefix(first));
         while (rows.next())
             unlisted.emplace_back(rows.key().substr(first.size(), rows.key().size() - first.size() - 2));
         KVILT_TRY(rows.status());

@@ -39,7 +39,7 @@ struct CanHoldTransactions {
     static_assert(!S::template has<Capability::evicting>,
                   "kvilt: a cache has no transactions, because it could evict what they have read. "
                   "Use another memtable.");
-    static_assert(S::template has<Capability::evicting> || S::template has<Capability::versions>,
+    static_assert(S::template has<Capability::evicting> || S::template has<Capability::snapshots>,
                   "kvilt: this engine has no transactions, because it keeps no older versions of its values. Put what "
                   "belongs together into one value, and change it with compare_and_set(), or use remote::Etcd.");
 };
@@ -56,8 +56,8 @@ concept CollectionOf = requires(const C& collection, T& transaction) { collectio
 // writes. For one thread. Its scans and collections fail with Errc::closed once the attempt has ended.
 template <class S>
 class Transaction : CanHoldTransactions<S> {
-    using Monitor = TransactionMonitor<collections::NodeOf<S>>;
-    using Node = TransactionNode<typename Monitor::Unmonitored>;
+    using Monitor = TransactionMonitor<collections::BackendOf<S>>;
+    using Backend = TransactionBackend<typename Monitor::Unmonitored>;
 
 public:
     // As the store has, so that a transaction can stand for it in a collection.
@@ -68,7 +68,7 @@ public:
     using PutResult = Result<void>;
 
     explicit Transaction(S& store)
-        : monitor_(detail::NodeAccess::node(store)), kept_(detail::NodeAccess::node(store)) {}
+        : monitor_(detail::BackendAccess::backend(store)), kept_(detail::BackendAccess::backend(store)) {}
     Transaction(const Transaction&) = delete;
     Transaction& operator=(const Transaction&) = delete;
 
@@ -138,12 +138,12 @@ public:
                       "kvilt: this store keeps its keys in no order, so its transactions have no scans. Use "
                       "memtable::Art, and for hashed shards partition::ScatterGather.");
         return detail::make_scan_range<Key, Value>(
-            node_.lifetime(), [&] { return kept_.scan(std::move(range), std::nullopt, MapRows::hidden); });
+            backend_.lifetime(), [&] { return kept_.scan(std::move(range), std::nullopt, KeySpace::user); });
     }
 
-    // For collections: whether `node` is that of this transaction's store.
-    Result<void> check_store(const void* node) const {
-        if (node == kept_.store()) return {};
+    // For collections: whether `backend` is that of this transaction's store.
+    Result<void> check_store(const void* backend) const {
+        if (backend == kept_.store()) return {};
         return failure(Errc::invalid_argument, "use map", "it belongs to another store than the transaction");
     }
 
@@ -154,7 +154,7 @@ public:
     }
 
 private:
-    friend struct detail::NodeAccess;
+    friend struct detail::BackendAccess;
 
     template <class T>
     void keep_error(Result<T> result) {
@@ -162,8 +162,8 @@ private:
     }
 
     [[no_unique_address]] Monitor monitor_; // outlives kept_, so that hooks run after its locks are released
-    Node kept_;
-    detail::NodeOwner<Node> node_{kept_}; // where NodeAccess looks for it
+    Backend kept_;
+    detail::BackendOwner<Backend> backend_{kept_}; // where BackendAccess looks for it
     std::optional<Error> error_{};
 };
 
@@ -228,15 +228,15 @@ template <class S, class Function>
     static_cast<void>(detail::HasClearOutcome<Returned>());
     engine::LeaseClock::duration longest{}; // of the function, in the optimistic attempts
     for (std::size_t attempt = 1;; ++attempt) {
-        KVILT_TRY(detail::NodeAccess::check(store)); // each time: the function may have moved it
-        const void* const node = &detail::NodeAccess::node(store);
-        KVILT_TRY(RunningTransaction::check_none(node, "transact", "use the argument of the function that runs"));
+        KVILT_TRY(detail::BackendAccess::check(store)); // each time: the function may have moved it
+        const void* const backend = &detail::BackendAccess::backend(store);
+        KVILT_TRY(RunningTransaction::check_none(backend, "transact", "use the argument of the function that runs"));
         const engine::WorkTimer timer;
         Transaction<S> transaction(store);
         const bool alone = detail::holds_back_writers(attempt, options);
-        if (alone) detail::NodeAccess::node(transaction).hold_back_writers(longest);
+        if (alone) detail::BackendAccess::backend(transaction).hold_back_writers(longest);
         const auto run = [&]() -> Outcome {
-            const RunningTransaction running(node);
+            const RunningTransaction running(backend);
             if constexpr (std::is_void_v<Returned>) {
                 function(transaction);
                 return {};

@@ -35,7 +35,7 @@ class ExpiryHistory {
     static constexpr bool survives_kill = S::template has<Capability::durable>;
     static constexpr bool ordered =
         S::template has<Capability::ordered_keys> && S::template has<Capability::ordered_placement>;
-    static constexpr bool has_snapshots = S::template has<Capability::versions>;
+    static constexpr bool has_snapshots = S::template has<Capability::snapshots>;
 
 public:
     struct Options {
@@ -86,7 +86,7 @@ private:
         return exact_ - exact_ % 1'000;
     }
     Deadline time_of_store() {
-        const auto left = store_->time_left(anchor).value();
+        const auto left = store_->ttl(anchor).value();
         if (!left) return 0;
         return anchor_deadline - static_cast<Deadline>(left->count());
     }
@@ -283,11 +283,11 @@ private:
     }
     void check_times(const S& store) {
         for (const auto& [key, pair] : pairs_) {
-            const auto left = store.time_left(key).value();
+            const auto left = store.ttl(key).value();
             const auto right = pair.deadline == no_deadline
                                    ? forever
                                    : std::chrono::microseconds(static_cast<std::int64_t>(pair.deadline - now()));
-            expect(left == right, "time_left is wrong for " + key);
+            expect(left == right, "ttl is wrong for " + key);
         }
     }
     template <class Snapshot>

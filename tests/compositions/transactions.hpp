@@ -50,7 +50,7 @@ enum class Anomaly { lost_update, write_skew, phantom, dirty_read };
 template <class S, Anomaly planted>
 class Faulty {
 public:
-    explicit Faulty(S& store) : store_(store), commit_(detail::NodeAccess::node(store)) {}
+    explicit Faulty(S& store) : store_(store), commit_(detail::BackendAccess::backend(store)) {}
 
     std::optional<Version> get(std::uint64_t key) {
         if (const auto own = own_.find(key); own != own_.end()) return own->second;
@@ -82,7 +82,7 @@ public:
 
 private:
     S& store_;
-    cluster::OptimisticCommit<collections::NodeOf<S>> commit_;
+    cluster::OptimisticCommit<collections::BackendOf<S>> commit_;
     engine::ReadSet reads_{};
     Batch batch_{};
     std::map<std::uint64_t, Version> own_{};

@@ -52,7 +52,7 @@ Entries valid_entries() {
     Users::open(store, "users").value().put({2, "bob", "bob@example.org"}).value();
     OldUsers::open(store, "users").value().put({2, "rob"}).value();
     Entries entries;
-    for (auto rows = collections::scan_all(detail::NodeAccess::node(store), all()); rows.next();)
+    for (auto rows = collections::scan_all(detail::BackendAccess::backend(store), all()); rows.next();)
         entries.emplace(rows.key(), rows.value());
     return entries;
 }
@@ -74,7 +74,7 @@ void use_maps(Memory& store, Checker check) {
     if (auto nodes = Map<int, Node>::open_existing(store, "nodes"); check(nodes)) {
         check(nodes->scan().for_each(ignore));
         check(nodes->put(1, Node{}));
-        check(nodes->convert_older_rows());
+        check(nodes->migrate());
     }
     check(map_names(store));
     check(rename_map(store, "nodes", "trees"));
@@ -109,7 +109,7 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     Memory store;
     Batch batch;
     for (const auto& [key, value] : entries) batch.add({.key = key, .cell = {.kind = Kind::put, .value = value}});
-    detail::NodeAccess::node(store).apply(batch, {}).value();
+    detail::BackendAccess::backend(store).apply(batch, {}).value();
     use_maps(store, {.intact = size == 0});
     use_tables(store, {.intact = size == 0});
     return 0;

@@ -189,7 +189,7 @@ inline Pairs write_maps(MemoryWorld& world) {
     store.put("key", "value").value();
     Pairs pairs;
     {
-        auto rows = detail::NodeAccess::node(store).scan(all(), std::nullopt);
+        auto rows = detail::BackendAccess::backend(store).scan(all(), std::nullopt);
         while (rows.next()) pairs.emplace(rows.key(), rows.value());
     }
     store.close().value();
@@ -219,7 +219,7 @@ inline Pairs write_tables(MemoryWorld& world) {
     auto table = Readings::open(store, "readings").value();
     for (const Reading& reading : readings()) table.put(reading).value();
     Pairs pairs;
-    const auto& node = detail::NodeAccess::node(store);
+    const auto& node = detail::BackendAccess::backend(store);
     for (std::size_t shard = 0; shard < shards; ++shard)
         for (auto rows = node.scan_shard(shard, all()); rows.next();) pairs.emplace(rows.key(), rows.value());
     return pairs;

@@ -1,4 +1,4 @@
-// expect: has<Capability::versions>
+// expect: has<Capability::snapshots>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/store.hpp>
 

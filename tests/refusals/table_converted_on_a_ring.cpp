@@ -12,4 +12,4 @@ struct Order {
 };
 using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>>;
 
-auto refused(Orders::In<Ring>& orders) { return orders.convert_older_rows(); }
+auto refused(Orders::In<Ring>& orders) { return orders.migrate(); }

@@ -29,9 +29,9 @@ struct Offers {
     static constexpr bool replicated = S::template has<Capability::replicated>;
 
     static constexpr bool applies_batches() {
-        if constexpr (requires { typename S::Engine::Node; })
-            return requires(typename S::Engine::Node& node, const kvilt::Batch& batch) {
-                node.apply(batch, kvilt::WriteOptions{});
+        if constexpr (requires { typename S::Engine::Backend; })
+            return requires(typename S::Engine::Backend& backend, const kvilt::Batch& batch) {
+                backend.apply(batch, kvilt::WriteOptions{});
             };
         else
             return !replicated;
@@ -39,7 +39,7 @@ struct Offers {
 
     static constexpr Is<S::template has<Capability::ordered_keys> && S::template has<Capability::ordered_placement>>
         scans{};
-    static constexpr Is<S::template has<Capability::versions> && !replicated> snapshots{};
+    static constexpr Is<S::template has<Capability::snapshots> && !replicated> snapshots{};
     static constexpr Is<applies_batches()> batches{};
     static constexpr Is<!replicated> compares{};
     static constexpr Is<S::template has<Capability::expires>> expiry{};

@@ -222,11 +222,11 @@ void test_expiry(Suite& suite) {
         store.put("over", "6", {.expires_in = 0ms}).value();
         CHECK(!store.get("over").value());
         CHECK(store.get("long").value() == "1");
-        const auto left = store.time_left("long").value();
+        const auto left = store.ttl("long").value();
         CHECK((left && *left > 30min && *left <= 1h));
-        CHECK(store.time_left("stays").value() == kvilt::forever);
+        CHECK(store.ttl("stays").value() == kvilt::forever);
         CHECK(gone(store, "short"));
-        CHECK(!store.time_left("short").value());
+        CHECK(!store.ttl("short").value());
         CHECK(store.get("stays").value() == "4");
         store.put("short", "7").value();
         CHECK(store.get("short").value() == "7");
@@ -239,7 +239,7 @@ void test_expiry(Suite& suite) {
                    CHECK(store.put_if_absent("lock", "bob", {.expires_in = 1h}).value());
                    CHECK(!store.put_if_absent("lock", "ann").value());
                    CHECK(store.compare_and_set("lock", "bob", "carl").value()); // keeps the time that it has
-                   CHECK(store.time_left("lock").value().value() <= 1h);
+                   CHECK(store.ttl("lock").value().value() <= 1h);
                    CHECK(store.compare_and_set("lock", "carl", "dora", {.expires_in = 10ms}).value());
                    CHECK(gone(store, "lock"));
                });

@@ -66,7 +66,7 @@ TEST_CASE("a follower of a store on etcd") {
         CHECK(copied.get("7").value() == 700);
         CHECK(!copied.get("8").value());
         CHECK(copied.get("9").value() == 9);
-        CHECK(copy.time_left("short").value().value() > 59min);
+        CHECK(copy.ttl("short").value().value() > 59min);
     }
 
     SUBCASE("does not miss an erased key that etcd has just compacted") {

@@ -83,7 +83,7 @@ TEST_CASE("a store on etcd") {
     }
 
     SUBCASE("writes nothing of a batch with hundreds of writes if a key has another value") {
-        auto& node = detail::NodeAccess::node(config);
+        auto& node = detail::BackendAccess::backend(config);
         Batch batch;
         for (int n = 0; n < 200; ++n) batch.put(n, n);
         const auto apply_if = [&](Bytes value) {
@@ -193,12 +193,12 @@ TEST_CASE("a store on etcd") {
                 .value();
         timed.put("a", "1", {.expires_in = 10h}).value();
         timed.put("b", "1").value();
-        CHECK(timed.time_left("a").value() == 10h);
-        CHECK(timed.time_left("b").value() == forever);
+        CHECK(timed.ttl("a").value() == 10h);
+        CHECK(timed.ttl("b").value() == forever);
         CHECK(timed.compare_and_set("a", "1", "2").value()); // the deadline stays
         clock.advance_us(36'000'000'000 - 1);
         CHECK(timed.get("a").value() == "2");
-        CHECK(timed.time_left("a").value() == 1us);
+        CHECK(timed.ttl("a").value() == 1us);
         const auto before = timed.snapshot();
         clock.advance_us(1);
         CHECK(!timed.get("a").value());
@@ -206,10 +206,10 @@ TEST_CASE("a store on etcd") {
         for (const auto& [key, value] : timed.scan(all())) CHECK(key == "b");
         CHECK(before.get("a").value() == "2");
         CHECK(timed.put_if_absent("a", "4").value());
-        CHECK(timed.time_left("a").value() == forever);
+        CHECK(timed.ttl("a").value() == forever);
         Batch batch;
         timed.put_in(batch, "c", "1", {.expires_in = 1h}).value();
         timed.apply(batch).value();
-        CHECK(timed.time_left("c").value() == 1h);
+        CHECK(timed.ttl("c").value() == 1h);
     }
 }

@@ -38,7 +38,7 @@ public:
     void check_list() const {
         std::set<std::string> found;
         const auto list = [&](Bytes key) { return found.emplace(key), Visit::more; };
-        detail::NodeAccess::node(sessions_).for_each_key(list).value();
+        detail::BackendAccess::backend(sessions_).for_each_key(list).value();
         CHECK(found.size() == keys + 2);
     }
     // Waits until the threads have made so many more increments.

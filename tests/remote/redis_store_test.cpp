@@ -49,18 +49,18 @@ void check_all_calls(Sessions& sessions) {
 
 void check_expiry(Sessions& sessions) {
     sessions.put("e", "1", {.expires_in = 1h}).value();
-    const auto left = sessions.time_left("e").value();
+    const auto left = sessions.ttl("e").value();
     CHECK(left > 50min);
     CHECK(left <= 1h);
     CHECK(sessions.compare_and_set("e", "1", "2").value());
-    CHECK(sessions.time_left("e").value() <= 1h); // it stays
+    CHECK(sessions.ttl("e").value() <= 1h); // it stays
     CHECK(sessions.compare_and_set("e", "2", "3", {.expires_in = forever}).value());
-    CHECK(sessions.time_left("e").value() == forever);
+    CHECK(sessions.ttl("e").value() == forever);
     sessions.put("e", "4", {.expires_at = std::chrono::system_clock::now() + 2h}).value();
-    CHECK(sessions.time_left("e").value() > 110min);
+    CHECK(sessions.ttl("e").value() > 110min);
     sessions.put("e", "5", {.expires_at = std::chrono::system_clock::now() - 1s}).value();
     CHECK(!sessions.get("e").value());
-    CHECK(!sessions.time_left("e").value());
+    CHECK(!sessions.ttl("e").value());
     CHECK(sessions.put_if_absent("e", "6", {.expires_in = 1ms}).value());
     CHECK(wait_until([&] { return !sessions.get("e").value(); }));
 }
@@ -103,12 +103,12 @@ void check_list_of_keys(Sessions& sessions, Sessions& other) {
         keys.emplace(key);
         return Visit::more;
     };
-    detail::NodeAccess::node(other).for_each_key(list).value();
+    detail::BackendAccess::backend(other).for_each_key(list).value();
     CHECK(keys.size() == 2000 + 6 + 2); // with the root of the catalogue and one entry
     for (const std::string& key : keys)
-        CHECK(detail::NodeAccess::node(other).view(key, std::nullopt, [](Bytes) {}).value());
+        CHECK(detail::BackendAccess::backend(other).view(key, std::nullopt, [](Bytes) {}).value());
     keys.clear();
-    detail::NodeAccess::node(sessions).for_each_key(list).value();
+    detail::BackendAccess::backend(sessions).for_each_key(list).value();
     CHECK(keys.size() > 300);
     CHECK(keys.contains("user 1"));
 }
@@ -146,7 +146,7 @@ TEST_CASE("maps on Redis stay apart after the catalogue is evicted, and older pr
     using Texts = Map<std::string, std::string>;
     Texts::open(first, "tokens").value().put("admin", "secret").value();
     Texts::open(first, "pages").value().put("home", "text").value();
-    auto& node = kvilt::detail::NodeAccess::node(first);
+    auto& node = kvilt::detail::BackendAccess::backend(first);
     node.erase(map_catalogue_key).value();
     for (const char* name : {"tokens", "pages"})
         node.erase(collections::catalogue_key(collections::entry_key_prefix, name)).value();
@@ -163,9 +163,9 @@ TEST_CASE("maps on Redis stay apart after the catalogue is evicted, and older pr
     auto newer = Map<int, NotedOrder>::open(second, "orders").value();
     newer.put(1, {4, "first"}).value();
     newer.put(1, {5, "note"}, {.expires_in = 1h}).value();
-    CHECK(*newer.time_left(1).value() <= 1h);
+    CHECK(*newer.ttl(1).value() <= 1h);
     older.put(1, {"ann", 1, 6}).value();
     CHECK(newer.get(1).value()->cents == 6);
     CHECK(newer.get(1).value()->note == "note");
-    CHECK(newer.time_left(1).value() == forever);
+    CHECK(newer.ttl(1).value() == forever);
 }

@@ -80,7 +80,7 @@ private:
         if (!first || *first) return "a new map has pairs";
         names->emplace_back("new");
         for (const std::string& name : *names) drop_map(*store, name).value();
-        auto rows = detail::NodeAccess::node(*store).scan(prefix(row_marker), std::nullopt);
+        auto rows = detail::BackendAccess::backend(*store).scan(prefix(row_marker), std::nullopt);
         while (rows.next())
             if (!collections::is_catalogue_key(rows.key())) return "a pair is left without a map";
         return {};

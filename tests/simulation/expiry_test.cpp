@@ -69,7 +69,7 @@ private:
         constexpr Deadline far = 4'000'000'000 * seconds;
         store.put("clock", "", {.expires_at = std::chrono::system_clock::time_point(std::chrono::microseconds(far))})
             .value();
-        return far - static_cast<Deadline>(store.time_left("clock").value()->count());
+        return far - static_cast<Deadline>(store.ttl("clock").value()->count());
     }
 
     std::string check(const sim::CrashState& crash) const {

@@ -14,7 +14,7 @@ struct Planted : Right {
     struct Options : Right::Options {
         bool agreement_is_enough = false;
     };
-    static Result<ReadPlan> read_plan(Level level, const Options& options) {
+    static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options& options) {
         KVILT_TRY_ASSIGN(plan, Right::read_plan(level, options));
         if (options.agreement_is_enough) plan.agreement_is_enough = true;
         return plan;

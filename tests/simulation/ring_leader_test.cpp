@@ -20,7 +20,7 @@ using Async = Led<3, Ack::async>;
 
 // A read accepts any node that claims to be the leader.
 struct Believed : replication::LeaderFollower<3> {
-    static Result<ReadPlan> read_plan(Level, const Options&) { return ReadPlan{.needed = 1}; }
+    static Result<ReadPlan> read_plan(ConsistencyLevel, const Options&) { return ReadPlan{.needed = 1}; }
 };
 
 // Followers quickly miss more writes than a leader keeps in memory, and catch-up pages are small.

@@ -83,13 +83,13 @@ struct VectorClock : conflict::VectorClock<> {
 template <std::size_t N, std::size_t R, std::size_t W, Mode mode>
 struct Quorum : replication::Quorum<N, R, W, mode> {
     using Base = replication::Quorum<N, R, W, mode>;
-    static Result<WritePlan> write_plan(Level level, const typename Base::Options& options) {
+    static Result<WritePlan> write_plan(ConsistencyLevel level, const typename Base::Options& options) {
         KVILT_TRY_ASSIGN(plan, Base::write_plan(level, options));
         if (bug == Bug::skips_version_read) plan.version_first = false;
         if (bug == Bug::counts_hints) plan.uses_fallback_nodes = true;
         return plan;
     }
-    static Result<ReadPlan> read_plan(Level level, const typename Base::Options& options) {
+    static Result<ReadPlan> read_plan(ConsistencyLevel level, const typename Base::Options& options) {
         KVILT_TRY_ASSIGN(plan, Base::read_plan(level, options));
         if (bug == Bug::skips_write_back) plan.write_back = plan.repair = false;
         if (bug == Bug::reads_from_one) plan.needed = 1;

@@ -11,7 +11,7 @@ namespace {
 bool one_site_answers_for_all = false; // a planted bug
 
 struct Sites : replication::MultiLeader<2, 3> {
-    static bool asks_every_site(Level level) noexcept {
+    static bool asks_every_site(ConsistencyLevel level) noexcept {
         return !one_site_answers_for_all && MultiLeader::asks_every_site(level);
     }
 };

@@ -184,18 +184,18 @@ Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration 
                                                           const Functions&... functions) {
     static_assert(are_in_order<Functions...>(),
                   "kvilt: pass migrations with consecutive numbers, in order, and no unnumbered function with them.");
-    using Node = NodeOf<S>;
+    using Backend = BackendOf<S>;
     KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
     program.type = typed::describe_value_type<Value>();
-    program.maintains_indexes = CommitsRows<Node>;
-    program.is_shared = FencesAllWrites<Node>;
+    program.maintains_indexes = CommitsRows<Backend>;
+    program.is_shared = FencesAllWrites<Backend>;
     (add_function<Value>(program, functions), ...);
-    RowWork work{&detail::NodeAccess::node(store)};
+    RowWork work{&detail::BackendAccess::backend(store)};
     constexpr bool may_upgrade = sizeof...(Functions) != 0 || !std::is_same_v<Indexes, NoIndexes>;
-    if constexpr (may_upgrade && CommitsRows<Node> && S::template has<Capability::ordered_keys>) {
-        work.build = Upgrade<Node, Indexes>::build;
-        work.erase = erase_number<Node>;
-        if constexpr (sizeof...(Functions) != 0) work.move_staged = Upgrade<Node, Indexes>::move_staged;
+    if constexpr (may_upgrade && CommitsRows<Backend> && S::template has<Capability::ordered_keys>) {
+        work.build = Upgrade<Backend, Indexes>::build;
+        work.erase = erase_number<Backend>;
+        if constexpr (sizeof...(Functions) != 0) work.move_staged = Upgrade<Backend, Indexes>::move_staged;
     }
     return Opener(std::move(catalogue), std::move(program), work).open(creates);
 }

@@ -57,7 +57,7 @@ private:
 // Threads and errors: as in the store. Every change is atomic. Copies of a map are cheap and share all pairs.
 template <class Key, class Value, class S = void>
 class Map : collections::CanHoldMaps<S>, NeedsKeyCodec<Key>, NeedsValueCodec<Value> {
-    using Node = collections::NodeOf<S>;
+    using Backend = collections::BackendOf<S>;
     using Definition = collections::Definition;
     using RowKey = collections::RowKey;
     using PutOptions = typename S::PutOptions; // WriteOptions, or also .expires_in and .expires_at: <kvilt/expiry.hpp>
@@ -72,20 +72,21 @@ public:
     // Errc::invalid_argument: the key is out of the range of the key's type.
     template <class K = Key>
     [[nodiscard]] Result<void> put(const K& key, ValueArgument value, const PutOptions& options = {}) {
-        KVILT_TRY(guard_.check(node_));
+        KVILT_TRY(guard_.check(backend_));
         KVILT_TRY_ASSIGN(row, row_to_put(key));
         return write([&](const Definition& current) {
-            return collections::put_value<S>(*node_, *collection_, current, row, value, options);
+            return collections::put_value<S>(*backend_, *collection_, current, row, value, options);
         });
     }
 
     // Writes `value` if `key` is absent. Returns whether it wrote.
     template <class K = Key>
     [[nodiscard]] Result<bool> put_if_absent(const K& key, ValueArgument value, const PutOptions& options = {}) {
-        KVILT_TRY(guard_.check(node_));
+        KVILT_TRY(guard_.check(backend_));
         KVILT_TRY_ASSIGN(row, row_to_put(key));
         return write([&](const Definition& current) {
-            return collections::swap_value(*node_, current, row, std::nullopt, Bytes(current.encode(value)), options);
+            return collections::swap_value(*backend_, current, row, std::nullopt, Bytes(current.encode(value)),
+                                           options);
         });
     }
 
@@ -98,7 +99,7 @@ public:
         return change_row(row_of(key), options, [&](std::optional<Value>& value) -> Result<bool> {
             const bool present = value.has_value();
             const bool writes = collections::run_change(change, value);
-            KVILT_TRY(node_.check()); // `change` may have closed the store
+            KVILT_TRY(backend_.check()); // `change` may have closed the store
             return writes && (present || value);
         });
     }
@@ -106,11 +107,11 @@ public:
     // Erasing an absent key succeeds.
     template <class K = Key>
     [[nodiscard]] Result<void> erase(const K& key, const WriteOptions& options = {}) {
-        KVILT_TRY(guard_.check(node_));
+        KVILT_TRY(guard_.check(backend_));
         const std::optional<RowKey> row = row_of(key);
         if (!row) return {};
         return write(
-            [&](const Definition& current) { return collections::erase_value(*node_, current, *row, options); });
+            [&](const Definition& current) { return collections::erase_value(*backend_, current, *row, options); });
     }
 
     // Erases the key and returns its value, or an empty optional if it is absent. Of several threads that take the same
@@ -144,7 +145,7 @@ public:
     // Takes the pair with the least key, so that a map can be a queue. Returns an empty optional if the map is empty.
     // If another thread puts a smaller key meanwhile, that one may stay.
     [[nodiscard]] Result<std::optional<std::pair<Key, Value>>> pop_first(const WriteOptions& options = {}) {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         for (;;) {
             std::string row;
             {
@@ -166,24 +167,24 @@ public:
     // that, apply() returns Errc::conflict. Errc::incompatible: rows may have fields that Value lacks.
     template <class K = Key>
     [[nodiscard]] Result<void> put_in(Batch& batch, const K& key, ValueArgument value) const {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         KVILT_TRY_ASSIGN(row, row_to_put(key));
         KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, Kind::put));
-        batch.add_row({.key = row, .cell = {.kind = Kind::put, .value = current->encode(value)}}, node_.get());
+        batch.add_row({.key = row, .cell = {.kind = Kind::put, .value = current->encode(value)}}, backend_.get());
         return {};
     }
     template <class K = Key>
     [[nodiscard]] Result<void> put_in(Batch& batch, const K& key, ValueArgument value, const PutOptions& options) const
         requires(S::template has<Capability::expires>)
     {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         KVILT_TRY_ASSIGN(row, row_to_put(key));
         KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, Kind::put));
-        return node_->add_to(batch, row, current->encode(value), options);
+        return backend_->add_to(batch, row, current->encode(value), options);
     }
     template <class K = Key>
     void erase_in(Batch& batch, const K& key) const {
-        if (const std::optional<RowKey> row = row_of(key)) collection_->erase_in(batch, *row, node_.get());
+        if (const std::optional<RowKey> row = row_of(key)) collection_->erase_in(batch, *row, backend_.get());
     }
 
     /// Rewrites the rows of older types, so that later programs need no unnumbered function for them.
@@ -193,14 +194,14 @@ public:
     ///
     /// @return The number of rows written.
     /// @retval Errc::locked This process also has the map open with another type.
-    [[nodiscard]] Result<std::uint64_t> convert_older_rows()
-        requires(!collections::InTransaction<Node>)
+    [[nodiscard]] Result<std::uint64_t> migrate()
+        requires(!collections::InTransaction<Backend>)
     {
         static_assert(S::template has<Capability::ordered_keys>,
                       "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
                       "memtable::Art or remote::Etcd.");
-        KVILT_TRY(guard_.check(node_));
-        return collections::RowConverter(*node_, *collection_).run();
+        KVILT_TRY(guard_.check(backend_));
+        return collections::RowConverter(*backend_, *collection_).run();
     }
 
     // ---- reading
@@ -208,27 +209,27 @@ public:
     // Returns the value, or an empty optional if the key is absent.
     template <class K = Key>
     [[nodiscard]] Result<std::optional<Value>> get(const K& key) const {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         const std::optional<RowKey> row = row_of(key);
-        return row ? collections::read_row<Value>(*node_, *row, *collection_) : std::optional<Value>();
+        return row ? collections::read_row<Value>(*backend_, *row, *collection_) : std::optional<Value>();
     }
 
     template <class K = Key>
     [[nodiscard]] Result<bool> contains(const K& key) const {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         const std::optional<RowKey> row = row_of(key);
-        return row ? node_->view(*row, std::nullopt, [](Bytes) {}) : Result<bool>(false);
+        return row ? backend_->view(*row, std::nullopt, [](Bytes) {}) : Result<bool>(false);
     }
 
     // How long the pair will still be there, or `forever`: see <kvilt/expiry.hpp>. Empty if the key is absent.
     template <class K = Key>
-    [[nodiscard]] auto time_left(const K& key) const
+    [[nodiscard]] auto ttl(const K& key) const
         requires(S::template has<Capability::expires>)
     {
-        using Left = decltype(node_->time_left(Bytes()));
-        if (!node_.is_open()) return Left(detail::handle_is_closed());
+        using Left = decltype(backend_->ttl(Bytes()));
+        if (!backend_.is_open()) return Left(detail::handle_is_closed());
         const std::optional<RowKey> row = row_of(key);
-        return row ? node_->time_left(*row) : Left();
+        return row ? backend_->ttl(*row) : Left();
     }
 
     // Scans return pairs in the order of their keys, as of now. They can be reversed, as those of the store:
@@ -264,23 +265,23 @@ public:
     // each change; without a value, the pair was erased.
     template <class Commit, class Visitor>
     [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         return collections::visit_rows<Key, Value>(commit, {collection_->rows(), 0, collection_.get()}, visit);
     }
 
     // The same map within a transaction: see <kvilt/transaction.hpp>.
     template <class Transaction>
     [[nodiscard]] Map<Key, Value, Transaction> in(Transaction& transaction) const {
-        transaction.check_store(node_.get()).value();
-        return {detail::NodeAccess::ref(transaction), collection_};
+        transaction.check_store(backend_.get()).value();
+        return {detail::BackendAccess::ref(transaction), collection_};
     }
 
 private:
     template <class, class, class>
     friend class Map;
 
-    Map(detail::NodeRef<Node> node, std::shared_ptr<const collections::Collection> collection)
-        : node_(std::move(node)), collection_(std::move(collection)) {}
+    Map(detail::BackendRef<Backend> backend, std::shared_ptr<const collections::Collection> collection)
+        : backend_(std::move(backend)), collection_(std::move(collection)) {}
 
     // The key of a row, or nothing if no Key is equal to `key`.
     template <class K>
@@ -298,15 +299,15 @@ private:
 
     template <class Attempt>
     auto write(Attempt attempt) {
-        return collections::write_rows(*node_, *collection_, attempt);
+        return collections::write_rows(*backend_, *collection_, attempt);
     }
 
     template <class Options, class Change>
     Result<bool> change_row(const std::optional<RowKey>& row, const Options& options, Change change) {
-        KVILT_TRY(guard_.check(node_));
+        KVILT_TRY(guard_.check(backend_));
         if (!row) return false;
         return write([&](const Definition& current) {
-            return collections::change_value<Value>(*node_, *collection_, current, *row, options, change);
+            return collections::change_value<Value>(*backend_, *collection_, current, *row, options, change);
         });
     }
     Result<std::optional<Value>> take_row(const std::optional<RowKey>& row, const WriteOptions& options) {
@@ -343,9 +344,9 @@ private:
     }
 
     Result<void> erase_rows(const Range& rows, const WriteOptions& options = {}) {
-        KVILT_TRY(guard_.check(node_));
+        KVILT_TRY(guard_.check(backend_));
         return write([&](const Definition& current) {
-            return collections::erase_rows<S>(*node_, rows, current.fence, options);
+            return collections::erase_rows<S>(*backend_, rows, current.fence, options);
         });
     }
 
@@ -354,14 +355,14 @@ private:
                       "kvilt: this store keeps its keys in no order, so its maps have no scans. Use memtable::Art or "
                       "remote::Etcd, and for hashed shards partition::ScatterGather.");
         return collections::RowCursor(
-            collections::PresentCursor(node_->scan(std::move(rows), std::nullopt), collection_),
+            collections::PresentCursor(backend_->scan(std::move(rows), std::nullopt), collection_),
             collection_->rows().size());
     }
     auto pairs(Range rows) const {
-        return detail::make_scan_range<Key, Value>(node_.lifetime(), [&] { return scan_rows(std::move(rows)); });
+        return detail::make_scan_range<Key, Value>(backend_.lifetime(), [&] { return scan_rows(std::move(rows)); });
     }
 
-    detail::NodeRef<Node> node_;
+    detail::BackendRef<Backend> backend_;
     std::shared_ptr<const collections::Collection> collection_;
     collections::WriteGuard<S> guard_{};
 };
@@ -404,7 +405,7 @@ private:
         collections::Declaration program{.name = std::string(name), .kind = "map", .key = typed::key_shape_of<Key>()};
         KVILT_TRY_ASSIGN(opened, collections::open_collection<Value, collections::NoIndexes>(store, std::move(program),
                                                                                              creates, functions...));
-        return Map<Key, Value, S>(detail::NodeAccess::ref(store), std::move(opened));
+        return Map<Key, Value, S>(detail::BackendAccess::ref(store), std::move(opened));
     }
 };
 

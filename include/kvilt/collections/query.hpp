@@ -40,14 +40,14 @@ private:
 };
 
 // Where a query of a table reads its rows: in one shard, or in all of them if it names no partition.
-template <class Node, bool all>
+template <class Backend, bool all>
 struct RowSource {
     static constexpr bool in_all_shards = all;
-    detail::NodeRef<Node> node;
-    std::optional<typename Node::SnapshotMark> at{};
+    detail::BackendRef<Backend> backend;
+    std::optional<typename Backend::ReadPoint> at{};
 
     // `placed` is the key of one of the rows, or its beginning and append_placed_bytes().
-    auto scan(Bytes placed, Range rows) const { return scan_placed<all>(*node, placed, std::move(rows), at); }
+    auto scan(Bytes placed, Range rows) const { return scan_placed<all>(*backend, placed, std::move(rows), at); }
 };
 
 // The member that the conditions of a query concern.
@@ -259,7 +259,7 @@ private:
 
     // The keys of all rows that the query selects, whatever its limit.
     Result<Range> selected() const {
-        KVILT_TRY(source_.source.node.check());
+        KVILT_TRY(source_.source.backend.check());
         Range rows = rows_;
         if (!token_.empty()) {
             const auto last = collections::read_page_token(token_, identity());
@@ -287,7 +287,7 @@ private:
         return cursor(std::move(rows), rows_max);
     }
     Cursor cursor(Range rows, std::size_t rows_max) const {
-        return Cursor(source_.source.node.lifetime(), [&] {
+        return Cursor(source_.source.backend.lifetime(), [&] {
             if (rows.empty()) return Limited(std::nullopt, 0);
             auto scan = source_.scan(placed_key(), std::move(rows));
             if (reverse_) scan.reverse();

@@ -73,7 +73,7 @@ private:
                       "kvilt: the tables of a ring have no indexes, because a ring has no commit over several keys.");
         static_cast<void>(collections::CanHoldTables<S>());
         static_assert(sizeof...(Indexes) == 0 || S::template has<Capability::replicated> ||
-                          collections::CommitsRows<collections::NodeOf<S>>,
+                          collections::CommitsRows<collections::BackendOf<S>>,
                       "kvilt: this store cannot commit a row together with its index entries. Open the table without "
                       "indexes, or in another store.");
         using IndexSet = collections::IndexSet<Row, Indexes...>;
@@ -81,7 +81,7 @@ private:
         KVILT_TRY_ASSIGN(program, describe(name));
         KVILT_TRY_ASSIGN(opened,
                          collections::open_collection<Row, Entries>(store, std::move(program), creates, functions...));
-        return In<S>(detail::NodeAccess::ref(store), IndexSet(std::move(opened)));
+        return In<S>(detail::BackendAccess::ref(store), IndexSet(std::move(opened)));
     }
 
     // What the catalogue lists, without the numbers.
@@ -110,7 +110,7 @@ template <class S, class Row, auto partition, auto... sort, class... Indexes>
 class TableIn<S, Row, PrimaryKey<partition, sort...>, Indexes...> : collections::CanHoldTables<S>,
                                                                     NeedsValueCodec<Row> {
     static constexpr bool indexed = sizeof...(Indexes) != 0;
-    using Node = collections::NodeOf<S>;
+    using Backend = collections::BackendOf<S>;
     using Definition = collections::Definition;
     using Options = typename collections::WritesOf<S>::Options; // also those of a ring or of <kvilt/expiry.hpp>
     using EraseOptions = typename collections::WritesOf<S>::EraseOptions; // without a deadline
@@ -119,7 +119,7 @@ class TableIn<S, Row, PrimaryKey<partition, sort...>, Indexes...> : collections:
     template <auto member>
     using Argument = collections::KeyArgument<collections::TypeOf<member>>;
     // Otherwise open() has refused indexes, or the definition refuses all writes.
-    static constexpr bool maintains_entries = collections::CommitsRows<Node>;
+    static constexpr bool maintains_entries = collections::CommitsRows<Backend>;
     using Members = std::tuple<collections::TypeOf<partition>, collections::TypeOf<sort>...>;
 
 public:
@@ -130,7 +130,7 @@ public:
     // Writes a row, in the place of the one with the same key. As in all calls that write, the entries of the indexes
     // change in the same commit. Errc::exists: another row has the same members of a unique index.
     [[nodiscard]] Written put(const Row& row, const Options& options = {}) {
-        KVILT_TRY(guard_.check(node_));
+        KVILT_TRY(guard_.check(backend_));
         const std::string key = key_of(row);
         return write([&](const Definition& current) -> Written {
             if constexpr (maintains_entries)
@@ -139,20 +139,20 @@ public:
                         old = row;
                         return true;
                     };
-                    KVILT_TRY(indexes_.change_row(*node_, current, key, options, false, replace));
+                    KVILT_TRY(indexes_.change_row(*backend_, current, key, options, false, replace));
                     return {};
                 }
             if constexpr (indexed)
                 std::unreachable();
             else
-                return collections::put_value<S>(*node_, collection(), current, key, row, options);
+                return collections::put_value<S>(*backend_, collection(), current, key, row, options);
         });
     }
 
     // Writes a row if there is none with its key. Returns whether it wrote.
     [[nodiscard]] Result<bool> put_if_absent(const Row& row, const Options& options = {}) {
         NeedsOneStore();
-        KVILT_TRY(guard_.check(node_));
+        KVILT_TRY(guard_.check(backend_));
         const std::string key = key_of(row);
         const auto insert = [&](std::optional<Row>& old) {
             if (old) return false;
@@ -162,8 +162,8 @@ public:
         return write([&](const Definition& current) {
             if constexpr (maintains_entries)
                 if (IndexSet::has_entries(current))
-                    return indexes_.change_row(*node_, current, key, options, false, insert);
-            return collections::swap_value(*node_, current, key, std::nullopt, Bytes(current.encode(row)), options);
+                    return indexes_.change_row(*backend_, current, key, options, false, insert);
+            return collections::swap_value(*backend_, current, key, std::nullopt, Bytes(current.encode(row)), options);
         });
     }
 
@@ -179,7 +179,7 @@ public:
 
     // Erasing an absent row succeeds.
     [[nodiscard]] Written erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {}) {
-        KVILT_TRY(guard_.check(node_));
+        KVILT_TRY(guard_.check(backend_));
         const std::optional<std::string> key = find_key(first, rest...);
         if (!key) return Written();
         return write([&](const Definition& current) -> Written {
@@ -188,10 +188,10 @@ public:
                     const auto remove = [](std::optional<Row>& row) {
                         return std::exchange(row, std::nullopt).has_value();
                     };
-                    KVILT_TRY(indexes_.change_row(*node_, current, *key, options, true, remove));
+                    KVILT_TRY(indexes_.change_row(*backend_, current, *key, options, true, remove));
                     return {};
                 }
-            return collections::erase_value(*node_, current, *key, options);
+            return collections::erase_value(*backend_, current, *key, options);
         });
     }
 
@@ -201,16 +201,17 @@ public:
     template <class Source, class Keys, std::size_t named>
     [[nodiscard]] Result<void> erase(const Query<Source, Row, Keys, named>& rows, const EraseOptions& options = {}) {
         NeedsOneStore();
-        KVILT_TRY(guard_.check(node_));
-        return collections::QueryEraser<S, Row, Indexes...>(*node_, indexes_)
+        KVILT_TRY(guard_.check(backend_));
+        return collections::QueryEraser<S, Row, Indexes...>(*backend_, indexes_)
             .erase(rows, options, [this](const Row& row) { return key_of(row); });
     }
 
     // Erases all rows, at a cost that does not depend on how many there are, except within a transaction.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         NeedsOneStore();
-        KVILT_TRY(guard_.check(node_));
-        return write([&](const Definition& current) { return indexes_.template clear<S>(*node_, current, options); });
+        KVILT_TRY(guard_.check(backend_));
+        return write(
+            [&](const Definition& current) { return indexes_.template clear<S>(*backend_, current, options); });
     }
 
     // Erases a row and returns it, or an empty optional if it is absent. Of several threads, one gets the row.
@@ -233,21 +234,21 @@ public:
     void erase_in(Batch& batch, Argument<partition> first, Argument<sort>... rest) const {
         CanBeInBatch();
         if (const std::optional<std::string> key = find_key(first, rest...))
-            collection().erase_in(batch, *key, node_.get());
+            collection().erase_in(batch, *key, backend_.get());
     }
-    void load_in(Batch& batch, const Row& row) const { indexes_.load_in(batch, row, key_of(row), node_.get()); }
+    void load_in(Batch& batch, const Row& row) const { indexes_.load_in(batch, row, key_of(row), backend_.get()); }
     const std::string& row_prefix() const noexcept { return indexes_.rows(); } // both for <kvilt/bulk_load.hpp>
 
     // Calls visit(std::tuple of the key, std::optional<Row>) for each change of a commit: see <kvilt/changes.hpp>.
     template <class Commit, class Visitor>
     [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         return collections::visit_rows<Members, Row>(commit, {indexes_.rows(), 2, &collection()}, visit);
     }
 
-    /// Rewrites the rows of older types: see Map::convert_older_rows().
-    [[nodiscard]] Result<std::uint64_t> convert_older_rows()
-        requires(!collections::InTransaction<Node>)
+    /// Rewrites the rows of older types: see Map::migrate().
+    [[nodiscard]] Result<std::uint64_t> migrate()
+        requires(!collections::InTransaction<Backend>)
     {
         static_assert(
             !S::template has<Capability::replicated>,
@@ -256,8 +257,8 @@ public:
         static_assert(S::template has<Capability::ordered_keys>,
                       "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
                       "memtable::Art or remote::Etcd.");
-        KVILT_TRY(guard_.check(node_));
-        return collections::RowConverter(*node_, collection()).run();
+        KVILT_TRY(guard_.check(backend_));
+        return collections::RowConverter(*backend_, collection()).run();
     }
 
     /// Drops an index that this program no longer declares, and erases its entries: orders.drop_index({"status"}).
@@ -269,20 +270,20 @@ public:
     /// @return Whether there was such an index.
     /// @retval Errc::locked This process also has the table open in another version, or an upgrade is in progress.
     [[nodiscard]] Result<bool> drop_index(std::initializer_list<std::string_view> fields)
-        requires(collections::CommitsRows<Node> && !collections::InTransaction<Node> &&
+        requires(collections::CommitsRows<Backend> && !collections::InTransaction<Backend> &&
                  S::template has<Capability::ordered_keys>)
     {
-        KVILT_TRY(guard_.check(node_));
+        KVILT_TRY(guard_.check(backend_));
         return collections::drop_index(collection(), fields,
-                                       {.node = node_.get(), .erase = collections::erase_number<Node>});
+                                       {.backend = backend_.get(), .erase = collections::erase_number<Backend>});
     }
 
     // ---- reading
 
     // On a ring: this table, but each read asks as many replicas as the level says: orders.at(level::one).get("ann", 7)
-    template <Level L>
+    template <ConsistencyLevel L>
     [[nodiscard]] TableIn at(LevelTag<L>) const
-        requires(Node::Ring::Replication::template offers<L>)
+        requires(Backend::Ring::Replication::template offers<L>)
     {
         TableIn table = *this;
         table.level_ = {L};
@@ -291,24 +292,24 @@ public:
 
     // Returns the row, or an empty optional if it is absent.
     [[nodiscard]] Result<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         const std::optional<std::string> key = find_key(first, rest...);
-        return key ? collections::read_row<Row>(*node_, *key, collection(), level_.mark()) : std::optional<Row>();
+        return key ? collections::read_row<Row>(*backend_, *key, collection(), level_.mark()) : std::optional<Row>();
     }
     [[nodiscard]] Result<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         const std::optional<std::string> key = find_key(first, rest...);
-        return key ? node_->view(*key, level_.mark(), [](Bytes) {}) : Result<bool>(false);
+        return key ? backend_->view(*key, level_.mark(), [](Bytes) {}) : Result<bool>(false);
     }
 
     // How long the row will still be there, or `forever`: see <kvilt/expiry.hpp>. Empty if the row is absent.
-    [[nodiscard]] auto time_left(Argument<partition> first, Argument<sort>... rest) const
+    [[nodiscard]] auto ttl(Argument<partition> first, Argument<sort>... rest) const
         requires(S::template has<Capability::expires>)
     {
-        using Left = decltype(node_->time_left(Bytes()));
-        if (!node_.is_open()) return Left(detail::handle_is_closed());
+        using Left = decltype(backend_->ttl(Bytes()));
+        if (!backend_.is_open()) return Left(detail::handle_is_closed());
         const std::optional<std::string> key = find_key(first, rest...);
-        return key ? node_->time_left(*key) : Left();
+        return key ? backend_->ttl(*key) : Left();
     }
 
     // Returns the rows whose first members are these. See Query for ranges of the next member, the order, and pages.
@@ -319,8 +320,8 @@ public:
                       "kvilt: this store keeps its keys in no order, so its tables have no queries. Use memtable::Art "
                       "or remote::Etcd.");
         constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
-        return query_in<Members>(collections::RowSource<Node, all>{node_, level_.mark()}, std::nullopt, indexes_.rows(),
-                                 named...);
+        return query_in<Members>(collections::RowSource<Backend, all>{backend_, level_.mark()}, std::nullopt,
+                                 indexes_.rows(), named...);
     }
 
     // The same by an index: orders.by<&Order::status>("open"). `members` are the first ones of the index, and `named`
@@ -339,8 +340,8 @@ public:
             constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
             static_assert(sizeof...(Named) <= Index::size, "kvilt: the index has fewer members than this query names.");
             return query_in<typename Index::template Members<partition, sort...>>(
-                collections::IndexSource<Node, Index, all>{node_, indexes_.rows()}, number, indexes_.prefix(number),
-                named...);
+                collections::IndexSource<Backend, Index, all>{backend_, indexes_.rows()}, number,
+                indexes_.prefix(number), named...);
         }
     }
     // The same for functions with an `auto&` argument, where C++ wants the word `template` before by<...>:
@@ -356,8 +357,8 @@ public:
         static_assert(collections::ordered<S>,
                       "kvilt: this store keeps its partitions in no order, so its tables have queries, but no scan. "
                       "Use memtable::Art, and for hashed shards partition::ScatterGather.");
-        detail::LeasedCursor rows(node_.lifetime(), [this] {
-            return collections::PresentCursor(collections::scan_all(*node_, prefix(indexes_.rows()), level_.mark()),
+        detail::LeasedCursor rows(backend_.lifetime(), [this] {
+            return collections::PresentCursor(collections::scan_all(*backend_, prefix(indexes_.rows()), level_.mark()),
                                               indexes_.collection());
         });
         return RowRange<decltype(rows), Row>(std::move(rows));
@@ -366,17 +367,17 @@ public:
     // Reads the whole table, and checks that each row lies under its own key and has its entries in all indexes, and
     // that there are no other entries. Returns the number of rows. Errc::corruption: it is not so.
     [[nodiscard]] Result<std::uint64_t> verify() const {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         NeedsOneStore();
-        return indexes_.verify(*node_, [this](const Row& row) { return key_of(row); });
+        return indexes_.verify(*backend_, [this](const Row& row) { return key_of(row); });
     }
 
     // The same table within a transaction: see <kvilt/transaction.hpp>.
     template <class Transaction>
     [[nodiscard]] TableIn<Transaction, Row, PrimaryKey<partition, sort...>, Indexes...>
     in(Transaction& transaction) const {
-        transaction.check_store(node_.get()).value();
-        return {detail::NodeAccess::ref(transaction), indexes_};
+        transaction.check_store(backend_.get()).value();
+        return {detail::BackendAccess::ref(transaction), indexes_};
     }
 
 private:
@@ -390,13 +391,14 @@ private:
                                 "entries a row had. Use kvilt::transact().");
     };
 
-    TableIn(detail::NodeRef<Node> node, IndexSet indexes) : node_(std::move(node)), indexes_(std::move(indexes)) {}
+    TableIn(detail::BackendRef<Backend> backend, IndexSet indexes)
+        : backend_(std::move(backend)), indexes_(std::move(indexes)) {}
 
     const collections::Collection& collection() const noexcept { return *indexes_.collection(); }
 
     template <class Attempt>
     auto write(Attempt attempt) {
-        return collections::write_rows(*node_, collection(), attempt);
+        return collections::write_rows(*backend_, collection(), attempt);
     }
 
     // The key of a row in the store, or nothing if no row can have these members.
@@ -411,12 +413,12 @@ private:
 
     template <class AnyOptions, class Change>
     Result<bool> update_row(const std::optional<std::string>& key, const AnyOptions& options, Change& change) {
-        KVILT_TRY(guard_.check(node_));
+        KVILT_TRY(guard_.check(backend_));
         if (!key) return false;
         return change_row(*key, options, [&](std::optional<Row>& row) -> Result<bool> {
             const bool present = row.has_value();
             const bool writes = collections::run_change(change, row);
-            KVILT_TRY(node_.check()); // `change` may have closed the store
+            KVILT_TRY(backend_.check()); // `change` may have closed the store
             if (!writes || (!present && !row)) return false;
             if (!row || key_of(*row) == *key) return true;
             return failure(Errc::invalid_argument, "update",
@@ -430,11 +432,11 @@ private:
         return write([&](const Definition& current) -> Result<bool> {
             if constexpr (maintains_entries)
                 if (IndexSet::has_entries(current))
-                    return indexes_.change_row(*node_, current, key, options, true, change);
+                    return indexes_.change_row(*backend_, current, key, options, true, change);
             if constexpr (indexed)
                 std::unreachable();
             else
-                return collections::change_value<Row>(*node_, collection(), current, key, options, change);
+                return collections::change_value<Row>(*backend_, collection(), current, key, options, change);
         });
     }
 
@@ -445,7 +447,7 @@ private:
             collections::PresentSource<Source>{std::move(source), indexes_.collection(), index}, prefix, named...);
     }
 
-    detail::NodeRef<Node> node_;
+    detail::BackendRef<Backend> backend_;
     IndexSet indexes_;
     collections::WriteGuard<S> guard_{};
     [[no_unique_address]] collections::ReadLevel<S> level_{};

@@ -13,7 +13,7 @@
 
 namespace kvilt::compose {
 
-/// Returns the names of the capabilities in `set`, such as "ordered_keys, versions", or "-" if the set is empty.
+/// Returns the names of the capabilities in `set`, such as "ordered_keys, snapshots", or "-" if the set is empty.
 inline std::string to_string(Capabilities set) {
     std::string text;
     for (unsigned i = 0; i < static_cast<unsigned>(Capability::count_); ++i) {
@@ -27,7 +27,7 @@ inline std::string to_string(Capabilities set) {
 
 /// Describes `S`, a Composition or a Store, with one line per slot and a final line for the combined capabilities.
 ///
-///     memtable     memtable::Art                     ordered_keys, versions
+///     memtable     memtable::Art                     ordered_keys, snapshots
 template <class S>
 std::string describe() {
     std::string text;

@@ -56,7 +56,7 @@ struct WriteStamp {
 //   bool drops_incoming(const Cell& present, const Cell& incoming)
 // A policy that provides the capability `expires` has in addition:
 //   PutOptions           options of a write: `sync`, has_deadline(), and deadline(Deadline now)
-//   time_left(Deadline, Deadline now)    the same for a reader
+//   ttl(Deadline, Deadline now)    the same for a reader
 // If stamp_bytes == 0, the stamp is the deadline (detail/core/deadline.hpp), and the policy also has:
 //   Options::clock, system_clock()       the time of a store in memory
 // Otherwise replicas store deadlines in their cells, and a write gets its deadline (u64) as its context:

@@ -37,7 +37,7 @@ struct Crdt : VectorClock<> {
                 "others have added. Include <kvilt/ring/crdt.hpp> and use kvilt::Counters or kvilt::Sets.");
         }
         std::string context{};
-        Level level = Level::standard;
+        ConsistencyLevel level = ConsistencyLevel::standard;
         bool sync = false;
     };
 

@@ -13,7 +13,7 @@
 
 namespace kvilt {
 
-// As .expires_in: the value does not expire. As a result of time_left(): it has no deadline.
+// As .expires_in: the value does not expire. As a result of ttl(): it has no deadline.
 inline constexpr std::chrono::microseconds forever = std::chrono::microseconds::max();
 
 /// Options of a write with a TTL: {.expires_in = 30min}, or {.expires_at = time}. With both, the earlier one counts.
@@ -66,7 +66,7 @@ struct Expiring {
     }
 
     // `deadline` as the time that is left at `now`.
-    static std::chrono::microseconds time_left(Deadline deadline, Deadline now) noexcept {
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
         if (deadline == no_deadline) return forever;
         const Deadline left = deadline - std::min(deadline, now);
         return std::chrono::microseconds(static_cast<std::int64_t>(left));

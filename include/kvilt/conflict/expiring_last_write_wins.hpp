@@ -19,7 +19,7 @@ namespace kvilt {
 struct ExpiringRingWriteOptions {
     std::optional<Ttl> expires_in{};
     std::optional<ExpiryTime> expires_at{};
-    Level level = Level::standard;
+    ConsistencyLevel level = ConsistencyLevel::standard;
     bool sync = false;
 
     bool has_deadline() const noexcept { return expires_in || expires_at; }
@@ -47,8 +47,8 @@ struct ExpiringLastWriteWins : LastWriteWins<Clock_> {
 
     using PutOptions = ExpiringRingWriteOptions;
 
-    static std::chrono::microseconds time_left(Deadline deadline, Deadline now) noexcept {
-        return Expiring::time_left(deadline, now);
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
+        return Expiring::ttl(deadline, now);
     }
 
     static Deadline deadline(const Cell& cell) noexcept {

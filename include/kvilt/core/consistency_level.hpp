@@ -9,44 +9,44 @@ namespace kvilt {
 
 // `standard` is what the replication policy sets (R and W). A `linearizable` read writes the value that it returns back
 // to the replicas; a `linearizable` write first reads the newest version.
-enum class Level : std::uint8_t { standard, one, two, quorum, all, linearizable };
+enum class ConsistencyLevel : std::uint8_t { standard, one, two, quorum, all, linearizable };
 
-constexpr std::string_view name_of(Level level) noexcept {
+constexpr std::string_view name_of(ConsistencyLevel level) noexcept {
     constexpr std::string_view names[] = {"standard", "one", "two", "quorum", "all", "linearizable"};
     return names[static_cast<std::size_t>(level)];
 }
 
 // How many of `copies` replicas must answer at a level. `standard` is the number of the replication policy;
 // linearizable requests use it too.
-constexpr std::size_t required_answers(Level level, std::size_t copies, std::size_t standard) noexcept {
+constexpr std::size_t required_answers(ConsistencyLevel level, std::size_t copies, std::size_t standard) noexcept {
     switch (level) {
-    case Level::one:
+    case ConsistencyLevel::one:
         return 1;
-    case Level::two:
+    case ConsistencyLevel::two:
         return 2;
-    case Level::quorum:
+    case ConsistencyLevel::quorum:
         return copies / 2 + 1;
-    case Level::all:
+    case ConsistencyLevel::all:
         return copies;
-    case Level::standard:
-    case Level::linearizable:
+    case ConsistencyLevel::standard:
+    case ConsistencyLevel::linearizable:
         break;
     }
     return standard;
 }
 
 // The levels as types, so that the compiler checks store.get(key, level::quorum).
-template <Level L>
+template <ConsistencyLevel L>
 struct LevelTag {
-    static constexpr Level value = L;
+    static constexpr ConsistencyLevel value = L;
 };
 
 namespace level {
-inline constexpr LevelTag<Level::one> one{};
-inline constexpr LevelTag<Level::two> two{};
-inline constexpr LevelTag<Level::quorum> quorum{};
-inline constexpr LevelTag<Level::all> all{};
-inline constexpr LevelTag<Level::linearizable> linearizable{};
+inline constexpr LevelTag<ConsistencyLevel::one> one{};
+inline constexpr LevelTag<ConsistencyLevel::two> two{};
+inline constexpr LevelTag<ConsistencyLevel::quorum> quorum{};
+inline constexpr LevelTag<ConsistencyLevel::all> all{};
+inline constexpr LevelTag<ConsistencyLevel::linearizable> linearizable{};
 } // namespace level
 
 } // namespace kvilt

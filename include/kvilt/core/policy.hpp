@@ -21,7 +21,7 @@ enum class Capability : std::uint8_t {
     ordered_keys,      // the memtable keeps keys in byte order
     ordered_placement, // the partition keeps keys in byte order, or a scan merges its shards
     evicting,          // the memtable may drop records
-    versions,          // the memtable chains the versions of a key, so that snapshots can be read
+    snapshots,         // the memtable chains the versions of a key, so that snapshots can be read
     durable,           // the log survives the process
     syncs,             // the log can survive power loss
     tables,            // sorted runs on disk
@@ -45,7 +45,7 @@ constexpr std::string_view name_of(Capability capability) noexcept {
     constexpr std::string_view names[] = {"ordered_keys",
                                           "ordered_placement",
                                           "evicting",
-                                          "versions",
+                                          "snapshots",
                                           "durable",
                                           "syncs",
                                           "tables",

@@ -15,28 +15,28 @@
 
 namespace kvilt {
 
-// Keeps a snapshot registered with a node, which must outlive it. For the library's own reads; users get a Snapshot.
-template <class Node>
-class ReadPoint {
+// Keeps a snapshot registered with a backend, which must outlive it. For the library's own reads; users get a Snapshot.
+template <class Backend>
+class SnapshotGuard {
 public:
-    explicit ReadPoint(const Node& node) : node_(&node), at_(node.take_snapshot()) {}
-    ReadPoint(ReadPoint&& other) noexcept
-        : node_(std::exchange(other.node_, nullptr)), at_(std::move(other.at_)), creator_(other.creator_) {}
-    ReadPoint& operator=(ReadPoint&& other) noexcept {
-        std::swap(node_, other.node_);
+    explicit SnapshotGuard(const Backend& backend) : backend_(&backend), at_(backend.take_snapshot()) {}
+    SnapshotGuard(SnapshotGuard&& other) noexcept
+        : backend_(std::exchange(other.backend_, nullptr)), at_(std::move(other.at_)), creator_(other.creator_) {}
+    SnapshotGuard& operator=(SnapshotGuard&& other) noexcept {
+        std::swap(backend_, other.backend_);
         std::swap(at_, other.at_);
         std::swap(creator_, other.creator_);
         return *this;
     }
-    ~ReadPoint() {
-        if (node_ != nullptr && creator_.is_current()) node_->release_snapshot(at_);
+    ~SnapshotGuard() {
+        if (backend_ != nullptr && creator_.is_current()) backend_->release_snapshot(at_);
     }
 
-    const typename Node::SnapshotMark& mark() const noexcept { return at_; }
+    const typename Backend::ReadPoint& mark() const noexcept { return at_; }
 
 private:
-    const Node* node_;
-    typename Node::SnapshotMark at_;
+    const Backend* backend_;
+    typename Backend::ReadPoint at_;
     detail::CreatorProcess creator_{};
 };
 
@@ -46,26 +46,27 @@ private:
 /// threads may read from it if the store allows several threads. It may outlive the store.
 ///
 /// @retval Errc::closed The store was closed or destroyed, or the snapshot was moved from.
-template <class Node, bool ordered>
+template <class Backend, bool ordered>
 class Snapshot {
 public:
-    explicit Snapshot(detail::NodeRef<Node> node)
-        : node_(std::move(node)), at_(node_.lifetime(), [this] { return ReadPoint<Node>(*node_); }) {}
+    explicit Snapshot(detail::BackendRef<Backend> backend)
+        : backend_(std::move(backend)), at_(backend_.lifetime(), [this] { return SnapshotGuard<Backend>(*backend_); }) {
+    }
 
     template <class Value = std::string, class Key>
     [[nodiscard]] Result<std::optional<Value>> get(const Key& key) const {
         const KeyBytes<Key> bytes(key);
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         KVILT_TRY(check_no_row_key(bytes));
-        return read_value<Value>(*node_, bytes, at_->mark());
+        return read_value<Value>(*backend_, bytes, at_->mark());
     }
 
     template <class Key, class Use>
     [[nodiscard]] Result<bool> view(const Key& key, Use&& use) const {
         const KeyBytes<Key> bytes(key);
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         KVILT_TRY(check_no_row_key(bytes));
-        return node_->view(bytes, at_->mark(), std::forward<Use>(use));
+        return backend_->view(bytes, at_->mark(), std::forward<Use>(use));
     }
 
     template <class Key = Bytes, class Value = Bytes>
@@ -73,7 +74,7 @@ public:
         requires ordered
     {
         return detail::make_scan_range<Key, Value>(
-            node_.lifetime(), [&] { return node_->scan(std::move(range), at_->mark(), MapRows::hidden); });
+            backend_.lifetime(), [&] { return backend_->scan(std::move(range), at_->mark(), KeySpace::user); });
     }
 
     template <class Key = Bytes, class Value = Bytes, class Visitor>
@@ -84,16 +85,17 @@ public:
     }
 
 private:
-    detail::NodeRef<Node> node_;
-    detail::Lease<ReadPoint<Node>> at_;
+    detail::BackendRef<Backend> backend_;
+    detail::Lease<SnapshotGuard<Backend>> at_;
 };
 
 // Returns the value of `key` as a Value, or an empty optional.
-template <class Value, class Node>
-Result<std::optional<Value>> read_value(const Node& node, Bytes key, std::optional<typename Node::SnapshotMark> at) {
+template <class Value, class Backend>
+Result<std::optional<Value>> read_value(const Backend& backend, Bytes key,
+                                        std::optional<typename Backend::ReadPoint> at) {
     std::optional<Value> value;
     std::optional<Error> error;
-    KVILT_TRY(node.view(key, std::move(at), [&](Bytes bytes) {
+    KVILT_TRY(backend.view(key, std::move(at), [&](Bytes bytes) {
         auto decoded = decode_value<Value>(bytes);
         if (decoded)
             value.emplace(std::move(*decoded));
@@ -106,31 +108,31 @@ Result<std::optional<Value>> read_value(const Node& node, Bytes key, std::option
 
 // Calls use(n, Bytes) with the value of each key that is present, in order. An engine overlaps the cache misses of
 // these look-ups.
-template <class Node, class Key, class Use>
-Result<void> view_values(const Node& node, std::span<const Key> keys, Use&& use) {
-    if constexpr (!requires { node.view_many(std::span<const Bytes>(), use); }) {
+template <class Backend, class Key, class Use>
+Result<void> view_values(const Backend& backend, std::span<const Key> keys, Use&& use) {
+    if constexpr (!requires { backend.view_many(std::span<const Bytes>(), use); }) {
         for (std::size_t n = 0; n < keys.size(); ++n) {
             const KeyBytes<Key> bytes(keys[n]);
             KVILT_TRY(check_no_row_key(bytes));
-            KVILT_TRY(node.view(bytes, std::nullopt, [&](Bytes value) { use(n, value); }));
+            KVILT_TRY(backend.view(bytes, std::nullopt, [&](Bytes value) { use(n, value); }));
         }
         return {};
     } else if constexpr (std::same_as<Key, Bytes>) {
         for (const Bytes key : keys) KVILT_TRY(check_no_row_key(key));
-        return node.view_many(keys, use);
+        return backend.view_many(keys, use);
     } else {
         const std::vector<KeyBytes<Key>> encoded(keys.begin(), keys.end());
         const std::vector<Bytes> wanted(encoded.begin(), encoded.end());
-        return view_values(node, std::span(wanted), use);
+        return view_values(backend, std::span(wanted), use);
     }
 }
 
 // Returns the value of each key, or an empty optional, in order.
-template <class Value, class Node, class Key>
-Result<std::vector<std::optional<Value>>> read_values(const Node& node, std::span<const Key> keys) {
+template <class Value, class Backend, class Key>
+Result<std::vector<std::optional<Value>>> read_values(const Backend& backend, std::span<const Key> keys) {
     std::vector<std::optional<Value>> values(keys.size());
     std::optional<Error> error;
-    KVILT_TRY(view_values(node, keys, [&](std::size_t n, Bytes bytes) {
+    KVILT_TRY(view_values(backend, keys, [&](std::size_t n, Bytes bytes) {
         auto decoded = decode_value<Value>(bytes);
         if (decoded)
             values[n].emplace(std::move(*decoded));

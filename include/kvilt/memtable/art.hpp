@@ -7,7 +7,7 @@
 namespace kvilt::memtable {
 
 // Takes 20 to 55 bytes for each key, and is several times faster than trees that compare keys and than skip lists.
-// Provides: ordered_keys, versions (threads_many with threads::Many). Needs: nothing.
+// Provides: ordered_keys, snapshots (threads_many with threads::Many). Needs: nothing.
 template <ThreadsTag Tag = threads::One>
 struct Art {
     using Threads = Tag;
@@ -16,7 +16,7 @@ struct Art {
     static constexpr Slot slot = Slot::memtable;
     static constexpr std::string_view name = "memtable::Art";
     static constexpr std::string_view format = "";
-    static constexpr Capabilities provides = Capabilities{Capability::ordered_keys, Capability::versions} |
+    static constexpr Capabilities provides = Capabilities{Capability::ordered_keys, Capability::snapshots} |
                                              (Tag::many ? Capabilities{Capability::threads_many} : Capabilities{});
     static constexpr Capabilities needs{};
     static Result<void> validate(const Options& options) { return validate_options(options); }

@@ -17,7 +17,7 @@ struct Hash {
     static constexpr std::string_view name = "memtable::Hash";
     static constexpr std::string_view format = "";
     static constexpr Capabilities provides =
-        Capabilities{Capability::versions} | (Tag::many ? Capabilities{Capability::threads_many} : Capabilities{});
+        Capabilities{Capability::snapshots} | (Tag::many ? Capabilities{Capability::threads_many} : Capabilities{});
     static constexpr Capabilities needs{};
     static Result<void> validate(const Options& options) { return validate_options(options); }
 

@@ -11,7 +11,7 @@
 namespace kvilt::memtable {
 
 // Tests compare other memtables, and what is built on memtables, with this one. It copies every key. For one thread.
-// Provides: ordered_keys, versions. Needs: nothing.
+// Provides: ordered_keys, snapshots. Needs: nothing.
 struct Reference {
     using Threads = threads::One;
     using Options = memtable::Options;
@@ -19,7 +19,7 @@ struct Reference {
     static constexpr Slot slot = Slot::memtable;
     static constexpr std::string_view name = "memtable::Reference";
     static constexpr std::string_view format = "";
-    static constexpr Capabilities provides{Capability::ordered_keys, Capability::versions};
+    static constexpr Capabilities provides{Capability::ordered_keys, Capability::snapshots};
     static constexpr Capabilities needs{};
     static Result<void> validate(const Options& options) { return validate_options(options); }
 

@@ -14,7 +14,7 @@
 namespace kvilt::memtable {
 
 // Takes 20 bytes for each key, and has a cache miss at each comparison: simple rather than fast.
-// Provides: ordered_keys, versions (threads_many with threads::Many). Needs: nothing.
+// Provides: ordered_keys, snapshots (threads_many with threads::Many). Needs: nothing.
 template <ThreadsTag Tag = threads::One>
 struct SkipList {
     using Threads = Tag;
@@ -23,7 +23,7 @@ struct SkipList {
     static constexpr Slot slot = Slot::memtable;
     static constexpr std::string_view name = "memtable::SkipList";
     static constexpr std::string_view format = "";
-    static constexpr Capabilities provides = Capabilities{Capability::ordered_keys, Capability::versions} |
+    static constexpr Capabilities provides = Capabilities{Capability::ordered_keys, Capability::snapshots} |
                                              (Tag::many ? Capabilities{Capability::threads_many} : Capabilities{});
     static constexpr Capabilities needs{};
     static Result<void> validate(const Options& options) { return validate_options(options); }

@@ -21,30 +21,31 @@ namespace kvilt::remote {
 // `expected`, or the key is absent if that is empty. view() calls use(Bytes) with the value, and returns false if the
 // key is absent. `collections_in_use()` is a place for what maps and tables keep; close() ends all connections.
 template <class N, class PutOptions>
-concept Node = requires(N& node, const N& reader, Bytes key, const PutOptions& put_options, const WriteOptions& options,
-                        std::optional<Bytes> value, std::optional<typename N::SnapshotMark> at, void (*use)(Bytes)) {
-    { node.put(key, key, put_options) } -> std::same_as<Result<void>>;
-    { node.erase(key, options) } -> std::same_as<Result<void>>;
-    { node.compare_and_set(key, value, value, put_options) } -> std::same_as<Result<bool>>;
-    { reader.view(key, at, use) } -> std::same_as<Result<bool>>;
-    { reader.view_at(Level::one, key, use) } -> std::same_as<Result<bool>>;
-    { node.collections_in_use() } -> std::same_as<std::shared_ptr<void>&>;
-    { reader.opened_read_only() } -> std::same_as<bool>;
-    { node.close() } -> std::same_as<Result<void>>;
-};
+concept Backend =
+    requires(N& backend, const N& reader, Bytes key, const PutOptions& put_options, const WriteOptions& options,
+             std::optional<Bytes> value, std::optional<typename N::ReadPoint> at, void (*use)(Bytes)) {
+        { backend.put(key, key, put_options) } -> std::same_as<Result<void>>;
+        { backend.erase(key, options) } -> std::same_as<Result<void>>;
+        { backend.compare_and_set(key, value, value, put_options) } -> std::same_as<Result<bool>>;
+        { reader.view(key, at, use) } -> std::same_as<Result<bool>>;
+        { reader.view_at(ConsistencyLevel::one, key, use) } -> std::same_as<Result<bool>>;
+        { backend.collections_in_use() } -> std::same_as<std::shared_ptr<void>&>;
+        { reader.opened_read_only() } -> std::same_as<bool>;
+        { backend.close() } -> std::same_as<Result<void>>;
+    };
 
 // An engine is the one argument of kvilt::assemble, because it takes the place of all six policies.
-// `provides` says what it promises, as for policies; a node has the calls that belong to it:
-//   ordered_keys, ordered_placement   ScanCursor scan(Range, std::optional<SnapshotMark>, MapRows) const
-//   versions                          SnapshotMark take_snapshot() const; void release_snapshot(const SnapshotMark&)
-//   expires                           time_left(Bytes) const, and PutOptions is ExpiringWriteOptions
-// A node that commits several keys together also has apply(const Batch&, const WriteOptions&).
+// `provides` says what it promises, as for policies; a backend has the calls that belong to it:
+//   ordered_keys, ordered_placement   ScanCursor scan(Range, std::optional<ReadPoint>, KeySpace) const
+//   versions                          ReadPoint take_snapshot() const; void release_snapshot(const ReadPoint&)
+//   expires                           ttl(Bytes) const, and PutOptions is ExpiringWriteOptions
+// A backend that commits several keys together also has apply(const Batch&, const WriteOptions&).
 template <class E>
 concept Engine = requires(const typename E::Options& options) {
     { E::name } -> std::convertible_to<std::string_view>;
     { E::provides } -> std::convertible_to<Capabilities>;
-    { E::Node::open(options) } -> std::same_as<Result<std::unique_ptr<typename E::Node>>>;
-    requires Node<typename E::Node, typename E::PutOptions>;
+    { E::Backend::open(options) } -> std::same_as<Result<std::unique_ptr<typename E::Backend>>>;
+    requires Backend<typename E::Backend, typename E::PutOptions>;
     requires std::default_initializable<typename E::Options>;
 };
 

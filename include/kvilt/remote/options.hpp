@@ -36,9 +36,9 @@ enum class KeyLayout : std::uint8_t {
     terminated,
 };
 
-// How many replicas a read asks. Level::standard is what the engine promises by default.
+// How many replicas a read asks. ConsistencyLevel::standard is what the engine promises by default.
 struct ReadOptions {
-    Level level = Level::standard;
+    ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
 } // namespace kvilt::remote

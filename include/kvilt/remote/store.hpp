@@ -36,7 +36,7 @@ namespace kvilt {
 // have happened or may still happen. docs/errors.md has the others.
 template <remote::Engine E>
 class RemoteStore : public detail::SingleKeyCalls<RemoteStore<E>> {
-    using Node = typename E::Node;
+    using Backend = typename E::Backend;
     using Calls = detail::SingleKeyCalls<RemoteStore>;
     using Calls::check_key;
 
@@ -55,8 +55,8 @@ public:
     // unavailable, io (with os_code EACCES: the servers refuse the user; with ENOTSUP: a forked child cannot use etcd).
     [[nodiscard]] static Result<RemoteStore> open(const Options& options = {}) {
         detail::count_forks();
-        KVILT_TRY_ASSIGN(node, Node::open(options));
-        return RemoteStore(Owner(std::move(node)));
+        KVILT_TRY_ASSIGN(backend, Backend::open(options));
+        return RemoteStore(Owner(std::move(backend)));
     }
 
     // ---- writing
@@ -67,47 +67,47 @@ public:
     template <class B = Batch>
     [[nodiscard]] Result<void> apply(const B& batch, const WriteOptions& options = {}) {
         static_assert(
-            requires { node_->apply(batch, options); },
+            requires { backend_->apply(batch, options); },
             "kvilt: this engine cannot commit keys together that are on several servers. Use a "
             "remote::TaggedBatch, whose keys are on one, or remote::Etcd.");
         KVILT_TRY(check_usable());
-        KVILT_TRY(batch.check_rows(node_.get()));
-        return node_->apply(batch, options);
+        KVILT_TRY(batch.check_rows(backend_.get()));
+        return backend_->apply(batch, options);
     }
 
     // Removes all keys of `range`, as in store.erase_range(prefix("2025-")). Maps and tables keep their rows.
     [[nodiscard]] Result<void> erase_range(const Range& range, const EraseOptions& options = {}) {
         static_assert(
-            requires(const Batch& ranges) { node_->erase_ranges(ranges, options); },
+            requires(const Batch& ranges) { backend_->erase_ranges(ranges, options); },
             "kvilt: this engine keeps its keys in no order, so it cannot erase a range of them. Erase the keys one by "
             "one, or use remote::Etcd.");
         KVILT_TRY(check_usable());
-        return node_->erase_ranges(detail::range_tombstones(range), options);
+        return backend_->erase_ranges(detail::range_tombstones(range), options);
     }
 
     // Adds a value with a deadline to a batch that this store will apply. Times count from this call.
     template <class Key, class Value>
     [[nodiscard]] Result<void> put_in(Batch& batch, const Key& key, const Value& value, const PutOptions& options)
-        requires requires(Node& node) { node.add_to(batch, {}, {}, options); }
+        requires requires(Backend& backend) { backend.add_to(batch, {}, {}, options); }
     {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
-        return node_->add_to(batch, bytes, ValueBytes<Value>(value), options);
+        return backend_->add_to(batch, bytes, ValueBytes<Value>(value), options);
     }
 
     // ---- reading
 
     using Calls::get;
 
-    // Reads at the given consistency level: Level::one asks one replica, which may not have the newest writes yet.
-    // Errc::invalid_argument: the engine does not offer this level.
+    // Reads at the given consistency level: ConsistencyLevel::one asks one replica, which may not have the newest
+    // writes yet. Errc::invalid_argument: the engine does not offer this level.
     template <class Value = std::string, class Key>
     [[nodiscard]] Result<std::optional<Value>> get(const Key& key, const ReadOptions& options) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
-        return read_value<Value>(ReadsAt{*node_, options.level}, bytes, std::nullopt);
+        return read_value<Value>(ReadsAt{*backend_, options.level}, bytes, std::nullopt);
     }
-    template <class Value = std::string, class Key, Level L>
+    template <class Value = std::string, class Key, ConsistencyLevel L>
     [[nodiscard]] Result<std::optional<Value>> get(const Key& key, LevelTag<L>) const
         requires(E::template offers<L>)
     {
@@ -118,7 +118,7 @@ public:
     template <class Value = std::string, class Key>
     [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(std::span<const Key> keys) const {
         KVILT_TRY(check_usable());
-        return read_values<Value>(*node_, keys);
+        return read_values<Value>(*backend_, keys);
     }
     template <class Value = std::string, class Key>
     [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(std::initializer_list<Key> keys) const {
@@ -130,14 +130,14 @@ public:
     [[nodiscard]] Result<bool> view(const Key& key, Use&& use) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
-        const detail::RunningCallback running(node_.get());
-        return node_->view(bytes, std::nullopt, std::forward<Use>(use));
+        const detail::RunningCallback running(backend_.get());
+        return backend_->view(bytes, std::nullopt, std::forward<Use>(use));
     }
     template <class Key, class Use>
     [[nodiscard]] Result<void> view_many(std::span<const Key> keys, Use&& use) const {
         KVILT_TRY(check_usable());
-        const detail::RunningCallback running(node_.get());
-        return view_values(*node_, keys, use);
+        const detail::RunningCallback running(backend_.get());
+        return view_values(*backend_, keys, use);
     }
 
     // Returns the pairs of `range` in key order, as of now. An error during the loop throws kvilt::Exception.
@@ -148,7 +148,7 @@ public:
                       "belong together in a value of its own, or use remote::Etcd.");
         check_usable().value();
         return detail::make_scan_range<Key, Value>(
-            node_.lifetime(), [&] { return node_->scan(std::move(range), std::nullopt, MapRows::hidden); });
+            backend_.lifetime(), [&] { return backend_->scan(std::move(range), std::nullopt, KeySpace::user); });
     }
 
     // Calls visit(key, value) for each pair, until it returns Visit::stop; it may return nothing. Returns errors.
@@ -161,22 +161,22 @@ public:
     // Returns the store as of now, for reading. Throws kvilt::Exception after close().
     template <class Self = RemoteStore>
     [[nodiscard]] auto snapshot() const {
-        static_assert(Self::template has<Capability::versions>,
+        static_assert(Self::template has<Capability::snapshots>,
                       "kvilt: this engine keeps no older versions of its values, so it has no snapshots. Read what "
                       "belongs together from one value, or use remote::Etcd.");
         check_usable().value();
-        return Snapshot<typename Self::Engine::Node, Self::template has<Capability::ordered_keys>>(node_.ref());
+        return Snapshot<typename Self::Engine::Backend, Self::template has<Capability::ordered_keys>>(backend_.ref());
     }
 
     // How long the value of `key` will still be there, or `forever`. Returns an empty optional if the key is absent.
     template <class Key>
-    [[nodiscard]] auto time_left(const Key& key) const
+    [[nodiscard]] auto ttl(const Key& key) const
         requires(has<Capability::expires>)
     {
         const KeyBytes<Key> bytes(key);
         if (auto usable = check_key(bytes); !usable)
-            return decltype(node_->time_left(bytes))(std::unexpected(std::move(usable).error()));
-        return node_->time_left(bytes);
+            return decltype(backend_->ttl(bytes))(std::unexpected(std::move(usable).error()));
+        return backend_->ttl(bytes);
     }
 
     // ---- maintenance
@@ -189,44 +189,44 @@ public:
     }
 
     // What this client has done: requests, retries, errors, time.
-    [[nodiscard]] auto stats() const { return node_.get() ? node_->stats() : decltype(node_->stats())(); }
+    [[nodiscard]] auto stats() const { return backend_.get() ? backend_->stats() : decltype(backend_->stats())(); }
 
     // Ends the connections. Every later call fails with Errc::closed.
     // Errc::invalid_argument: a callback of this store has called it, and the store stays open: see docs/threads.md.
     [[nodiscard]] Result<void> close() {
         KVILT_TRY(check_usable());
-        KVILT_TRY(RunningTransaction::check_none(node_.get(), "close store", "close it later"));
-        if (detail::RunningCallback::exists_for(node_.get())) return detail::closed_by_callback();
-        return node_.close();
+        KVILT_TRY(RunningTransaction::check_none(backend_.get(), "close store", "close it later"));
+        if (detail::RunningCallback::exists_for(backend_.get())) return detail::closed_by_callback();
+        return backend_.close();
     }
 
 private:
-    friend struct detail::NodeAccess; // for <kvilt/map.hpp>
+    friend struct detail::BackendAccess; // for <kvilt/map.hpp>
 
     // Reads at a level, for read_value().
     struct ReadsAt {
-        using SnapshotMark = typename Node::SnapshotMark;
+        using ReadPoint = typename Backend::ReadPoint;
         template <class Use>
-        Result<bool> view(Bytes key, std::optional<SnapshotMark>, Use&& use) const {
-            return node.view_at(level, key, std::forward<Use>(use));
+        Result<bool> view(Bytes key, std::optional<ReadPoint>, Use&& use) const {
+            return backend.view_at(level, key, std::forward<Use>(use));
         }
-        const Node& node;
-        Level level;
+        const Backend& backend;
+        ConsistencyLevel level;
     };
 
-    using Owner = detail::NodeOwner<Node, true>;
+    using Owner = detail::BackendOwner<Backend, true>;
 
-    explicit RemoteStore(Owner node) : node_(std::move(node)) {}
+    explicit RemoteStore(Owner backend) : backend_(std::move(backend)) {}
 
     Result<void> check_usable() const { return check_not_forked(); }
     Result<void> check_not_forked() const {
-        KVILT_TRY(remote::check_connected_here(node_.creator()));
-        if (node_.get() != nullptr) [[likely]]
+        KVILT_TRY(remote::check_connected_here(backend_.creator()));
+        if (backend_.get() != nullptr) [[likely]]
             return {};
         return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");
     }
 
-    Owner node_;
+    Owner backend_;
 };
 
 namespace compose {

@@ -33,9 +33,10 @@ enum class ReplicationKind : std::uint8_t {
 };
 
 // `copies` is the number of replicas of a key.
-//   static Result<WritePlan> write_plan(Level, const Options&)    Errc::invalid_argument for a level that the policy
-//   static Result<ReadPlan> read_plan(Level, const Options&)      does not offer: never a weaker guarantee instead
-//   template <Level> static constexpr bool offers                 the same, at compile time
+//   static Result<WritePlan> write_plan(ConsistencyLevel, const Options&)    Errc::invalid_argument for a level that
+//   the policy static Result<ReadPlan> read_plan(ConsistencyLevel, const Options&)      does not offer: never a weaker
+//   guarantee instead template <ConsistencyLevel> static constexpr bool offers                 the same, at compile
+//   time
 // Models: None, Quorum, LeaderFollower.
 template <class R>
 concept ReplicationPolicy = Policy<R> && R::slot == Slot::replication && requires(const typename R::Options& options) {
@@ -43,9 +44,9 @@ concept ReplicationPolicy = Policy<R> && R::slot == Slot::replication && require
     { R::kind } -> std::convertible_to<ReplicationKind>;
     requires R::copies >= 1;
     requires R::kind == ReplicationKind::none || requires {
-        { R::write_plan(Level::standard, options) } -> std::same_as<Result<WritePlan>>;
-        { R::read_plan(Level::standard, options) } -> std::same_as<Result<ReadPlan>>;
-        { R::template offers<Level::standard> } -> std::convertible_to<bool>;
+        { R::write_plan(ConsistencyLevel::standard, options) } -> std::same_as<Result<WritePlan>>;
+        { R::read_plan(ConsistencyLevel::standard, options) } -> std::same_as<Result<ReadPlan>>;
+        { R::template offers<ConsistencyLevel::standard> } -> std::convertible_to<bool>;
     };
 };
 

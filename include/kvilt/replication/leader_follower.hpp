@@ -49,8 +49,8 @@ struct LeaderFollower {
     static constexpr std::size_t majority = N / 2 + 1;
     static constexpr bool all_nodes_vote = N < 3; // a majority of two replicas would be both
 
-    template <Level L>
-    static constexpr bool offers = L != Level::linearizable || ack != Ack::async;
+    template <ConsistencyLevel L>
+    static constexpr bool offers = L != ConsistencyLevel::linearizable || ack != Ack::async;
 
     static Result<void> validate(const Options& options) {
         if (options.catch_up_page_bytes != 0) return {};
@@ -60,7 +60,7 @@ struct LeaderFollower {
     }
 
     // `needed` replicas, including the leader, must have the write and all writes before it.
-    static Result<WritePlan> write_plan(Level level, const Options&) {
+    static Result<WritePlan> write_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
         return WritePlan{.needed = required_answers(level, N,
                                                     ack == Ack::async      ? 1
@@ -69,15 +69,15 @@ struct LeaderFollower {
     }
 
     // `needed` replicas, including the leader, must confirm the leader's term and have what the read returns.
-    // Level::one asks any replica.
-    static Result<ReadPlan> read_plan(Level level, const Options&) {
+    // ConsistencyLevel::one asks any replica.
+    static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
         return ReadPlan{.needed = required_answers(level, N, ack == Ack::async ? 1 : majority)};
     }
 
 private:
-    static Result<void> check(Level level) {
-        if (level == Level::linearizable && ack == Ack::async)
+    static Result<void> check(ConsistencyLevel level) {
+        if (level == ConsistencyLevel::linearizable && ack == Ack::async)
             return failure(Errc::invalid_argument, "choose level",
                            "level linearizable needs replication::LeaderFollower<N, Ack::majority>");
         return {};

@@ -38,11 +38,11 @@ struct MultiLeader {
     static constexpr std::size_t reads = N / 2 + 1; // at one site
     static constexpr std::size_t writes = reads;
 
-    template <Level L>
-    static constexpr bool offers = L == Level::two ? N >= 2 : L != Level::linearizable;
+    template <ConsistencyLevel L>
+    static constexpr bool offers = L == ConsistencyLevel::two ? N >= 2 : L != ConsistencyLevel::linearizable;
     // Whether `needed` replicas must answer at every site, and not only at that of the coordinator.
-    static constexpr bool asks_every_site(Level level) noexcept {
-        return level == Level::quorum || level == Level::all;
+    static constexpr bool asks_every_site(ConsistencyLevel level) noexcept {
+        return level == ConsistencyLevel::quorum || level == ConsistencyLevel::all;
     }
 
     static Result<void> validate(const Options&) { return {}; }
@@ -73,15 +73,15 @@ struct MultiLeader {
         return refuse("no node is at the site " + options.site + ": choose one that has nodes");
     }
 
-    static Result<WritePlan> write_plan(Level level, const Options&) {
+    static Result<WritePlan> write_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
         return WritePlan{.needed = required_answers(level, N, writes)};
     }
 
-    static Result<ReadPlan> read_plan(Level level, const Options& options) {
+    static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options& options) {
         KVILT_TRY(check(level));
         ReadPlan plan{.needed = required_answers(level, N, reads)};
-        plan.write_back = level == Level::standard && options.read_repair == ReadRepair::before;
+        plan.write_back = level == ConsistencyLevel::standard && options.read_repair == ReadRepair::before;
         plan.write_back_needed = writes;
         plan.agreement_is_enough = 2 * plan.needed > N;
         plan.repair = options.read_repair != ReadRepair::none;
@@ -98,11 +98,11 @@ private:
     static Result<void> refuse(std::string why) {
         return failure(Errc::invalid_option, "replication::MultiLeader", std::move(why));
     }
-    static Result<void> check(Level level) {
-        if (level == Level::linearizable)
+    static Result<void> check(ConsistencyLevel level) {
+        if (level == ConsistencyLevel::linearizable)
             return failure(Errc::invalid_argument, "choose level",
                            "level linearizable needs replication::Quorum<N, R, W, Mode::linearizable>");
-        if (level == Level::two && N < 2)
+        if (level == ConsistencyLevel::two && N < 2)
             return failure(Errc::invalid_argument, "choose level",
                            "level two needs two copies at a site, there is one");
         return {};

@@ -62,23 +62,25 @@ struct Quorum {
     static constexpr bool is_sloppy = mode == Mode::sloppy;
     static constexpr bool is_linearizable = mode == Mode::linearizable;
 
-    template <Level L>
-    static constexpr bool offers = L == Level::linearizable ? is_linearizable : (L == Level::two ? N >= 2 : true);
+    template <ConsistencyLevel L>
+    static constexpr bool offers =
+        L == ConsistencyLevel::linearizable ? is_linearizable : (L == ConsistencyLevel::two ? N >= 2 : true);
 
     static Result<void> validate(const Options&) { return {}; }
 
-    static Result<WritePlan> write_plan(Level level, const Options&) {
+    static Result<WritePlan> write_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
         WritePlan plan{.needed = required_answers(level, N, W), .uses_fallback_nodes = is_sloppy};
-        plan.version_first = is_linearizable && (level == Level::standard || level == Level::linearizable);
+        plan.version_first =
+            is_linearizable && (level == ConsistencyLevel::standard || level == ConsistencyLevel::linearizable);
         plan.versions_needed = plan.version_first ? R : 0;
         return plan;
     }
 
-    static Result<ReadPlan> read_plan(Level level, const Options& options) {
+    static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options& options) {
         KVILT_TRY(check(level));
         ReadPlan plan{.needed = required_answers(level, N, R), .uses_fallback_nodes = is_sloppy};
-        const bool full = level == Level::standard || level == Level::linearizable;
+        const bool full = level == ConsistencyLevel::standard || level == ConsistencyLevel::linearizable;
         plan.write_back = full && (is_linearizable || options.read_repair == ReadRepair::before);
         plan.write_back_needed = W;
         plan.agreement_is_enough = 2 * plan.needed > N;
@@ -87,11 +89,11 @@ struct Quorum {
     }
 
 private:
-    static Result<void> check(Level level) {
-        if (level == Level::linearizable && !is_linearizable)
+    static Result<void> check(ConsistencyLevel level) {
+        if (level == ConsistencyLevel::linearizable && !is_linearizable)
             return failure(Errc::invalid_argument, "choose level",
                            "level linearizable needs replication::Quorum<N, R, W, Mode::linearizable>");
-        if (level == Level::two && N < 2)
+        if (level == ConsistencyLevel::two && N < 2)
             return failure(Errc::invalid_argument, "choose level", "level two needs two copies, there is one");
         return {};
     }

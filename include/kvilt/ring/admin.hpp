@@ -22,12 +22,12 @@ namespace kvilt {
 // All functions may be called while the store is in use, with threads::Many by any thread. Once the store is closed or
 // destroyed they fail with Errc::closed, which those without a Result throw as kvilt::Exception.
 template <class Ring>
-class RingHandle {
+class ClusterAdmin {
 public:
     using Cluster = cluster::Cluster<Ring>;
     using Member = cluster::Member<Ring>;
 
-    explicit RingHandle(detail::NodeRef<Cluster> cluster) : cluster_(std::move(cluster)) {}
+    explicit ClusterAdmin(detail::BackendRef<Cluster> cluster) : cluster_(std::move(cluster)) {}
 
     std::vector<NodeStatus> nodes() const {
         const Pass pass(cluster_->nodes().gate());
@@ -108,9 +108,9 @@ public:
         for (const NodeId node : {from, to})
             if (cluster_->known(node)) cluster_->node_slot(node).change_record([](auto& record) { ++record.doubts; });
     }
-    void mend(NodeId from, NodeId to) {
+    void heal(NodeId from, NodeId to) {
         const Pass pass(cluster_->nodes().gate());
-        cluster_->network().mend(from, to);
+        cluster_->network().heal(from, to);
     }
     void mend_all() {
         const Pass pass(cluster_->nodes().gate());
@@ -427,7 +427,7 @@ private:
         return rebuild.report();
     }
 
-    detail::NodeRef<Cluster> cluster_;
+    detail::BackendRef<Cluster> cluster_;
 };
 
 } // namespace kvilt

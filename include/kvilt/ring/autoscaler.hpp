@@ -81,7 +81,7 @@ class Autoscaler {
 public:
     // Throws kvilt::Exception if an option makes no sense.
     Autoscaler(S& store, AutoscalerOptions options)
-        : store_(detail::NodeAccess::borrow(store)), options_(checked(std::move(options)).value()), rule_(options_),
+        : store_(detail::BackendAccess::borrow(store)), options_(checked(std::move(options)).value()), rule_(options_),
           last_(store.cluster().load()) {}
 
     // Measures, and lets nodes join or leave if the traffic asks for it; this moves their share of the data, in this

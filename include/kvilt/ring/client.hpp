@@ -38,12 +38,12 @@ struct RingRequests {
         return cluster->erase(key, options, via);
     }
     template <class Use>
-    Result<void> read(Bytes key, Level level, Use use) const {
+    Result<void> read(Bytes key, ConsistencyLevel level, Use use) const {
         KVILT_TRY(cluster.check());
         return cluster->read(key, level, via, std::move(use));
     }
 
-    NodeRef<cluster::Cluster<Ring>> cluster;
+    BackendRef<cluster::Cluster<Ring>> cluster;
     NodeId via;
 };
 
@@ -65,7 +65,7 @@ public:
         KVILT_TRY(check_no_row_key(bytes));
         return requests_.put(bytes, ValueBytes<Value>(value), options);
     }
-    template <class Key, class Value, Level L>
+    template <class Key, class Value, ConsistencyLevel L>
     [[nodiscard]] Result<WriteSummary> put(const Key& key, const Value& value, LevelTag<L>)
         requires(Replication::template offers<L>)
     {
@@ -102,7 +102,7 @@ public:
         if (!result) return std::unexpected(std::move(result).error());
         return value;
     }
-    template <class Value = std::string, class Key, Level L>
+    template <class Value = std::string, class Key, ConsistencyLevel L>
     [[nodiscard]] Result<std::optional<Value>> get(const Key& key, LevelTag<L>) const
         requires(Replication::template offers<L>)
     {
@@ -138,7 +138,7 @@ protected:
     explicit RingCalls(Requests requests) : requests_(std::move(requests)) {}
 
 private:
-    friend struct detail::NodeAccess; // for counters, sets and sessions
+    friend struct detail::BackendAccess; // for counters, sets and sessions
 
     // If the policy can merge siblings, they are one value.
     template <class Add>
@@ -159,7 +159,7 @@ private:
 template <class Ring>
 class RingClient : public RingCalls<Ring, detail::RingRequests<Ring>> {
 public:
-    RingClient(detail::NodeRef<cluster::Cluster<Ring>> cluster, NodeId via)
+    RingClient(detail::BackendRef<cluster::Cluster<Ring>> cluster, NodeId via)
         : RingCalls<Ring, detail::RingRequests<Ring>>({std::move(cluster), via}) {}
 };
 

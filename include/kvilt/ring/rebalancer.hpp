@@ -65,7 +65,7 @@ template <class S>
 class Rebalancer {
 public:
     explicit Rebalancer(S& store, const RebalancerOptions& options = {})
-        : store_(detail::NodeAccess::borrow(store)), options_(options), last_(store.cluster().load()) {
+        : store_(detail::BackendAccess::borrow(store)), options_(options), last_(store.cluster().load()) {
         if constexpr (splits) cluster().load_meter().keep_keys();
     }
 
@@ -104,7 +104,7 @@ public:
     }
 
 private:
-    using Cluster = std::remove_reference_t<decltype(detail::NodeAccess::node(std::declval<S&>()))>;
+    using Cluster = std::remove_reference_t<decltype(detail::BackendAccess::backend(std::declval<S&>()))>;
     using Ring = typename Cluster::Ring;
     static_assert(
         cluster::members_can_change<Ring>,
@@ -119,7 +119,7 @@ private:
     static constexpr double hot_share = 0.25;
     static constexpr std::uint64_t read_at_once = 4; // times the size that a shard may have, in a step
 
-    Cluster& cluster() const { return detail::NodeAccess::node(*store_); }
+    Cluster& cluster() const { return detail::BackendAccess::backend(*store_); }
     cluster::MemberChanges<Ring> changes() const { return cluster::MemberChanges<Ring>(cluster()); }
     cluster::MemberTable members() const {
         const typename Cluster::Gate::Pass pass(cluster().nodes().gate());

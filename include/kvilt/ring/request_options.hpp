@@ -29,12 +29,12 @@ struct RingWriteOptions {
     [[no_unique_address]] detail::NeedsExpiringRing<0> expires_in{};
     [[no_unique_address]] detail::NeedsExpiringRing<1> expires_at{};
     std::string context{};
-    Level level = Level::standard;
+    ConsistencyLevel level = ConsistencyLevel::standard;
     bool sync = false; // each copy that counts survives power loss
 };
 
 struct RingReadOptions {
-    Level level = Level::standard;
+    ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
 namespace detail {

@@ -59,14 +59,14 @@ public:
     }
 
     template <class Use>
-    Result<void> read(Bytes key, Level level, Use use) const {
+    Result<void> read(Bytes key, ConsistencyLevel level, Use use) const {
         KVILT_TRY(requests_.cluster.check());
         const auto found = memory_->keys.find(std::string(key));
         const bool forgotten = found == memory_->keys.end() && memory_->is_full;
-        std::optional<Level> asked = forgotten ? strongest : level;
+        std::optional<ConsistencyLevel> asked = forgotten ? strongest : level;
         for (bool again = false;; again = true) {
             const std::uint64_t fence_epoch = this->fence_epoch();
-            const std::optional<Level> next = stronger(*asked);
+            const std::optional<ConsistencyLevel> next = stronger(*asked);
             bool used = false;
             const auto take = [&](const std::optional<Cell>& cell, const auto& summary) {
                 if (found != memory_->keys.end() && !has_all(found->second, cell) &&
@@ -96,18 +96,21 @@ private:
         bool is_full = false;
     };
 
-    static constexpr Level strongest = Ring::has_leader ? Level::standard : Level::all;
+    static constexpr ConsistencyLevel strongest = Ring::has_leader ? ConsistencyLevel::standard : ConsistencyLevel::all;
 
     // The level with the next greater number of replicas. A leader has everything.
-    static std::optional<Level> stronger(Level level) noexcept {
+    static std::optional<ConsistencyLevel> stronger(ConsistencyLevel level) noexcept {
         if constexpr (Ring::has_leader) {
-            return level == Level::one ? std::optional(Level::standard) : std::nullopt;
+            return level == ConsistencyLevel::one ? std::optional(ConsistencyLevel::standard) : std::nullopt;
         } else {
-            const auto answers = [](Level of) { return required_answers(of, Replication::copies, Replication::reads); };
-            std::optional<Level> next;
-            for (const Level each : {Level::all, Level::standard, Level::quorum, Level::two})
-                if ((each != Level::two || Replication::template offers<Level::two>) &&
-                    answers(each) > answers(level) && answers(each) <= answers(next.value_or(Level::all)))
+            const auto answers = [](ConsistencyLevel of) {
+                return required_answers(of, Replication::copies, Replication::reads);
+            };
+            std::optional<ConsistencyLevel> next;
+            for (const ConsistencyLevel each :
+                 {ConsistencyLevel::all, ConsistencyLevel::standard, ConsistencyLevel::quorum, ConsistencyLevel::two})
+                if ((each != ConsistencyLevel::two || Replication::template offers<ConsistencyLevel::two>) &&
+                    answers(each) > answers(level) && answers(each) <= answers(next.value_or(ConsistencyLevel::all)))
                     next = each;
             return next;
         }
@@ -187,7 +190,7 @@ public:
     template <class S>
     explicit Session(const S& store, const SessionOptions& options = {})
         : RingCalls<Ring, detail::SessionRequests<Ring>>(
-              {detail::NodeAccess::requests(detail::client_of(store)), options}) {}
+              {detail::BackendAccess::requests(detail::client_of(store)), options}) {}
 };
 
 template <class S>

@@ -224,7 +224,7 @@ private:
                            ++failed_writes;
                    });
         } else {
-            launch(node, std::make_unique<typename Ring::Read>(coordinator, *name, Level::standard),
+            launch(node, std::make_unique<typename Ring::Read>(coordinator, *name, ConsistencyLevel::standard),
                    [this, &key, name](typename Ring::Read* operation) {
                        key.busy = false;
                        ++reads;

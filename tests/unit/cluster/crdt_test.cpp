@@ -160,8 +160,8 @@ private:
 std::size_t parts_of(const Shop& store, const std::string& key) {
     const auto client = detail::client_of(store);
     std::size_t parts = 0;
-    detail::NodeAccess::requests(client)
-        .read(key, Level::all,
+    detail::BackendAccess::requests(client)
+        .read(key, ConsistencyLevel::all,
               [&parts](const auto& cell, const auto&) { parts = conflict::VectorClock<>::values(*cell); })
         .value();
     return parts;

@@ -230,7 +230,7 @@ TEST_CASE("close() does not wait for a rebuild, which goes on when the ring is o
         store.cluster().crash(NodeId{1}).value();
         lose_disk(world, "ring/node-1");
         std::atomic<bool> begun{false};
-        auto& closing = kvilt::detail::NodeAccess::node(store).upkeep().closing;
+        auto& closing = kvilt::detail::BackendAccess::backend(store).upkeep().closing;
         world.on_call([&](const Call& call) {
             if (call.kind != CallKind::write || call.path.find("node-1/log") == call.path.npos) return;
             begun.store(true);

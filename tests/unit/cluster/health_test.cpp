@@ -152,7 +152,7 @@ TEST_CASE("health() names two nodes that are cut off from each other, and then w
     CHECK(cut->node == NodeId{1});
     CHECK(cut->other == NodeId{4});
     store.cluster().repair().value();
-    store.cluster().mend(NodeId{1}, NodeId{4});
+    store.cluster().heal(NodeId{1}, NodeId{4});
     CHECK(kinds(store) == Kinds{{ProblemKind::replicas_differ, 1}, {ProblemKind::replicas_differ, 4}});
     store.cluster().repair().value();
     CHECK(kinds(store).empty());

@@ -33,7 +33,7 @@ TEST_CASE("a node ignores replies to requests from before its restart") {
     REQUIRE(ring.put(0, "a", "old"));
     HeldMessage late;
     {
-        Ring::Read read(ring[0].coordinator(), "a", Level::standard);
+        Ring::Read read(ring[0].coordinator(), "a", ConsistencyLevel::standard);
         read.start();
         const HeldMessage asked = ring.take(MessageKind::read, 1);
         REQUIRE(asked != nullptr);

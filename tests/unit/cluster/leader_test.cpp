@@ -51,7 +51,8 @@ TEST_CASE("without faults a write is on all three replicas, and it survives clos
         CHECK(store.get(key(7)).value() == std::nullopt);
         CHECK(store.get("absent").value() == std::nullopt);
         CHECK(store.cluster().differences().value() == 0);
-        for (const Level level : {Level::one, Level::two, Level::quorum, Level::all, Level::linearizable})
+        for (const ConsistencyLevel level : {ConsistencyLevel::one, ConsistencyLevel::two, ConsistencyLevel::quorum,
+                                             ConsistencyLevel::all, ConsistencyLevel::linearizable})
             CHECK(store.via(store.cluster().owners(key(9))[2]).get(key(9), {.level = level}).value() == value(9));
         store.close().value();
     }
@@ -103,7 +104,7 @@ TEST_CASE("with two of three replicas down, reads and writes are refused and hav
     store.cluster().stop(replicas[1]).value();
     CHECK(store.put("k", "new").error() == Errc::unavailable);
     CHECK(store.get("k").error() == Errc::unavailable);
-    CHECK(store.get("k", {.level = Level::one}).value() == "old");
+    CHECK(store.get("k", {.level = ConsistencyLevel::one}).value() == "old");
     store.cluster().start(replicas[0]).value();
     store.cluster().start(replicas[1]).value();
     CHECK(store.get("k").value() == "old");
@@ -121,13 +122,13 @@ TEST_CASE("an isolated leader acknowledges nothing, and becomes a follower after
     store.via(other).put("k", "new").value();
     CHECK(store.via(other).get("k").value() == "new");
     CHECK(store.via(old_leader).get("k").error() == Errc::unavailable);
-    CHECK(store.via(old_leader).get("k", {.level = Level::one}).value() == "old");
+    CHECK(store.via(old_leader).get("k", {.level = ConsistencyLevel::one}).value() == "old");
     store.cluster().mend_all();
     CHECK(store.via(old_leader).get("k").value() == "new");
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
     for (const NodeId replica : store.cluster().owners("k")) {
-        CHECK(store.via(replica).get("k", {.level = Level::one}).value() == "new");
+        CHECK(store.via(replica).get("k", {.level = ConsistencyLevel::one}).value() == "new");
     }
 }
 
@@ -141,14 +142,14 @@ TEST_CASE("writes that only an isolated old leader accepted are lost when a majo
     CHECK(store.via(old_leader).get(k).value() == value(5)); // it still believes that it leads
     cut_off(store, {old_leader});
     // With level one the leader alone can acknowledge a write, but nothing guarantees that a majority will have it.
-    store.via(old_leader).put(k, "alone", {.level = Level::one}).value();
-    CHECK(store.via(old_leader).get(k, {.level = Level::one}).value() == "alone");
+    store.via(old_leader).put(k, "alone", {.level = ConsistencyLevel::one}).value();
+    CHECK(store.via(old_leader).get(k, {.level = ConsistencyLevel::one}).value() == "alone");
     store.via(other).put(k, "together").value();
     store.cluster().mend_all();
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
     for (const NodeId replica : store.cluster().owners(k))
-        CHECK(store.via(replica).get(k, {.level = Level::one}).value() == "together");
+        CHECK(store.via(replica).get(k, {.level = ConsistencyLevel::one}).value() == "together");
     CHECK(store.get(k).value() == "together");
 }
 
@@ -181,7 +182,7 @@ TEST_CASE("with Ack::all a write needs every replica, and is refused while one i
     store.cluster().stop(store.cluster().owners("k")[2]).value();
     CHECK(store.put("k", "w").error() == Errc::unavailable);
     CHECK(store.get("k").value() == "v"); // two of three replicas are enough for a read
-    CHECK(store.put("k", "w", {.level = Level::quorum}).value().copies == 2);
+    CHECK(store.put("k", "w", {.level = ConsistencyLevel::quorum}).value().copies == 2);
 }
 
 TEST_CASE("with two replicas the follower becomes leader by votes of all nodes") {
@@ -223,7 +224,7 @@ TEST_CASE("a voter that has lost its disk does not vote twice in one term") {
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
     for (const NodeId replica : {leader, follower})
-        CHECK(store.via(replica).get("k", {.level = Level::one}).value() == "newest");
+        CHECK(store.via(replica).get("k", {.level = ConsistencyLevel::one}).value() == "newest");
 }
 
 TEST_CASE("of several writes with the same expected version one succeeds, and the others get a conflict") {
@@ -269,7 +270,7 @@ TEST_CASE("a tombstone is removed when all replicas have it, and the value never
     CHECK(store.cluster().differences().value() == 0);
     for (int i = 0; i < 50; ++i)
         for (const NodeId replica : store.cluster().owners(key(i)))
-            CHECK(store.via(replica).get(key(i), {.level = Level::one}).value() == std::nullopt);
+            CHECK(store.via(replica).get(key(i), {.level = ConsistencyLevel::one}).value() == std::nullopt);
 }
 
 TEST_CASE("a node that lost its disk gets all data from the leaders, and can lead again") {

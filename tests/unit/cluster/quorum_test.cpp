@@ -83,7 +83,7 @@ TEST_CASE("with two of three replicas down a write is refused at once and has no
     CHECK(refused.error() == Errc::unavailable);
     CHECK(refused.error().message().find("nothing was written") != std::string::npos);
     CHECK(store.get("k").error() == Errc::unavailable);
-    CHECK(store.get("k", {.level = Level::one}).value() == "middle");
+    CHECK(store.get("k", {.level = ConsistencyLevel::one}).value() == "middle");
     store.cluster().start(replicas[0]).value();
     CHECK(store.get("k").value() == "middle");
 }
@@ -121,18 +121,18 @@ TEST_CASE("replicas that cannot answer get no request, and the write is refused"
 TEST_CASE("a level is either fulfilled or refused, but never weakened") {
     MemoryWorld world;
     auto store = open(world);
-    CHECK(store.put("k", "v", {.level = Level::all}).value().copies == 3);
+    CHECK(store.put("k", "v", {.level = ConsistencyLevel::all}).value().copies == 3);
     CHECK(store.get("k", level::all).value() == "v");
-    CHECK(store.get("k", {.level = Level::linearizable}).error() == Errc::invalid_argument);
-    CHECK(store.put("k", "w", {.level = Level::linearizable}).error() == Errc::invalid_argument);
+    CHECK(store.get("k", {.level = ConsistencyLevel::linearizable}).error() == Errc::invalid_argument);
+    CHECK(store.put("k", "w", {.level = ConsistencyLevel::linearizable}).error() == Errc::invalid_argument);
     const auto replicas = store.cluster().owners("k");
     store.cluster().stop(replicas[2]).value();
-    CHECK(store.put("k", "w", {.level = Level::all}).error() == Errc::unavailable);
-    CHECK(store.put("k", "w", {.level = Level::two}).value().copies == 2);
+    CHECK(store.put("k", "w", {.level = ConsistencyLevel::all}).error() == Errc::unavailable);
+    CHECK(store.put("k", "w", {.level = ConsistencyLevel::two}).value().copies == 2);
     CHECK(store.get("k", level::all).error() == Errc::unavailable);
     CHECK(store.get("k", level::quorum).value() == "w");
     store.cluster().stop(replicas[1]).value();
-    CHECK(store.put("k", "x", {.level = Level::one}).value().copies == 1);
+    CHECK(store.put("k", "x", {.level = ConsistencyLevel::one}).value().copies == 1);
     CHECK(store.get("k", level::one).value() == "x");
 }
 

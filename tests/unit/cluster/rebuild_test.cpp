@@ -21,7 +21,7 @@ void lose(MemoryWorld& world, std::uint32_t node) {
 }
 
 template <class Store>
-int found(const Store& store, int count, Level level = Level::standard) {
+int found(const Store& store, int count, ConsistencyLevel level = ConsistencyLevel::standard) {
     int found = 0;
     for (int n = 0; n < count; ++n) {
         const auto read = store.get(key(n), {.level = level});
@@ -165,9 +165,9 @@ TEST_CASE_TEMPLATE("a scan at level one needs only one replica of each key", Sto
         return pairs;
     };
     CHECK(count(store.scan(all(), level::one)) == keys);
-    CHECK(count(store.scan(all(), {.level = Level::one})) == keys);
+    CHECK(count(store.scan(all(), {.level = ConsistencyLevel::one})) == keys);
     int pairs = 0;
-    store.scan(all(), [&](Bytes, Bytes) { ++pairs; }, {.level = Level::one}).value();
+    store.scan(all(), [&](Bytes, Bytes) { ++pairs; }, {.level = ConsistencyLevel::one}).value();
     CHECK(pairs == keys);
     CHECK(store.scan(all(), [&](Bytes, Bytes) {}).error() == Errc::unavailable);
 }

@@ -30,7 +30,7 @@ std::string keys_of(const Ring& store) {
 bool any_node_has(Ring& store, const std::string& key) {
     bool any = false;
     for (const NodeStatus& status : store.cluster().nodes())
-        any = any || store.via(status.node).get(key, {.level = Level::one}).value().has_value();
+        any = any || store.via(status.node).get(key, {.level = ConsistencyLevel::one}).value().has_value();
     return any;
 }
 
@@ -42,7 +42,7 @@ TEST_CASE("a value on a ring is absent from its deadline on, in every call") {
     auto sessions = Sessions::open(store, "sessions").value();
     const auto at = std::chrono::system_clock::time_point(std::chrono::microseconds(world.clock().wall_us() + hour_us));
     store.put("cart", "tea", {.expires_in = 1h}).value();
-    store.put("offer", "jam", {.expires_at = at, .level = Level::all}).value();
+    store.put("offer", "jam", {.expires_at = at, .level = ConsistencyLevel::all}).value();
     store.via(NodeId{1}).put("lock", "ann", {.expires_in = 1h}).value();
     store.put("past", "", {.expires_in = 0s}).value();
     store.put("user", "ann").value();
@@ -52,9 +52,9 @@ TEST_CASE("a value on a ring is absent from its deadline on, in every call") {
     CHECK(keys_of(store) == "cart lock offer user ");
     world.clock().advance_us(hour_us - 1);
     CHECK(store.get("cart").value() == "tea");
-    CHECK(store.time_left("cart").value() == 1us);
-    CHECK(store.time_left("user").value() == forever);
-    CHECK(sessions.time_left("t1").value() == 1us);
+    CHECK(store.ttl("cart").value() == 1us);
+    CHECK(store.ttl("user").value() == forever);
+    CHECK(sessions.ttl("t1").value() == 1us);
     CHECK(sessions.get("t1").value()->requests == 5);
     CHECK_FALSE(store.get("past").value());
 
@@ -63,7 +63,7 @@ TEST_CASE("a value on a ring is absent from its deadline on, in every call") {
           std::vector<std::optional<std::string>>{std::nullopt, std::nullopt, std::nullopt, "ann"});
     CHECK(store.fetch("cart").value().values.empty());
     CHECK_FALSE(store.view("offer", [](Bytes) {}).value());
-    CHECK_FALSE(store.time_left("lock").value());
+    CHECK_FALSE(store.ttl("lock").value());
     CHECK_FALSE(sessions.get("t1").value());
     CHECK(sessions.get("t2").value()->requests == 6);
     CHECK(keys_of(store) == "user ");

@@ -52,9 +52,9 @@ TEST_CASE("the query for January finds two orders, and asks only replicas of one
     orders.put({"1001", 20240201, 3}).value();
     for (int user = 0; user < 50; ++user) orders.put({std::to_string(user), 20240115, 4}).value();
 
-    auto& cluster = detail::NodeAccess::node(store);
+    auto& cluster = detail::BackendAccess::backend(store);
     std::string key;
-    for (auto row = cluster.scan(prefix(table_marker), {}, MapRows::shown); row.next();)
+    for (auto row = cluster.scan(prefix(table_marker), {}, KeySpace::all); row.next();)
         if (const auto order = decode_value<Order>(row.value()); order && order->user == "1001") key = row.key();
     const std::vector<NodeId> replicas = store.cluster().owners(key);
     REQUIRE(replicas.size() == 3);
@@ -215,7 +215,7 @@ TEST_CASE("a table of a ring keeps unknown fields and migrates rows as they are 
     auto store = Gathered::open(small<Gathered>()).value();
     const collections::LegacyEntry legacy{"orders", 77, "table", "{user:string,day:i64,}", typed::shape_of<Order>()};
     const std::string key = collections::catalogue_key(collections::ring_entry_key_prefix, "orders");
-    detail::NodeAccess::node(store).put(key, ValueBytes<collections::LegacyEntry>(legacy), {}).value();
+    detail::BackendAccess::backend(store).put(key, ValueBytes<collections::LegacyEntry>(legacy), {}).value();
     CHECK(table_names(store).value() == std::vector<std::string>{"orders"});
     auto older = Orders::open_existing(store, "orders").value();
     auto newer = NotedOrders::open(store, "orders").value();

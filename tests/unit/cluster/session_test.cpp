@@ -78,7 +78,7 @@ private:
             finish(ticket, read ? Outcome::ok : Outcome::failed);
             return;
         }
-        const Level level = random_.one_in(2) ? Level::one : Level::standard;
+        const ConsistencyLevel level = random_.one_in(2) ? ConsistencyLevel::one : ConsistencyLevel::standard;
         operation.kind = what == 7 ? sim::Operation::Kind::erase : sim::Operation::Kind::write;
         if (what != 7) operation.value = ++last_value_;
         const auto ticket = recorder_.begin(key, operation, now_us_ += 2);
@@ -146,7 +146,7 @@ TEST_CASE("a session asks more replicas only if the first ones are old, and fail
     cut_off(store, {owners[0]}); // so that it gets no hints
     store.cluster().start(owners[0]).value();
     CHECK(store.get("k", level::one).value() == "old");
-    CHECK(session.fetch("k", {.level = Level::one}).value().replies == 2);
+    CHECK(session.fetch("k", {.level = ConsistencyLevel::one}).value().replies == 2);
     store.cluster().stop(owners[1]).value();
     store.cluster().stop(owners[2]).value();
     const auto refused = session.get("k", level::one);
@@ -160,6 +160,6 @@ TEST_CASE("a session that is full reads the keys that it does not remember from 
     Quorum store = open(world);
     Session session(store, {.keys_max = 2});
     for (int n = 0; n < 3; ++n) session.put(key(n), value(n)).value();
-    CHECK(session.fetch(key(0), {.level = Level::one}).value().replies == 1);
-    CHECK(session.fetch(key(2), {.level = Level::one}).value().replies == 3);
+    CHECK(session.fetch(key(0), {.level = ConsistencyLevel::one}).value().replies == 1);
+    CHECK(session.fetch(key(2), {.level = ConsistencyLevel::one}).value().replies == 3);
 }

@@ -30,7 +30,7 @@ using Led = assemble<memtable::Art<>, log::Written, table::None, partition::Rang
 
 template <class Store>
 Result<MoveReport> split_at_row(Store& store, Bytes placed) {
-    return cluster::MemberChanges(detail::NodeAccess::node(store)).split({std::string(placed)}, {});
+    return cluster::MemberChanges(detail::BackendAccess::backend(store)).split({std::string(placed)}, {});
 }
 
 // A ring, and a std::map with what should be in it.
@@ -55,10 +55,10 @@ public:
             down_ = any_node();
             store_->cluster().stop(*down_).value();
         } else {
-            mend();
+            heal();
         }
     }
-    void mend() {
+    void heal() {
         if (down_) store_->cluster().start(*std::exchange(down_, std::nullopt)).value();
         REQUIRE(store_->cluster().repair().value().skipped.empty());
         REQUIRE(store_->cluster().differences().value() == 0);
@@ -100,9 +100,9 @@ private:
             store_->cluster().split(some_key().substr(0, 4 + random_.below(5))).value();
             return;
         }
-        auto& node = detail::NodeAccess::node(*store_);
+        auto& node = detail::BackendAccess::backend(*store_);
         std::vector<std::string> placed;
-        for (auto row = node.scan(prefix(table_marker), {}, MapRows::shown); row.next();)
+        for (auto row = node.scan(prefix(table_marker), {}, KeySpace::all); row.next();)
             placed.emplace_back(placed_part(row.key()));
         if (!placed.empty()) split_at_row(*store_, placed[random_.below(placed.size())]).value();
     }
@@ -188,7 +188,7 @@ TEST_CASE_TEMPLATE("scans, queries and repairs are right while shards are split 
         CAPTURE(seed() + run);
         ModelledRing<Store> ring(seed() + run);
         for (int step = 0; step < 100; ++step) ring.act();
-        ring.mend();
+        ring.heal();
         splits += ring.splits;
         interrupted_scans += ring.interrupted_scans;
     }

@@ -89,9 +89,9 @@ TEST_CASE("no older type is forgotten while an object could write rows of it") {
     };
     auto links = Map<int, New>::open(store, "links", rename).value();
     CHECK(old->put(2, {"b"}).error() == Errc::incompatible);
-    CHECK(links.convert_older_rows().error() == Errc::locked);
+    CHECK(links.migrate().error() == Errc::locked);
     old.reset();
-    CHECK(links.convert_older_rows().value() == 1);
+    CHECK(links.migrate().value() == 1);
     CHECK(refused == 1);
     CHECK(Map<int, New>::open(store, "links").value().get(1).value()->target == "a");
 }

@@ -60,7 +60,7 @@ std::string ids_in(Rows rows) {
 
 template <class S>
 std::size_t pairs_in(S& store) {
-    const auto& node = detail::NodeAccess::node(store);
+    const auto& node = detail::BackendAccess::backend(store);
     std::size_t pairs = 0;
     for (std::size_t shard = 0; shard < collections::shard_count(node); ++shard)
         for (auto scan = collections::scan_shard(node, shard, all()); scan.next();)
@@ -70,7 +70,7 @@ std::size_t pairs_in(S& store) {
 
 // An engine in which another thread acts before and after the first look at a key.
 struct InterruptedNode {
-    using Node = collections::NodeOf<InMemory>;
+    using Node = collections::BackendOf<InMemory>;
     static constexpr bool expires = Node::expires;
 
     template <class Use>
@@ -159,7 +159,7 @@ TEST_CASE("a row gets its unique entry although another thread writes and erases
     collections::append_row_key<std::string, std::int64_t>(key, order.user, order.id);
     const std::string entry = Unique::entry_of(order, indexes.prefix(0), Bytes(key).substr(indexes.rows().size())).key;
 
-    InterruptedNode node{detail::NodeAccess::node(store), entry, [&] { orders.put(order).value(); },
+    InterruptedNode node{detail::BackendAccess::backend(store), entry, [&] { orders.put(order).value(); },
                          [&] { orders.erase("ann", 7).value(); }};
     const auto put = [&](std::optional<Order>& row) {
         row = order;
@@ -378,7 +378,7 @@ TEST_CASE("verify() sees a row without its entry, and an entry without its row")
     InMemory store;
     auto orders = Orders::open(store, "orders").value();
     for (int id = 0; id < 10; ++id) orders.put({"ann", id, "open"}).value();
-    auto& node = detail::NodeAccess::node(store);
+    auto& node = detail::BackendAccess::backend(store);
     const auto first_key = [&](std::uint64_t number) {
         auto scan = node.scan(prefix(collections::row_prefix(number, table_marker)), std::nullopt);
         REQUIRE(scan.next());
@@ -427,7 +427,7 @@ TEST_CASE("a row and its entries expire at the same moment") {
     orders.put({"ann", 3, "open", 3}).value();
     CHECK(orders.update("ann", 1, [](Order& order) { order.status = "paid"; }).value()); // keeps the deadline
     CHECK(orders.update("ann", 3, [](Order&) {}, {.expires_in = 30s}).value());
-    CHECK(orders.time_left("ann", 3).value() == 30s);
+    CHECK(orders.ttl("ann", 3).value() == 30s);
     CHECK(orders.put({"bob", 1, "open", 1}).error() == Errc::exists);
     CHECK(orders.verify().value() == 3);
     clock.advance_us(10'000'000);

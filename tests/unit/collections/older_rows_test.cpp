@@ -239,13 +239,13 @@ TEST_CASE_TEMPLATE("rows can be converted at once, so that the next program need
     const auto rename = [](const first::Link& link) { return Renamed{link.url, link.hits}; };
     auto links = links_of<Renamed>(store, rename).value();
     links.put("7", {"https://new", 7}).value();
-    CHECK(links.convert_older_rows().value() == 24'999);
-    CHECK(links.convert_older_rows().value() == 0);
+    CHECK(links.migrate().value() == 24'999);
+    CHECK(links.migrate().value() == 0);
 
     auto next = links_of<Renamed>(store).value();
     CHECK(next.get("7").value() == Renamed{"https://new", 7});
     CHECK(next.get("24999").value() == Renamed{"https://24999", 24'999});
-    CHECK(next.convert_older_rows().value() == 0);
+    CHECK(next.migrate().value() == 0);
     CHECK(entry_of(store).entry.schemas[0].state == collections::SchemaState::retired);
 }
 
@@ -262,7 +262,7 @@ TEST_CASE("a checkpoint of shards can read its rows, if they are converted meanw
         if (call.kind != CallKind::list || call.done || call.path.find("copy") == std::string::npos) return;
         if (++copies != 2) return;
         other = std::thread([&] {
-            links.convert_older_rows().value();
+            links.migrate().value();
             converted = true;
         });
         for (int ms = 0; ms < 200 && !converted; ++ms) std::this_thread::sleep_for(std::chrono::milliseconds(1));
@@ -280,8 +280,8 @@ TEST_CASE("a converted row keeps its deadline") {
     assemble<conflict::Expiring> store;
     links_of<first::Link>(store).value().put("a", {"https://a", 1}, {.expires_in = 1h}).value();
     auto links = links_of<third::Link>(store).value();
-    CHECK(links.convert_older_rows().value() == 1);
-    const auto left = links.time_left("a").value();
+    CHECK(links.migrate().value() == 1);
+    const auto left = links.ttl("a").value();
     CHECK((left > 30min && left <= 1h));
 }
 
@@ -431,7 +431,7 @@ TEST_CASE("indexes fit rows of all generations") {
         auto orders = NewOrders::open(store, "orders").value();
         CHECK(orders.by<&New::status>("open").page().value().rows.size() == 3);
         CHECK(orders.update("ann", 2, [](New& order) { order.status = "paid"; }).value());
-        CHECK(orders.convert_older_rows().value() == 3);
+        CHECK(orders.migrate().value() == 3);
         CHECK(orders.verify().value() == 4);
     }
     using LoudOrders = Table<Loud, PrimaryKey<&Loud::user, &Loud::id>, Index<&Loud::status>>;

@@ -236,7 +236,7 @@ TEST_CASE("a dropped table takes its rows with it, also from hashed shards") {
     orders.reset();
     CHECK(drop_table(store, "old").value());
     CHECK(!drop_table(store, "old").value());
-    const auto& node = detail::NodeAccess::node(store);
+    const auto& node = detail::BackendAccess::backend(store);
     std::size_t rows = 0;
     for (std::size_t shard = 0; shard < node.shard_count(); ++shard)
         for (auto scan = node.scan_shard(shard, all()); scan.next();)
@@ -261,7 +261,7 @@ TEST_CASE("the partition key alone decides the shard, so a query asks one shard"
     CHECK(ids_in(orders.query("ann").between(7, 9).reverse()) == "9 8 7 ");
     CHECK(Watched::placed.size() == 1);
 
-    const auto& node = detail::NodeAccess::node(store);
+    const auto& node = detail::BackendAccess::backend(store);
     std::size_t shards_with_rows = 0;
     for (std::size_t shard = 0; shard < node.shard_count(); ++shard) {
         std::size_t rows = 0;

@@ -224,7 +224,7 @@ TEST_CASE("what would not be part of the transaction is refused while its functi
 TEST_CASE("a batch is applied if all keys have the expected values") {
     InMemory store;
     store.put("a", "1").value();
-    auto& node = detail::NodeAccess::node(store);
+    auto& node = detail::BackendAccess::backend(store);
     Batch batch;
     batch.put("b", "2");
     batch.erase("a");
@@ -535,7 +535,7 @@ struct InterruptedEngine : engine::Engine<TreePolicies> {
     using Engine::Engine;
 
     template <class Use>
-    Result<bool> view(Bytes key, std::optional<SnapshotMark> at, Use use) const {
+    Result<bool> view(Bytes key, std::optional<ReadPoint> at, Use use) const {
         interrupt();
         return Engine::view(key, at, use);
     }
@@ -685,13 +685,13 @@ namespace {
 
 // The node of a store, which counts the steps of its scans.
 struct CountingNode {
-    using Node = collections::NodeOf<InMemory>;
-    using SnapshotMark = Node::SnapshotMark;
+    using Node = collections::BackendOf<InMemory>;
+    using ReadPoint = Node::ReadPoint;
     struct Cursor : Node::ScanCursor {
         std::size_t* steps;
         bool next() { return ++*steps, Node::ScanCursor::next(); }
     };
-    Cursor scan(Range range, std::optional<SnapshotMark> at, MapRows rows) const {
+    Cursor scan(Range range, std::optional<ReadPoint> at, KeySpace rows) const {
         return {node->scan(std::move(range), at, rows), &steps};
     }
 
@@ -707,7 +707,7 @@ TEST_CASE("taking the entries of a queue within a transaction has constant cost 
     for (std::size_t n = 0; n < entries; ++n) store.put(n, "").value();
     for (const bool reverse : {false, true})
         for (const std::size_t kept : {std::size_t{0}, std::size_t{1}}) { // at the front, where the scans begin
-            const CountingNode node{&detail::NodeAccess::node(store)};
+            const CountingNode node{&detail::BackendAccess::backend(store)};
             WriteSet writes;
             engine::ReadSet reads;
             std::size_t taken = 0;

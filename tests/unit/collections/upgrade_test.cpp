@@ -62,19 +62,19 @@ void add_users(S& store, int count) {
 template <class S>
 std::map<std::string, std::string> stored_rows(S& store) {
     std::map<std::string, std::string> rows;
-    for (auto scan = detail::NodeAccess::node(store).scan(all(), std::nullopt); scan.next();)
+    for (auto scan = detail::BackendAccess::backend(store).scan(all(), std::nullopt); scan.next();)
         if (!collections::is_catalogue_key(scan.key())) rows.emplace(scan.key(), scan.value());
     return rows;
 }
 
 // Writes a catalogue as kvilt 0.6.0 did.
 void put_legacy_list(InMemory& store, const collections::LegacyList& list) {
-    detail::NodeAccess::node(store).put(map_catalogue_key, ValueBytes<collections::LegacyList>(list), {}).value();
+    detail::BackendAccess::backend(store).put(map_catalogue_key, ValueBytes<collections::LegacyList>(list), {}).value();
 }
 template <class Value>
 void put_legacy_row(InMemory& store, std::uint64_t map, int key, const Value& value) {
     const std::string row = collections::row_prefix(map) + std::string(KeyBytes<int>(key));
-    detail::NodeAccess::node(store).put(row, ValueBytes<Value>(value), {}).value();
+    detail::BackendAccess::backend(store).put(row, ValueBytes<Value>(value), {}).value();
 }
 
 } // namespace
@@ -181,7 +181,7 @@ TEST_CASE("an older program keeps the fields and indexes that it does not know")
     for (int id = 1; id < 5; ++id) newer.put({id, "ann", 1, "call back"}).value();
     const auto before = stored_rows(store);
     auto older = Users<User>::open(store, "users").value();
-    CHECK(older.convert_older_rows().value() == 0);
+    CHECK(older.migrate().value() == 0);
     CHECK(stored_rows(store) == before);
 
     older.put({1, "put", 2}).value();
@@ -263,8 +263,8 @@ TEST_CASE("a put that keeps unknown fields removes the TTL, and a migration keep
     for (const int id : {1, 2}) ById<NotedUser>::open(store, "users").value().put(id, {}, {.expires_in = 1h}).value();
     ById<User>::open(store, "users").value().put(1, {}).value();
     const auto users = ById<TitledUser>::open(store, "users", migration<1>(to_titled)).value();
-    CHECK(users.time_left(1).value() == forever);
-    CHECK(*users.time_left(2).value() <= 1h);
+    CHECK(users.ttl(1).value() == forever);
+    CHECK(*users.ttl(2).value() <= 1h);
 }
 
 TEST_CASE("migrations run once per row and in order, from whichever version a store has") {
@@ -328,7 +328,7 @@ TEST_CASE("an unnumbered function converts each row once, or the map is refused"
     InMemory store;
     SUBCASE("after a conversion") {
         ById<Units>::open(store, "items").value().put(1, {5}).value();
-        ById<Cents>::open(store, "items", to_cents).value().convert_older_rows().value();
+        ById<Cents>::open(store, "items", to_cents).value().migrate().value();
         CHECK(ById<NotedCents>::open(store, "items", to_noted).value().get(1).value()->price == 500);
         CHECK(ById<Units>::open(store, "items").error() == Errc::incompatible);
         CHECK(ById<NotedCents>::open(store, "items", migration<1>(to_noted)).error() == Errc::incompatible);
@@ -407,7 +407,7 @@ TEST_CASE("a subscriber reads rows of retired types, or is told of a gap") {
         return changes;
     };
     using Indexed = Users<NotedUser, Index<&NotedUser::note>>;
-    CHECK(Indexed::open(store, "users").value().convert_older_rows().value() == 3);
+    CHECK(Indexed::open(store, "users").value().migrate().value() == 3);
     CHECK(count_changes(Indexed::open(store, "users").value()).value() == 6);
     CHECK(count_changes(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).value()).value() == 9);
     CHECK(count_changes(Users<TitledUser>::open(store, "users", migration<1>()).value()).error() == Errc::gap);
@@ -480,7 +480,7 @@ TEST_CASE("rows are converted in all shards of a store that writes to two") {
     InMemory to;
     for (int id = 0; id < 40; ++id) ById<User>::open(from, "users").value().put(id, {id, "ann"}).value();
     auto both = write_to_both(from, to).value();
-    CHECK(ById<TitledUser>::open(both, "users", to_titled).value().convert_older_rows().value() == 40);
+    CHECK(ById<TitledUser>::open(both, "users", to_titled).value().migrate().value() == 40);
     const auto copied = ById<TitledUser>::open_existing(to, "users").value();
     for (int id = 0; id < 40; ++id) CHECK(copied.get(id).value()->title == "ann");
 }
@@ -519,8 +519,9 @@ TEST_CASE("a damaged catalogue entry or row is refused or read, but never crashe
     int written = 0;
     for (int round = 0; round < 400; ++round) {
         InMemory other;
-        detail::NodeAccess::node(other).put(entry.key, damaged(*entry.bytes), {}).value();
-        for (const auto& [key, value] : pairs) detail::NodeAccess::node(other).put(key, damaged(value), {}).value();
+        detail::BackendAccess::backend(other).put(entry.key, damaged(*entry.bytes), {}).value();
+        for (const auto& [key, value] : pairs)
+            detail::BackendAccess::backend(other).put(key, damaged(value), {}).value();
         if (auto users = Users<User>::open(other, "users")) written += users->put({0, "bob"}).has_value();
     }
     CHECK((written > 0 && written < 400));

@@ -123,7 +123,7 @@ TEST_CASE("describe lists slots, policies and capabilities") {
     const std::string text = compose::describe<Plain>();
     INFO(text);
     CHECK(text.starts_with("memtable     minimal::MemTable"));
-    CHECK(text.find("ordered_keys, versions\n") != std::string::npos);
+    CHECK(text.find("ordered_keys, snapshots\n") != std::string::npos);
     CHECK(text.find("\ntable        table::None                       -\n") != std::string::npos);
     CHECK(text.find("\ntogether ") != std::string::npos);
 }

@@ -100,11 +100,11 @@ struct ReplicatedPolicy {
     static constexpr Capabilities needs{};
     static constexpr std::size_t copies = Copies;
     static constexpr ReplicationKind kind = ReplicationKind::quorum;
-    template <Level>
+    template <ConsistencyLevel>
     static constexpr bool offers = true;
     static Result<void> validate(const Options&) { return {}; }
-    static Result<WritePlan> write_plan(Level, const Options&) { return WritePlan{}; }
-    static Result<ReadPlan> read_plan(Level, const Options&) { return ReadPlan{}; }
+    static Result<WritePlan> write_plan(ConsistencyLevel, const Options&) { return WritePlan{}; }
+    static Result<ReadPlan> read_plan(ConsistencyLevel, const Options&) { return ReadPlan{}; }
 };
 
 struct Stamped {
@@ -133,8 +133,8 @@ struct Stamped {
     }
 };
 
-using Ordered = MemTable<threads::One, ordered_keys, versions>;
-using OrderedMany = MemTable<threads::Many, ordered_keys, versions>;
+using Ordered = MemTable<threads::One, ordered_keys, snapshots>;
+using OrderedMany = MemTable<threads::Many, ordered_keys, snapshots>;
 using Evicting = MemTable<threads::One, evicting>;
 using VolatileLog = LogOf<>;
 using DurableLog = LogOf<durable, syncs>;

@@ -8,8 +8,8 @@ using namespace kvilt;
 namespace {
 
 struct Early : conflict::Expiring { // a value has a microsecond less than is left
-    static std::chrono::microseconds time_left(Deadline deadline, Deadline now) noexcept {
-        const auto left = Expiring::time_left(deadline, now);
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
+        const auto left = Expiring::ttl(deadline, now);
         return left == forever || left.count() == 0 ? left : left - std::chrono::microseconds(1);
     }
 };

@@ -196,7 +196,7 @@ TEST_CASE("the golden store with deadlines is readable, and knows how late it wa
     world->clock().set_wall_us(0);
     const auto store = golden::ExpiringTree::open("expiring", {}, world->environment()).value();
     CHECK(pairs_of(store) == expected("expiring"));
-    CHECK(store.time_left("table006").value() == std::chrono::hours(1));
+    CHECK(store.ttl("table006").value() == std::chrono::hours(1));
 }
 
 TEST_CASE("the golden store with erased ranges is readable, also after a compaction") {

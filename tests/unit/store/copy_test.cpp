@@ -39,7 +39,7 @@ S open(MemoryWorld& world, const char* directory = "store") {
 template <class S>
 std::map<std::string, std::string> content(S& store) {
     std::map<std::string, std::string> pairs;
-    auto& node = kvilt::detail::NodeAccess::node(store);
+    auto& node = kvilt::detail::BackendAccess::backend(store);
     const Bytes hidden = collections::copy_state_key;
     for (std::size_t shard = 0; shard < collections::shard_count(node); ++shard) {
         auto rows = collections::scan_shard(node, shard, all());

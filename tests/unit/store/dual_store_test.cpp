@@ -31,12 +31,12 @@ struct Distant {
     using PutOptions = ExpiringWriteOptions;
     static constexpr std::string_view name = "remote::Distant";
     static constexpr Capabilities provides{Capability::total_order, Capability::threads_many, Capability::expires};
-    template <Level level>
-    static constexpr bool offers = level == Level::standard;
+    template <ConsistencyLevel level>
+    static constexpr bool offers = level == ConsistencyLevel::standard;
 
     class Node {
     public:
-        struct SnapshotMark {};
+        struct ReadPoint {};
 
         static Result<std::unique_ptr<Node>> open(const Options&) { return std::make_unique<Node>(); }
 
@@ -62,14 +62,14 @@ struct Distant {
             return compare_and_set(key, expected, desired, PutOptions());
         }
         template <class Use>
-        Result<bool> view(Bytes key, std::optional<SnapshotMark>, Use&& use) const {
+        Result<bool> view(Bytes key, std::optional<ReadPoint>, Use&& use) const {
             std::optional<std::string> value;
             KVILT_TRY(view_record(key, std::nullopt, [&](const Record& record) { value = record.cell.value; }));
             if (value) use(Bytes(*value));
             return value.has_value();
         }
         template <class Use>
-        Result<bool> view_record(Bytes key, std::optional<SnapshotMark>, Use&& use) const {
+        Result<bool> view_record(Bytes key, std::optional<ReadPoint>, Use&& use) const {
             std::this_thread::yield();
             std::unique_lock lock(mutex_);
             if (fails(2)) return failure(Errc::unavailable, "get", "no server answers");
@@ -84,7 +84,7 @@ struct Distant {
             return value.has_value();
         }
         template <class Use>
-        Result<bool> view_at(Level, Bytes key, Use&& use) const {
+        Result<bool> view_at(ConsistencyLevel, Bytes key, Use&& use) const {
             return view(key, std::nullopt, use);
         }
         template <class Visitor>
@@ -145,7 +145,7 @@ using Orders = Table<Order, PrimaryKey<&Order::user, &Order::id>>;
 
 template <class S>
 void set_failing(S& store, unsigned percent) {
-    if constexpr (std::same_as<S, Remote>) kvilt::detail::NodeAccess::node(store).percent_failing = percent;
+    if constexpr (std::same_as<S, Remote>) kvilt::detail::BackendAccess::backend(store).percent_failing = percent;
 }
 
 template <class S>
@@ -229,9 +229,9 @@ TEST_CASE("writes of a key that overlap in any way leave both stores equal, also
         --depth;
     };
     const auto check_equal_after = [&](const std::function<void()>& act) {
-        for (Remote* const store : {&from, &to}) kvilt::detail::NodeAccess::node(*store).meanwhile = others;
+        for (Remote* const store : {&from, &to}) kvilt::detail::BackendAccess::backend(*store).meanwhile = others;
         act();
-        for (Remote* const store : {&from, &to}) kvilt::detail::NodeAccess::node(*store).meanwhile = nullptr;
+        for (Remote* const store : {&from, &to}) kvilt::detail::BackendAccess::backend(*store).meanwhile = nullptr;
         CHECK(content(to) == content(from));
     };
     check_equal_after([&] { both.copy().value(); });
@@ -265,8 +265,8 @@ TEST_CASE("maps, tables and deadlines move with the pairs, also to a ring and fr
     }
     const auto names = Map<int, std::string>::open(sorted, "names").value();
     CHECK(names.get(1).value() == "one!");
-    CHECK(names.time_left(2).value() != forever);
-    CHECK(sorted.time_left("key").value() != forever);
+    CHECK(names.ttl(2).value() != forever);
+    CHECK(sorted.ttl("key").value() != forever);
     auto orders = Orders::open(sorted, "orders").value();
     CHECK(!orders.get("bob", 8).value());
 
@@ -321,9 +321,9 @@ TEST_CASE("a key that an exception has kept from the new store is not forgotten"
     set_failing(to, 100);
     both.put("a", "1").value();
     set_failing(to, 0);
-    kvilt::detail::NodeAccess::node(to).meanwhile = [] { throw std::bad_alloc(); };
+    kvilt::detail::BackendAccess::backend(to).meanwhile = [] { throw std::bad_alloc(); };
     CHECK_THROWS_AS((void)both.finish(), std::bad_alloc);
-    kvilt::detail::NodeAccess::node(to).meanwhile = nullptr;
+    kvilt::detail::BackendAccess::backend(to).meanwhile = nullptr;
     CHECK(both.finish().error() == Errc::invalid_argument);
     both.copy().value();
     both.finish().value();

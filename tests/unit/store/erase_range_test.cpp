@@ -52,7 +52,7 @@ Model content_of(const Source& source, bool reverse = false) {
 
 // As erase_range(), which erases few keys one by one.
 void erase_by_tombstone(auto& store, const Range& range) {
-    detail::NodeAccess::node(store).apply(detail::range_tombstones(range), {}).value();
+    detail::BackendAccess::backend(store).apply(detail::range_tombstones(range), {}).value();
 }
 
 void erase_in(Model& model, const Range& range) {
@@ -176,7 +176,7 @@ TEST_CASE("thousands of small ranges are erased without a range tombstone for ea
     for (std::size_t n = 0; n < 2'000; ++n) {
         for (std::size_t key = 0; key < n % 100; ++key) store.put(key_of(n) + key_of(key), "1").value();
         store.erase_range(prefix(key_of(n))).value();
-        const auto& live = detail::NodeAccess::node(store).state().current_view().range_tombstones;
+        const auto& live = detail::BackendAccess::backend(store).state().current_view().range_tombstones;
         if (live) most = std::max(most, live->elements().size());
     }
     CHECK(content_of(store).empty());

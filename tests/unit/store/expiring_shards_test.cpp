@@ -95,7 +95,7 @@ TEST_CASE("a transaction over shards runs again if a value that it has read expi
         }).value();
         CHECK(runs == 2);
         CHECK(store.get("written").value() == "without it");
-        CHECK(store.time_left("written").value() == 1h);
+        CHECK(store.ttl("written").value() == 1h);
     }
 }
 
@@ -115,8 +115,8 @@ TEST_CASE("maps and tables with indexes over shards expire") {
         CHECK(visits.update(name, [](int& count) { ++count; }).value());
         CHECK(rows.update(name, [](Row& row) { row.age += 30; }).value());
         CHECK(transact(store, [&](auto& t) { return t.in(rows).update(name, [](Row& row) { ++row.age; }); }).value());
-        CHECK(visits.time_left(name).value() == std::chrono::minutes(n + 1));
-        CHECK(rows.time_left(name).value() == std::chrono::minutes(n + 1));
+        CHECK(visits.ttl(name).value() == std::chrono::minutes(n + 1));
+        CHECK(rows.ttl(name).value() == std::chrono::minutes(n + 1));
     }
     CHECK(rows.verify().value() == 20);
     clock.advance_us(hour_us / 6);
@@ -147,7 +147,7 @@ TEST_CASE("shards are readable without the policy until there is a deadline, in 
         CHECK(refused.error().message().find("expiry is \"1\" on disk") != std::string::npos);
         const auto store = Tree::open("store", {}, environment).value();
         CHECK(store.get("old").value() == "1");
-        CHECK(store.time_left(name).value() == 1min);
+        CHECK(store.ttl(name).value() == 1min);
         world.clock().advance_us(60'000'000);
         CHECK(!store.get(name).value());
     }

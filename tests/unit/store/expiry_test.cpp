@@ -71,12 +71,12 @@ TEST_CASE("a deadline is counted from now on, or is a time") {
     store.put("plain", "").value();
     store.put("past", "", {.expires_at = now - 1s}).value();
     store.put("negative", "", {.expires_in = -1s}).value();
-    CHECK(store.time_left("in").value() == 2s);
-    CHECK(store.time_left("at").value() == 3s);
-    CHECK(store.time_left("both").value() == 4s);
-    CHECK(store.time_left("never").value() == forever);
-    CHECK(store.time_left("plain").value() == forever);
-    for (const char* absent : {"past", "negative", "other"}) CHECK(store.time_left(absent).value() == std::nullopt);
+    CHECK(store.ttl("in").value() == 2s);
+    CHECK(store.ttl("at").value() == 3s);
+    CHECK(store.ttl("both").value() == 4s);
+    CHECK(store.ttl("never").value() == forever);
+    CHECK(store.ttl("plain").value() == forever);
+    for (const char* absent : {"past", "negative", "other"}) CHECK(store.ttl(absent).value() == std::nullopt);
     clock.advance_us(1'999'000);
     CHECK(store.get("in").value() == "");
     clock.advance_us(1'000);
@@ -88,14 +88,14 @@ TEST_CASE("a put replaces the deadline, and changes of a value keep it") {
     Expires<> store({.conflict = {.clock = &clock}});
     store.put("a", "1", {.expires_in = 1min}).value();
     CHECK(store.compare_and_set("a", "1", "2").value());
-    CHECK(store.time_left("a").value() == 1min);
+    CHECK(store.ttl("a").value() == 1min);
     CHECK(store.compare_and_set("a", "2", "3", {.expires_in = 2min}).value());
-    CHECK(store.time_left("a").value() == 2min);
+    CHECK(store.ttl("a").value() == 2min);
     CHECK(store.compare_and_set("a", "3", "4", {.expires_in = forever}).value());
-    CHECK(store.time_left("a").value() == forever);
+    CHECK(store.ttl("a").value() == forever);
     store.put("a", "5", {.expires_in = 1min}).value();
     store.put("a", "6").value();
-    CHECK(store.time_left("a").value() == forever);
+    CHECK(store.ttl("a").value() == forever);
 }
 
 TEST_CASE("pairs of a map expire") {
@@ -104,7 +104,7 @@ TEST_CASE("pairs of a map expire") {
     auto visits = Map<std::string, int>::open(store, "visits").value();
     visits.put("ann", 1, {.expires_in = 1min}).value();
     CHECK(visits.update("ann", [](int& count) { ++count; }).value());
-    CHECK(visits.time_left("ann").value() == 1min);
+    CHECK(visits.ttl("ann").value() == 1min);
     CHECK(!visits.put_if_absent("ann", 7, {.expires_in = 1h}).value());
     Batch batch;
     visits.put_in(batch, "bob", 1, {.expires_in = 2min}).value();
@@ -117,7 +117,7 @@ TEST_CASE("pairs of a map expire") {
     CHECK(visits.update("bob", [](int&) {}, {.expires_in = 1h}).value()); // a session that is used goes on
     clock.advance_us(180'000'000);
     CHECK(visits.pop_first().value() == std::pair<std::string, int>("ann", 7));
-    CHECK(visits.time_left("bob").value() == 57min);
+    CHECK(visits.ttl("bob").value() == 57min);
 }
 
 TEST_CASE("a transaction writes deadlines, and keeps those of values that it changes") {
@@ -128,17 +128,17 @@ TEST_CASE("a transaction writes deadlines, and keeps those of values that it cha
     store.put("old", "", {.expires_in = 1min}).value();
     transact(store, [&](auto& t) {
         CHECK(t.in(visits).update("ann", [](int& count) { ++count; }).value());
-        CHECK(t.in(visits).time_left("ann").value() == 1min);
+        CHECK(t.in(visits).ttl("ann").value() == 1min);
         t.in(visits).put("bob", 1, {.expires_in = 2min}).value();
         t.put("key", "value", {.expires_in = 3min});
         t.put("old", "new");
         t.put("past", "value", {.expires_in = 0s});
         CHECK(t.get("past").value() == std::nullopt);
     }).value();
-    CHECK(visits.time_left("ann").value() == 1min);
-    CHECK(visits.time_left("bob").value() == 2min);
-    CHECK(store.time_left("key").value() == 3min);
-    CHECK(store.time_left("old").value() == forever);
+    CHECK(visits.ttl("ann").value() == 1min);
+    CHECK(visits.ttl("bob").value() == 2min);
+    CHECK(store.ttl("key").value() == 3min);
+    CHECK(store.ttl("old").value() == forever);
     CHECK(store.get("past").value() == std::nullopt);
     clock.advance_us(60'000'000);
     transact(store, [&](auto& t) {
@@ -189,7 +189,7 @@ TEST_CASE("a long transaction that keeps a deadline runs again if another write 
     }).value();
     CHECK(runs == 2);
     CHECK(visits.get("ann").value() == 2);
-    CHECK(visits.time_left("ann").value() == 1h);
+    CHECK(visits.ttl("ann").value() == 1h);
 }
 
 TEST_CASE("tables with indexes work beside values that expire") {
@@ -208,9 +208,9 @@ TEST_CASE("tables with indexes work beside values that expire") {
         t.in(rows).put({"bob", 40}, {.expires_in = 1min}).value();
         CHECK(t.in(rows).update("bob", [](Row& row) { ++row.age; }).value());
     }).value();
-    CHECK(rows.time_left("bob").value() == 1min);
+    CHECK(rows.ttl("bob").value() == 1min);
     CHECK(transact(store, [&](auto& t) { return t.in(rows).update("bob", [](Row& row) { ++row.age; }); }).value());
-    CHECK(rows.time_left("bob").value() == 1min);
+    CHECK(rows.ttl("bob").value() == 1min);
     CHECK(rows.verify().value() == 1);
     clock.advance_us(60'000'000);
     CHECK(rows.verify().value() == 0); // the entry has gone with the row
@@ -246,7 +246,7 @@ TEST_CASE("a store is readable without the policy until it has a deadline") {
     CHECK(refused.error().message().find("expiry is \"1\" on disk and nothing in this program") != std::string::npos);
     const auto store = Tree::open("store", {}, environment).value();
     CHECK(store.get("old").value() == "1");
-    CHECK(store.time_left("session").value() <= 1min);
+    CHECK(store.ttl("session").value() <= 1min);
 }
 
 TEST_CASE("a store whose file CLOCK was removed keeps its time again") {
@@ -270,22 +270,22 @@ TEST_CASE("after a kill the time goes on, also if a clock was set forwards and b
     store.put("lock", "mine", {.expires_in = 1h, .sync = true}).value();
     const std::uint64_t before = world.clock().wall_us();
     world.clock().set_wall_us(before + 5'000'000);
-    CHECK(store.time_left("lock").value() == 1h - 5s);
+    CHECK(store.ttl("lock").value() == 1h - 5s);
     const auto killed = world.kill(), off = world.crash(CrashChoice::nothing_unsynced());
-    const auto time_left = [&](MemoryWorld& next) {
+    const auto ttl = [&](MemoryWorld& next) {
         next.clock().set_wall_us(before);
         next.clock().advance_us(2'000'000);
-        return Log::open("store", {}, next.environment()).value().time_left("lock").value().value();
+        return Log::open("store", {}, next.environment()).value().ttl("lock").value().value();
     };
-    CHECK(time_left(*killed) <= 1h - 7s);
-    CHECK(time_left(*killed) >= 1h - 9s - 4ms); // each call lets two seconds pass
-    CHECK(time_left(*off) == 1h - 15s);
+    CHECK(ttl(*killed) <= 1h - 7s);
+    CHECK(ttl(*killed) >= 1h - 9s - 4ms); // each call lets two seconds pass
+    CHECK(ttl(*off) == 1h - 15s);
 
     std::string file = world.contents("store/CLOCK").value();
     for (const int copy : {0, 512}) std::fill_n(file.begin() + copy + 16, 24, '\0');
     const auto older = world.kill(); // version 0.3.0 before its release
     older->replace("store/CLOCK", file).value();
-    CHECK(time_left(*older) == 1h - 15s);
+    CHECK(ttl(*older) == 1h - 15s);
 }
 
 TEST_CASE("the time of a store that is ahead meets that of the system again") {
@@ -296,7 +296,7 @@ TEST_CASE("the time of a store that is ahead meets that of the system again") {
     const auto left = [&] {
         const auto now = std::chrono::system_clock::time_point(std::chrono::microseconds(world.clock().wall_us()));
         store.put("until", "", {.expires_at = now + 1min}).value();
-        return store.time_left("until").value();
+        return store.ttl("until").value();
     };
     CHECK(left() == 50s);
     for (int second = 0; second < 100; ++second) {
@@ -416,7 +416,7 @@ TEST_CASE("threads write and read values that expire beside maintenance") {
                     for (auto [one, value] : store.scan({"1", "2"})) (void)value.size();
                 if (n % 10 != 0 || thread == 2) continue;
                 store.put(key, std::string(100, 'v'), {.expires_in = std::chrono::milliseconds(n % 50)}).value();
-                (void)store.time_left(key).value();
+                (void)store.ttl(key).value();
             }
         });
     for (std::thread& thread : threads) thread.join();
@@ -449,12 +449,12 @@ TEST_CASE("a TTL or an expiry time of any unit saturates instead of overflowing"
     Expires<> store({.conflict = {.clock = &clock}});
     const sys_days far = year(2500) / 1 / 1;
     store.put("far", "v", {.expires_at = far}).value();
-    CHECK(store.time_left("far").value() == far.time_since_epoch() - microseconds(clock.wall_us()));
+    CHECK(store.ttl("far").value() == far.time_since_epoch() - microseconds(clock.wall_us()));
     Batch batch;
     store.put_in(batch, "batch", "v", {.expires_at = far}).value();
     CHECK(Commit(batch).begin()->expires_at == system_clock::time_point::max());
     transact(store, [](auto& t) { t.put("long", "v", {.expires_in = seconds::max()}); }).value();
-    CHECK(store.time_left("long").value() == forever);
+    CHECK(store.ttl("long").value() == forever);
 }
 
 TEST_CASE("a copy that was made with hard links keeps its own clock") {

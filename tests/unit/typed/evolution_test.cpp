@@ -295,7 +295,7 @@ Result<Now> read_as(const Old& old) {
     return ValueCodec<Now>::decode(upgraded);
 }
 
-enum class Level : std::uint8_t { low = 1, high = 2 };
+enum class ConsistencyLevel : std::uint8_t { low = 1, high = 2 };
 struct Point {
     std::int32_t x = 0;
     std::int32_t y = 0;
@@ -326,8 +326,8 @@ TEST_CASE("the rules of the page hold for C++ types") {
     CHECK(read_as<float>(std::int16_t{-300}).value() == -300.0F);
     CHECK(read_as<double>(std::uint32_t{4'000'000'000}).value() == 4e9);
     CHECK(read_as<double>(-1.5F).value() == -1.5);
-    CHECK(read_as<std::uint32_t>(Level::high).value() == 2);
-    CHECK(read_as<Level>(std::uint8_t{1}).value() == Level::low);
+    CHECK(read_as<std::uint32_t>(ConsistencyLevel::high).value() == 2);
+    CHECK(read_as<ConsistencyLevel>(std::uint8_t{1}).value() == ConsistencyLevel::low);
     CHECK(read_as<std::optional<std::int64_t>>(7).value() == 7);
     CHECK(read_as<std::optional<std::int64_t>>(std::optional<int>()).value() == std::nullopt);
     CHECK(read_as<std::variant<bool, std::vector<int>>>(std::vector<int>{3}).value().index() == 1);

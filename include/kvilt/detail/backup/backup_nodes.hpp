@@ -3,7 +3,7 @@
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/node_id.hpp>
-#include <kvilt/detail/backup/backup_files.hpp>
+#include <kvilt/detail/engine/backup_files.hpp>
 #include <kvilt/detail/ring/open/members_file.hpp>
 
 #include <charconv>

@@ -1,4 +1,4 @@
-// What a collection knows of a store: the node behind it, and which calls that node has.
+// What a collection knows of a store: the backend behind it, and which calls that backend has.
 #pragma once
 
 #include <kvilt/core/consistency_level.hpp>
@@ -21,7 +21,7 @@ namespace collections {
 
 // The engine or router that a store forwards its calls to. It stays where it is when the store is moved.
 template <class S>
-using NodeOf = std::remove_reference_t<decltype(detail::NodeAccess::node(std::declval<S&>()))>;
+using BackendOf = std::remove_reference_t<decltype(detail::BackendAccess::backend(std::declval<S&>()))>;
 
 template <class S>
 inline constexpr bool ordered =
@@ -29,52 +29,53 @@ inline constexpr bool ordered =
 template <class S>
 inline constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
 
-// The node of a transaction, which keeps all writes until its commit.
-template <class Node>
-concept InTransaction = requires(const Node& node) { node.store(); };
+// The backend of a transaction, which keeps all writes until its commit.
+template <class Backend>
+concept InTransaction = requires(const Backend& backend) { backend.store(); };
 
-// The shards of a node, which is one engine if it has none.
-template <class Node>
-std::size_t shard_count(const Node& node) noexcept {
-    if constexpr (requires { node.shard_count(); }) {
-        return node.shard_count();
+// The shards of a backend, which is one engine if it has none.
+template <class Backend>
+std::size_t shard_count(const Backend& backend) noexcept {
+    if constexpr (requires { backend.shard_count(); }) {
+        return backend.shard_count();
     } else {
-        static_assert(!requires { node.shard_index(Bytes()); }, "a node with shards must say how many it has");
+        static_assert(!requires { backend.shard_index(Bytes()); }, "a backend with shards must say how many it has");
         return 1;
     }
 }
-template <class Node>
-auto scan_shard(const Node& node, std::size_t shard, Range range,
-                const std::optional<typename Node::SnapshotMark>& at = std::nullopt) {
-    if constexpr (requires { node.scan_shard(shard, range, at); })
-        return node.scan_shard(shard, std::move(range), at);
+template <class Backend>
+auto scan_shard(const Backend& backend, std::size_t shard, Range range,
+                const std::optional<typename Backend::ReadPoint>& at = std::nullopt) {
+    if constexpr (requires { backend.scan_shard(shard, range, at); })
+        return backend.scan_shard(shard, std::move(range), at);
     else
-        return node.scan(std::move(range), at);
+        return backend.scan(std::move(range), at);
 }
-template <class Node>
-auto scan_all(const Node& node, Range range, const std::optional<typename Node::SnapshotMark>& at = std::nullopt) {
-    if constexpr (requires { node.scan(range, at); })
-        return node.scan(std::move(range), at);
+template <class Backend>
+auto scan_all(const Backend& backend, Range range,
+              const std::optional<typename Backend::ReadPoint>& at = std::nullopt) {
+    if constexpr (requires { backend.scan(range, at); })
+        return backend.scan(std::move(range), at);
     else
-        return node.scan(std::move(range), {.level = at.value_or(typename Node::SnapshotMark{})},
-                         MapRows::shown); // a ring, whose scans have options
+        return backend.scan(std::move(range), {.level = at.value_or(typename Backend::ReadPoint{})},
+                            KeySpace::all); // a ring, whose scans have options
 }
 // The shard of all keys that are placed as `key` is.
-template <class Node>
-std::size_t shard_of(const Node& node, Bytes key) {
-    if constexpr (requires { node.shard_index(key); })
-        return node.shard_index(key);
+template <class Backend>
+std::size_t shard_of(const Backend& backend, Bytes key) {
+    if constexpr (requires { backend.shard_index(key); })
+        return backend.shard_index(key);
     else
         return 0;
 }
 // Scans the shard of `placed`, or `all`.
-template <bool all, class Node>
-auto scan_placed(const Node& node, Bytes placed, Range range,
-                 const std::optional<typename Node::SnapshotMark>& at = std::nullopt) {
+template <bool all, class Backend>
+auto scan_placed(const Backend& backend, Bytes placed, Range range,
+                 const std::optional<typename Backend::ReadPoint>& at = std::nullopt) {
     if constexpr (all)
-        return scan_all(node, std::move(range), at);
+        return scan_all(backend, std::move(range), at);
     else
-        return scan_shard(node, shard_of(node, placed), std::move(range), at);
+        return scan_shard(backend, shard_of(backend, placed), std::move(range), at);
 }
 
 // The options and the result of a write, which a store with replicas has of its own.
@@ -100,8 +101,8 @@ struct ReadLevel {
 template <class S>
     requires(S::template has<Capability::replicated>)
 struct ReadLevel<S> {
-    constexpr const std::optional<Level>& mark() const noexcept { return level; }
-    std::optional<Level> level{};
+    constexpr const std::optional<ConsistencyLevel>& mark() const noexcept { return level; }
+    std::optional<ConsistencyLevel> level{};
 };
 
 // Part of each object that writes to a collection.
@@ -109,12 +110,12 @@ template <class S>
 class WriteGuard {
 public:
     // Errc::closed: the store was closed, or belongs to the parent process. Errc::invalid_argument: the function of a
-    // transact() has called, and `node` is not that of its transaction.
-    Result<void> check(const detail::NodeRef<NodeOf<S>>& node) const {
-        KVILT_TRY(node.check());
+    // transact() has called, and `backend` is not that of its transaction.
+    Result<void> check(const detail::BackendRef<BackendOf<S>>& backend) const {
+        KVILT_TRY(backend.check());
         if constexpr (on_disk<S>) KVILT_TRY(creator_.check_is_current());
         return RunningTransaction::check_none(
-            node.get(), "write", "write through the argument of the function, as in t.put(map, key, value)");
+            backend.get(), "write", "write through the argument of the function, as in t.put(map, key, value)");
     }
 
 private:
@@ -134,7 +135,7 @@ struct CanHoldMaps {
 
 // Whether a write of this store must name the version that it replaces.
 template <class S>
-concept WritesNameVersions = S::template has<Capability::total_order> && NodeOf<S>::Ring::Conflict::needs_present;
+concept WritesNameVersions = S::template has<Capability::total_order> && BackendOf<S>::Ring::Conflict::needs_present;
 
 template <class S>
 struct CanHoldTables {

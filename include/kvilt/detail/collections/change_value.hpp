@@ -33,50 +33,51 @@ bool run_change(Change& change, std::optional<Value>& value) {
         return wants([&] { return std::invoke(change, value); });
 }
 
-// The node verifies a fence when it commits a put: a local engine, or etcd.
-template <class Node>
-concept FencesPuts = requires(Node& node, Bytes key, const Fence& fence) { node.put(key, key, WriteOptions(), fence); };
+// The backend verifies a fence when it commits a put: a local engine, or etcd.
+template <class Backend>
+concept FencesPuts =
+    requires(Backend& backend, Bytes key, const Fence& fence) { backend.put(key, key, WriteOptions(), fence); };
 
 // It also does so for the other writes of one key, because other processes share its catalogue. A local store needs no
 // more than FencesPuts: a compare-and-set sees the fields of its row, and CollectionsInUse keeps indexes from
 // appearing.
-template <class Node>
+template <class Backend>
 concept FencesAllWrites =
-    requires(Node& node, Bytes key, const Fence& fence) { node.erase(key, WriteOptions(), fence); };
+    requires(Backend& backend, Bytes key, const Fence& fence) { backend.erase(key, WriteOptions(), fence); };
 
 // Every write of a collection goes through this call: see Collection::write().
-template <class Node, class Attempt>
-auto write_rows([[maybe_unused]] Node& node, const Collection& collection, Attempt attempt) {
+template <class Backend, class Attempt>
+auto write_rows([[maybe_unused]] Backend& backend, const Collection& collection, Attempt attempt) {
     return collection.write([&](const Definition& current) {
-        if constexpr (InTransaction<Node>) node.require(current.fence);
+        if constexpr (InTransaction<Backend>) backend.require(current.fence);
         return attempt(current);
     });
 }
 
-template <class Node, class Options>
-auto erase_value(Node& node, [[maybe_unused]] const Definition& current, Bytes key, const Options& options) {
-    if constexpr (FencesAllWrites<Node>)
-        return node.erase(key, options, current.fence);
+template <class Backend, class Options>
+auto erase_value(Backend& backend, [[maybe_unused]] const Definition& current, Bytes key, const Options& options) {
+    if constexpr (FencesAllWrites<Backend>)
+        return backend.erase(key, options, current.fence);
     else
-        return node.erase(key, options);
+        return backend.erase(key, options);
 }
 
-template <class Node, class Options>
-Result<bool> swap_value(Node& node, const Definition& current, Bytes key, std::optional<Bytes> expected,
+template <class Backend, class Options>
+Result<bool> swap_value(Backend& backend, const Definition& current, Bytes key, std::optional<Bytes> expected,
                         std::optional<Bytes> desired, const Options& options) {
     KVILT_TRY(current.fence.check());
-    if constexpr (FencesAllWrites<Node>)
-        return node.compare_and_set(key, expected, desired, options, current.fence);
+    if constexpr (FencesAllWrites<Backend>)
+        return backend.compare_and_set(key, expected, desired, options, current.fence);
     else
-        return node.compare_and_set(key, expected, desired, options);
+        return backend.compare_and_set(key, expected, desired, options);
 }
 
 // Reads the row that a write will replace. Errc::conflict: it has a schema that is newer than `current`.
-template <class Node>
-Result<std::optional<std::string>> read_replaced(const Node& node, const Collection& collection,
+template <class Backend>
+Result<std::optional<std::string>> read_replaced(const Backend& backend, const Collection& collection,
                                                  const Definition& current, Bytes key) {
     std::optional<std::string> stored;
-    KVILT_TRY(node.view(key, std::nullopt, [&](Bytes bytes) { stored = bytes; }));
+    KVILT_TRY(backend.view(key, std::nullopt, [&](Bytes bytes) { stored = bytes; }));
     if (!stored || collection.is_plain(*stored)) return stored;
     KVILT_TRY(collection.recognize(*stored));
     KVILT_TRY(current.fence.check());
@@ -85,22 +86,22 @@ Result<std::optional<std::string>> read_replaced(const Node& node, const Collect
 
 // A put that keeps the unknown fields of the row that it replaces.
 template <class S, class Value, class Options>
-[[gnu::noinline]] typename WritesOf<S>::Written put_over(NodeOf<S>& node, const Collection& collection,
+[[gnu::noinline]] typename WritesOf<S>::Written put_over(BackendOf<S>& backend, const Collection& collection,
                                                          const Definition& current, Bytes key, const Value& value,
                                                          Options options) {
-    if constexpr (requires { node.put_over_same_tag(key, key, options); }) { // only saves a round trip
-        KVILT_TRY_ASSIGN(written, node.put_over_same_tag(key, current.encode(value), options));
+    if constexpr (requires { backend.put_over_same_tag(key, key, options); }) { // only saves a round trip
+        KVILT_TRY_ASSIGN(written, backend.put_over_same_tag(key, current.encode(value), options));
         if (written) return {};
     }
     if constexpr (S::template has<Capability::expires> && !S::template has<Capability::replicated>)
         if (!options.has_deadline()) options.expires_in = std::chrono::microseconds::max(); // a put removes the TTL
     for (;;) {
-        KVILT_TRY_ASSIGN(stored, read_replaced(node, collection, current, key));
+        KVILT_TRY_ASSIGN(stored, read_replaced(backend, collection, current, key));
         KVILT_TRY_ASSIGN(row, current.encode_over(value, stored));
         if constexpr (S::template has<Capability::replicated>) {
-            return node.put(key, row, options);
+            return backend.put(key, row, options);
         } else {
-            KVILT_TRY_ASSIGN(written, swap_value(node, current, key, stored, Bytes(row), options));
+            KVILT_TRY_ASSIGN(written, swap_value(backend, current, key, stored, Bytes(row), options));
             if (written) return {};
         }
     }
@@ -109,27 +110,28 @@ template <class S, class Value, class Options>
 // Writes a value into a store of type S. Reads nothing, unless rows may have fields that Value lacks. Redis cannot tell
 // whether another process has added such a field, so there the row itself is always asked.
 template <class S, class Value, class Options>
-typename WritesOf<S>::Written put_value(NodeOf<S>& node, const Collection& collection, const Definition& current,
+typename WritesOf<S>::Written put_value(BackendOf<S>& backend, const Collection& collection, const Definition& current,
                                         Bytes key, const Value& value, const Options& options) {
-    using Node = NodeOf<S>;
-    constexpr bool sees_changes = FencesPuts<Node> || InTransaction<Node> || S::template has<Capability::replicated>;
+    using Backend = BackendOf<S>;
+    constexpr bool sees_changes =
+        FencesPuts<Backend> || InTransaction<Backend> || S::template has<Capability::replicated>;
     if constexpr (typed::has_schema<Value>)
         if (!sees_changes || current.has_unknown_fields) [[unlikely]]
-            return put_over<S>(node, collection, current, key, value, options);
-    if constexpr (FencesPuts<Node>)
-        return node.put(key, current.encode(value), options, current.fence);
+            return put_over<S>(backend, collection, current, key, value, options);
+    if constexpr (FencesPuts<Backend>)
+        return backend.put(key, current.encode(value), options, current.fence);
     else
-        return node.put(key, current.encode(value), options);
+        return backend.put(key, current.encode(value), options);
 }
 
 // Calls change(std::optional<Value>&) with the value of `key`, which it may replace, set or reset. Writes the result if
 // the stored value has not changed meanwhile; otherwise it begins again, so `change` may run several times. `change`
-// returns whether to write, or an error. Returns whether it wrote. `node` is what a Store forwards its calls to.
-template <class Value, class Node, class Options, class Change>
-Result<bool> change_value(Node& node, const Collection& collection, const Definition& current, Bytes key,
+// returns whether to write, or an error. Returns whether it wrote. `backend` is what a Store forwards its calls to.
+template <class Value, class Backend, class Options, class Change>
+Result<bool> change_value(Backend& backend, const Collection& collection, const Definition& current, Bytes key,
                           const Options& options, Change& change) {
     for (;;) {
-        KVILT_TRY_ASSIGN(stored, read_replaced(node, collection, current, key));
+        KVILT_TRY_ASSIGN(stored, read_replaced(backend, collection, current, key));
         std::optional<Value> value;
         if (stored) {
             KVILT_TRY_ASSIGN(decoded, decode_row<Value>(collection, *stored));
@@ -138,8 +140,8 @@ Result<bool> change_value(Node& node, const Collection& collection, const Defini
         KVILT_TRY_ASSIGN(writes, Result<bool>(change(value)));
         if (!writes) return false;
         KVILT_TRY_ASSIGN(row, value ? current.encode_over(*value, stored) : Result<std::string>());
-        KVILT_TRY_ASSIGN(
-            written, swap_value(node, current, key, stored, value ? std::optional<Bytes>(row) : std::nullopt, options));
+        KVILT_TRY_ASSIGN(written, swap_value(backend, current, key, stored,
+                                             value ? std::optional<Bytes>(row) : std::nullopt, options));
         if (written) return true;
     }
 }

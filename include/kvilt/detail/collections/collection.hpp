@@ -231,10 +231,10 @@ public:
         });
     }
 
-    void erase_in(Batch& batch, Bytes key, const void* node) const {
+    void erase_in(Batch& batch, Bytes key, const void* backend) const {
         const auto current = for_batch(batch, Kind::tombstone);
         if (!current) return batch.refuse(current.error());
-        batch.add_row({.key = key, .cell = {.kind = Kind::tombstone}}, node);
+        batch.add_row({.key = key, .cell = {.kind = Kind::tombstone}}, backend);
     }
 
     // Reads the entry again. Errc::not_found: the collection was dropped.
@@ -326,12 +326,12 @@ Result<Value> decode_row(const Collection& collection, Bytes stored) {
 
 // Returns the value of a row, or an empty optional. As read_value() does for the keys of the store itself.
 // `at`: a snapshot, or none.
-template <class Value, class Node, class Mark = std::nullopt_t>
-Result<std::optional<Value>> read_row(const Node& node, Bytes key, const Collection& collection,
+template <class Value, class Backend, class Mark = std::nullopt_t>
+Result<std::optional<Value>> read_row(const Backend& backend, Bytes key, const Collection& collection,
                                       const Mark& at = std::nullopt) {
     std::optional<Result<Value>> value;
     std::string stored;
-    KVILT_TRY_ASSIGN(present, node.view(key, at, [&](Bytes bytes) {
+    KVILT_TRY_ASSIGN(present, backend.view(key, at, [&](Bytes bytes) {
         if (collection.is_plain(bytes)) [[likely]]
             value.emplace(decode_value<Value>(bytes));
         else

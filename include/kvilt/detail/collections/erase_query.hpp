@@ -15,11 +15,11 @@
 namespace kvilt::collections {
 
 // Calls erase(options), which commits several times. All of it is synced together at the end.
-template <class Node, class Erase>
-Result<void> sync_once(Node& node, const WriteOptions& options, Erase erase) {
-    if constexpr (requires { node.sync(); }) {
+template <class Backend, class Erase>
+Result<void> sync_once(Backend& backend, const WriteOptions& options, Erase erase) {
+    if constexpr (requires { backend.sync(); }) {
         KVILT_TRY(erase(WriteOptions()));
-        return options.sync ? node.sync() : Result<void>();
+        return options.sync ? backend.sync() : Result<void>();
     } else {
         return erase(options);
     }
@@ -28,28 +28,28 @@ Result<void> sync_once(Node& node, const WriteOptions& options, Erase erase) {
 // A friend of Query. `S` is the type of the store.
 template <class S, class Row, class... Indexes>
 class QueryEraser {
-    using Node = NodeOf<S>;
+    using Backend = BackendOf<S>;
 
 public:
-    QueryEraser(Node& node, const IndexSet<Row, Indexes...>& indexes) : node_(node), indexes_(indexes) {}
+    QueryEraser(Backend& backend, const IndexSet<Row, Indexes...>& indexes) : backend_(backend), indexes_(indexes) {}
 
     // key_of(row) returns the key of a row.
     template <class Query, class KeyOf>
     Result<void> erase(const Query& query, const WriteOptions& options, KeyOf key_of) const {
         KVILT_TRY_ASSIGN(selected, query.selected());
         if (selected.empty()) return {};
-        if (query.source_.source.node.get() != &node_ || !indexes_.answers(query.first_))
+        if (query.source_.source.backend.get() != &backend_ || !indexes_.answers(query.first_))
             return failure(Errc::invalid_argument, "erase", "the query is one of another table");
         const Collection& table = *indexes_.collection();
-        if constexpr (sizeof...(Indexes) == 0 && !InTransaction<Node>) {
-            KVILT_TRY_ASSIGN(erased, write_rows(node_, table, [&](const Definition& current) -> Result<bool> {
+        if constexpr (sizeof...(Indexes) == 0 && !InTransaction<Backend>) {
+            KVILT_TRY_ASSIGN(erased, write_rows(backend_, table, [&](const Definition& current) -> Result<bool> {
                                  if (query.rows_max_ != query.no_limit || indexes_.has_entries(current)) return false;
                                  KVILT_TRY(erase_range(query, selected, current.fence, options));
                                  return true;
                              }));
             if (erased) return {};
         }
-        return sync_once(node_, options, [&](const WriteOptions& each) {
+        return sync_once(backend_, options, [&](const WriteOptions& each) {
             return visit(query, selected, [&](const Row& found) -> Result<void> {
                 const std::string key = key_of(found);
                 const auto erase = [&](std::optional<Row>& row) {
@@ -57,8 +57,8 @@ public:
                     if (erases) row.reset();
                     return erases;
                 };
-                KVILT_TRY(write_rows(node_, table, [&](const Definition& current) {
-                    return indexes_.change_row(node_, current, key, each, true, erase);
+                KVILT_TRY(write_rows(backend_, table, [&](const Definition& current) {
+                    return indexes_.change_row(backend_, current, key, each, true, erase);
                 }));
                 return {};
             });
@@ -70,9 +70,9 @@ private:
     Result<void> erase_range(const Query& query, const Range& selected, const Fence& fence,
                              const WriteOptions& options) const {
         if constexpr (decltype(query.source_.source)::in_all_shards)
-            return erase_rows<S>(node_, selected, fence, options);
+            return erase_rows<S>(backend_, selected, fence, options);
         else
-            return erase_range_of_shard(node_, shard_of(node_, query.placed_key()), selected, fence, options);
+            return erase_range_of_shard(backend_, shard_of(backend_, query.placed_key()), selected, fence, options);
     }
 
     // Calls visit(row) for each row. No scan is open meanwhile, because it would hold back what is freed.
@@ -98,7 +98,7 @@ private:
         return {};
     }
 
-    Node& node_;
+    Backend& backend_;
     const IndexSet<Row, Indexes...>& indexes_;
 };
 

@@ -16,38 +16,38 @@ inline void add_range_tombstone(Batch& batch, const Range& rows) {
 }
 
 // Erases the rows of a range, which has an end. They are all in this shard.
-template <class Node>
-Result<void> erase_range_of_shard(Node& node, std::size_t shard, const Range& rows, const Fence& fence,
+template <class Backend>
+Result<void> erase_range_of_shard(Backend& backend, std::size_t shard, const Range& rows, const Fence& fence,
                                   const WriteOptions& options) {
     Batch batch;
     batch.require(fence);
     add_range_tombstone(batch, rows);
-    if constexpr (requires { node.shards(); }) {
-        auto& engine = *node.shards()[shard];
-        if constexpr (requires { node.sync(); })
+    if constexpr (requires { backend.shards(); }) {
+        auto& engine = *backend.shards()[shard];
+        if constexpr (requires { backend.sync(); })
             if (engine.syncs(options)) { // a durable write syncs all shards
                 KVILT_TRY(cluster::erase_ranges(engine, batch, {}));
-                return node.sync();
+                return backend.sync();
             }
         return cluster::erase_ranges(engine, batch, options);
     } else {
-        return cluster::erase_ranges(node, batch, options);
+        return cluster::erase_ranges(backend, batch, options);
     }
 }
 
 // Erases many rows at a time, each time from the last key on, so as not to pass the erased ones again.
-template <class Node>
-Result<void> erase_rows_of_shard(Node& node, std::size_t shard, Range rows) {
-    if constexpr (requires(const Batch& ranges) { node.erase_ranges(ranges, {}); }) {
+template <class Backend>
+Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows) {
+    if constexpr (requires(const Batch& ranges) { backend.erase_ranges(ranges, {}); }) {
         Batch range;
         add_range_tombstone(range, rows);
-        return node.erase_ranges(range, {});
+        return backend.erase_ranges(range, {});
     }
     constexpr std::size_t batch_bytes = 256_KiB;
     for (;;) {
         Batch erased;
         {
-            auto scan = scan_shard(node, shard, rows);
+            auto scan = scan_shard(backend, shard, rows);
             while (erased.bytes().size() < batch_bytes && scan.next()) {
                 rows.from = scan.key();
                 erased.add({.key = rows.from, .cell = {.kind = Kind::tombstone}});
@@ -55,26 +55,26 @@ Result<void> erase_rows_of_shard(Node& node, std::size_t shard, Range rows) {
             KVILT_TRY(scan.status());
         }
         if (erased.empty()) return {};
-        KVILT_TRY(node.apply(erased, {}));
+        KVILT_TRY(backend.apply(erased, {}));
     }
 }
 
 // Erases the rows of a range, which has an end, in all shards of a store of type S.
-template <class S, class Node>
-Result<void> erase_rows(Node& node, const Range& rows, [[maybe_unused]] const Fence& fence,
+template <class S, class Backend>
+Result<void> erase_rows(Backend& backend, const Range& rows, [[maybe_unused]] const Fence& fence,
                         const WriteOptions& options) {
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
                   "memtable::Art or remote::Etcd.");
-    if constexpr (InTransaction<Node>) {
-        for (std::size_t shard = 0; shard < shard_count(node); ++shard)
-            KVILT_TRY(erase_rows_of_shard(node, shard, rows));
+    if constexpr (InTransaction<Backend>) {
+        for (std::size_t shard = 0; shard < shard_count(backend); ++shard)
+            KVILT_TRY(erase_rows_of_shard(backend, shard, rows));
         return {};
     } else {
         Batch batch;
         batch.require(fence);
         add_range_tombstone(batch, rows);
-        return cluster::erase_ranges(node, batch, options);
+        return cluster::erase_ranges(backend, batch, options);
     }
 }
 

@@ -13,13 +13,13 @@
 namespace kvilt::collections {
 
 // Has the keys of the entries and the values of the rows, all as of one moment.
-template <class Node, class Index, bool all>
+template <class Backend, class Index, bool all>
 class IndexCursor {
 public:
     // `rows` is the beginning of the keys of all rows of the table. See scan_placed() for `placed` and `all`.
-    IndexCursor(const Node& node, std::string rows, Bytes placed, Range entries)
-        : node_(&node), rows_(std::move(rows)), moment_(node),
-          entries_(scan_placed<all>(node, placed, std::move(entries), moment_.mark())) {}
+    IndexCursor(const Backend& backend, std::string rows, Bytes placed, Range entries)
+        : backend_(&backend), rows_(std::move(rows)), moment_(backend),
+          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.mark())) {}
 
     void reverse() { entries_.reverse(); }
 
@@ -31,7 +31,7 @@ public:
         std::string key = rows_;
         Result<bool> found = false;
         if (Index::append_row_key(key, entries_.key(), entries_.value()))
-            found = node_->view(key, moment_.mark(), [this](Bytes row) { row_ = row; });
+            found = backend_->view(key, moment_.mark(), [this](Bytes row) { row_ = row; });
         if (found && *found) return true;
         if (found)
             status_ = failure(Errc::corruption, "read by index",
@@ -46,23 +46,23 @@ public:
     Result<void> status() const { return status_; }
 
 private:
-    using Entries = decltype(scan_placed<all>(std::declval<const Node&>(), {}, {}));
+    using Entries = decltype(scan_placed<all>(std::declval<const Backend&>(), {}, {}));
 
-    const Node* node_;
+    const Backend* backend_;
     std::string rows_;
-    ReadPoint<Node> moment_;
+    SnapshotGuard<Backend> moment_;
     Entries entries_;
     std::string row_{};
     Result<void> status_{};
 };
 
 // The same for a store on other machines: asks for many rows with one request.
-template <class Node, class Index, bool all>
+template <class Backend, class Index, bool all>
 class ReadAheadIndexCursor {
 public:
-    ReadAheadIndexCursor(const Node& node, std::string rows, Bytes placed, Range entries)
-        : node_(&node), rows_(std::move(rows)), moment_(node),
-          entries_(scan_placed<all>(node, placed, std::move(entries), moment_.mark())) {}
+    ReadAheadIndexCursor(const Backend& backend, std::string rows, Bytes placed, Range entries)
+        : backend_(&backend), rows_(std::move(rows)), moment_(backend),
+          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.mark())) {}
 
     void reverse() { entries_.reverse(); }
 
@@ -82,7 +82,7 @@ public:
     Result<void> status() const { return status_; }
 
 private:
-    using Entries = decltype(scan_placed<all>(std::declval<const Node&>(), {}, {}));
+    using Entries = decltype(scan_placed<all>(std::declval<const Backend&>(), {}, {}));
 
     struct Found {
         std::string entry{};
@@ -102,12 +102,12 @@ private:
         KVILT_TRY(entries_.status());
         ahead_ = std::min(2 * ahead_, rows_max);
         const std::vector<Bytes> wanted(keys.begin(), keys.end());
-        return node_->view_many(wanted, moment_.mark(), [this](std::size_t n, Bytes row) { found_[n].row = row; });
+        return backend_->view_many(wanted, moment_.mark(), [this](std::size_t n, Bytes row) { found_[n].row = row; });
     }
 
-    const Node* node_;
+    const Backend* backend_;
     std::string rows_;
-    ReadPoint<Node> moment_;
+    SnapshotGuard<Backend> moment_;
     Entries entries_;
     std::size_t ahead_ = 16; // a query may want only some rows
     std::vector<Found> found_{};
@@ -116,18 +116,18 @@ private:
 };
 
 // Where a query by an index reads.
-template <class Node, class Index, bool all>
+template <class Backend, class Index, bool all>
 struct IndexSource {
-    detail::NodeRef<Node> node;
+    detail::BackendRef<Backend> backend;
     std::string rows;
 
     auto scan(Bytes placed, Range entries) const {
-        if constexpr (requires(const typename Node::SnapshotMark& at) {
-                          node->view_many({}, at, [](std::size_t, Bytes) {});
+        if constexpr (requires(const typename Backend::ReadPoint& at) {
+                          backend->view_many({}, at, [](std::size_t, Bytes) {});
                       })
-            return ReadAheadIndexCursor<Node, Index, all>(*node, rows, placed, std::move(entries));
+            return ReadAheadIndexCursor<Backend, Index, all>(*backend, rows, placed, std::move(entries));
         else
-            return IndexCursor<Node, Index, all>(*node, rows, placed, std::move(entries));
+            return IndexCursor<Backend, Index, all>(*backend, rows, placed, std::move(entries));
     }
 };
 

@@ -45,11 +45,11 @@ public:
     // result with all entries that differ. As change_value() does, it begins again if another thread has changed the
     // row, or has taken a place in a unique index. `deadline_stays` says whether a row without a new deadline keeps the
     // one that it has.
-    template <class Node, class Options, class Change>
-    Result<bool> change_row(Node& node, const Definition& current, const std::string& key, const Options& options,
+    template <class Backend, class Options, class Change>
+    Result<bool> change_row(Backend& backend, const Definition& current, const std::string& key, const Options& options,
                             bool deadline_stays, Change& change) const {
         for (;;) {
-            RowCommit<Node> commit(node, key, current.fence);
+            RowCommit<Backend> commit(backend, key, current.fence);
             KVILT_TRY_ASSIGN(present, commit.read());
             const auto stored = present ? std::optional<Bytes>(commit.stored()) : std::nullopt;
             std::optional<Row> row;
@@ -83,12 +83,12 @@ public:
     }
 
     // For a bulk load into a table without rows: adds a row with its entries to a batch.
-    void load_in(Batch& batch, const Row& row, const std::string& key, const void* node) const {
+    void load_in(Batch& batch, const Row& row, const std::string& key, const void* backend) const {
         const auto current = table_->for_batch(batch, Kind::put);
         if (!current) return batch.refuse(current.error());
-        batch.add_row({.key = key, .cell = {.value = (*current)->encode(row)}}, node);
+        batch.add_row({.key = key, .cell = {.value = (*current)->encode(row)}}, backend);
         for (const IndexEntry& entry : entries_of(row, key, std::index_sequence_for<Indexes...>()))
-            batch.add_row({.key = entry.key, .cell = {.value = entry.value}}, node);
+            batch.add_row({.key = entry.key, .cell = {.value = entry.value}}, backend);
     }
 
     // For Upgrade.
@@ -100,13 +100,13 @@ public:
     }
 
     // Erases all rows and entries of the table, which is in a store of type S.
-    template <class S, class Node>
-    Result<void> clear(Node& node, const Definition& current, const WriteOptions& options) const {
-        if (!has_entries(current)) return erase_rows<S>(node, kvilt::prefix(rows_), current.fence, options);
-        if constexpr (InTransaction<Node>) {
+    template <class S, class Backend>
+    Result<void> clear(Backend& backend, const Definition& current, const WriteOptions& options) const {
+        if (!has_entries(current)) return erase_rows<S>(backend, kvilt::prefix(rows_), current.fence, options);
+        if constexpr (InTransaction<Backend>) {
             const auto erase = [](std::optional<Row>& row) { return std::exchange(row, std::nullopt).has_value(); };
-            return visit_keys(node, rows_, every_row, [&](const std::string& key) -> Result<void> {
-                KVILT_TRY(change_row(node, current, key, options, true, erase));
+            return visit_keys(backend, rows_, every_row, [&](const std::string& key) -> Result<void> {
+                KVILT_TRY(change_row(backend, current, key, options, true, erase));
                 return {};
             });
         } else {
@@ -115,7 +115,7 @@ public:
             add_range_tombstone(batch, kvilt::prefix(rows_));
             for (const CatalogueIndex& index : current.entry.indexes)
                 add_range_tombstone(batch, kvilt::prefix(row_prefix(index.number, table_marker)));
-            return cluster::erase_ranges(node, batch, options);
+            return cluster::erase_ranges(backend, batch, options);
         }
     }
 
@@ -134,9 +134,9 @@ public:
 
     // Checks that each row lies under its own key, which key_of(row) returns, and that it has its entries and no entry
     // is without a row, all as of one moment. Returns the number of rows.
-    template <class Node, class KeyOf>
-    Result<std::uint64_t> verify(const Node& node, KeyOf key_of) const {
-        const ReadPoint<Node> moment(node);
+    template <class Backend, class KeyOf>
+    Result<std::uint64_t> verify(const Backend& backend, KeyOf key_of) const {
+        const SnapshotGuard<Backend> moment(backend);
         std::uint64_t rows = 0;
         const auto check_row = [&](Bytes key, Bytes value) -> Result<void> {
             ++rows;
@@ -144,15 +144,15 @@ public:
             if (key != key_of(row)) return disagreement("a row lies under the key of another one");
             for (const IndexEntry& entry : entries_of(row, key)) {
                 bool same = false;
-                KVILT_TRY(node.view(entry.key, moment.mark(), [&](Bytes found) { same = found == entry.value; }));
+                KVILT_TRY(backend.view(entry.key, moment.mark(), [&](Bytes found) { same = found == entry.value; }));
                 if (!same) return disagreement("a row has no entry in an index");
             }
             return {};
         };
-        KVILT_TRY(for_each_pair(node, rows_, moment, check_row));
+        KVILT_TRY(for_each_pair(backend, rows_, moment, check_row));
         for (const std::string& prefix : prefixes_) {
             std::uint64_t entries = 0;
-            KVILT_TRY(for_each_pair(node, prefix, moment, [&](Bytes, Bytes) {
+            KVILT_TRY(for_each_pair(backend, prefix, moment, [&](Bytes, Bytes) {
                 ++entries;
                 return Result<void>();
             }));
@@ -178,11 +178,11 @@ private:
         return unknown_entries_of(current, *row, key.substr(rows_.size()));
     }
 
-    template <class Node, class Visitor>
-    static Result<void> for_each_pair(const Node& node, const std::string& first, const ReadPoint<Node>& moment,
-                                      Visitor visit) {
-        for (std::size_t shard = 0; shard < shard_count(node); ++shard) {
-            auto pairs = scan_shard(node, shard, kvilt::prefix(first), moment.mark());
+    template <class Backend, class Visitor>
+    static Result<void> for_each_pair(const Backend& backend, const std::string& first,
+                                      const SnapshotGuard<Backend>& moment, Visitor visit) {
+        for (std::size_t shard = 0; shard < shard_count(backend); ++shard) {
+            auto pairs = scan_shard(backend, shard, kvilt::prefix(first), moment.mark());
             while (pairs.next()) KVILT_TRY(visit(pairs.key(), pairs.value()));
             KVILT_TRY(pairs.status());
         }

@@ -16,32 +16,32 @@
 
 namespace kvilt::collections {
 
-// Whether a node can commit several keys on a condition. Rings, Redis and a DualStore cannot.
-template <class Node>
-concept CommitsRows = requires(Node& node, std::span<const engine::ExpectedValue> keys, const Batch& batch) {
-    node.apply_if(keys, no_deadline, batch, WriteOptions());
+// Whether a backend can commit several keys on a condition. Rings, Redis and a DualStore cannot.
+template <class Backend>
+concept CommitsRows = requires(Backend& backend, std::span<const engine::ExpectedValue> keys, const Batch& batch) {
+    backend.apply_if(keys, no_deadline, batch, WriteOptions());
 };
 
 // For one attempt: if commit() returns false, begin again with another object. `key` and all other keys must outlive
 // it. In a store whose values expire, the row and its entries get the same deadline.
-template <class Node>
+template <class Backend>
 class RowCommit {
-    static constexpr bool expires = Node::expires;
+    static constexpr bool expires = Backend::expires;
 
 public:
-    RowCommit(Node& node, Bytes key) : node_(node), key_(key) {}
+    RowCommit(Backend& backend, Bytes key) : backend_(backend), key_(key) {}
     // commit() fails with Errc::conflict unless the fence holds.
-    RowCommit(Node& node, Bytes key, const Fence& fence) : node_(node), key_(key) { batch_.require(fence); }
+    RowCommit(Backend& backend, Bytes key, const Fence& fence) : backend_(backend), key_(key) { batch_.require(fence); }
 
     // Returns whether the row is present. Its value is then stored().
     Result<bool> read() {
         if constexpr (expires)
-            present_ = node_.view_record(key_, std::nullopt, [this](const Record& record) {
+            present_ = backend_.view_record(key_, std::nullopt, [this](const Record& record) {
                 stored_ = record.cell.value;
                 deadline_ = DeadlineStamp::read(record.cell);
             });
         else
-            present_ = node_.view(key_, std::nullopt, [this](Bytes value) { stored_ = value; });
+            present_ = backend_.view(key_, std::nullopt, [this](Bytes value) { stored_ = value; });
         return present_;
     }
     const std::string& stored() const noexcept { return stored_; }
@@ -53,7 +53,7 @@ public:
             next_deadline_ = stays ? deadline_ : no_deadline;
             if constexpr (engine::TtlOptions<Options>)
                 if (options.has_deadline()) {
-                    KVILT_TRY_ASSIGN(chosen, node_.deadline_of(options));
+                    KVILT_TRY_ASSIGN(chosen, backend_.deadline_of(options));
                     next_deadline_ = chosen;
                 }
         }
@@ -78,7 +78,7 @@ public:
         if (after.key.empty()) return {};
         if (index.unique) {
             std::string row;
-            KVILT_TRY_ASSIGN(taken, node_.view(after.key, std::nullopt, [&](Bytes value) { row = value; }));
+            KVILT_TRY_ASSIGN(taken, backend_.view(after.key, std::nullopt, [&](Bytes value) { row = value; }));
             if (taken && row != after.value) return unique_violation(table, index, row);
             // Another thread may take or free the place before the commit.
             expect(after.key, taken ? std::optional<Bytes>(after.value) : std::nullopt);
@@ -91,7 +91,7 @@ public:
     // Returns whether it wrote: not if the row has changed, or another expected value.
     Result<bool> commit(const WriteOptions& options) {
         expected_.insert(expected_.begin(), {key_, *present_ ? std::optional<Bytes>(stored_) : std::nullopt});
-        return node_.apply_if(expected_, deadline_, batch_, options);
+        return backend_.apply_if(expected_, deadline_, batch_, options);
     }
 
 private:
@@ -100,7 +100,7 @@ private:
         if (index.unique && index.state == IndexState::building) {
             bool is_own = false;
             KVILT_TRY_ASSIGN(taken,
-                             node_.view(entry.key, std::nullopt, [&](Bytes row) { is_own = row == entry.value; }));
+                             backend_.view(entry.key, std::nullopt, [&](Bytes row) { is_own = row == entry.value; }));
             if (taken && !is_own) return {};
             expect(entry.key, taken ? std::optional<Bytes>(entry.value) : std::nullopt);
         }
@@ -108,7 +108,7 @@ private:
         return {};
     }
 
-    Node& node_;
+    Backend& backend_;
     Bytes key_;
     Result<bool> present_ = false;
     std::string stored_{};

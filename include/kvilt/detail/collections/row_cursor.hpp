@@ -8,7 +8,7 @@
 
 namespace kvilt::collections {
 
-// The cursor of a node, whose keys it returns without what all rows of the map begin with.
+// The cursor of a backend, whose keys it returns without what all rows of the map begin with.
 template <class Cursor>
 class RowCursor {
 public:

@@ -50,8 +50,8 @@ inline std::size_t load_placed_bytes(Bytes key) noexcept {
     return is_row_key(key) ? placed_part_of_row(key) : key;
 }
 
-// Whether a scan returns the rows of maps too.
-enum class MapRows : bool { shown, hidden };
+// The keys that a scan returns: all of them, or only the keys of the store itself, without the rows of collections.
+enum class KeySpace : bool { all, user };
 
 [[gnu::cold, gnu::noinline]] inline std::unexpected<Error> refuse_row_key() {
     return failure(

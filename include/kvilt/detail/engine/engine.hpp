@@ -48,7 +48,7 @@ template <class P>
 class Engine {
 public:
     using Pin = typename Epochs<typename P::Threads>::Pin;
-    using SnapshotMark = typename SnapshotsOf<P>::type::Mark;
+    using ReadPoint = typename SnapshotsOf<P>::type::Mark;
     using ScanCursor = Scan<P>;
     using PutOptions = typename Expiry<P>::PutOptions;
     static constexpr bool expires = P::expires; // whether values can have a TTL
@@ -196,7 +196,7 @@ public:
 
     // Calls `use(Bytes value)` if the key is present. The bytes are valid until `use` returns, which may write.
     template <class Use>
-    Result<bool> view(Bytes key, std::optional<SnapshotMark> at, Use&& use) const {
+    Result<bool> view(Bytes key, std::optional<ReadPoint> at, Use&& use) const {
         if constexpr (expires) {
             return view_record(key, at, [&](const Record& record) { use(record.cell.value); });
         } else { // spelled out, because one more closure adds up to 80 instructions to a get
@@ -215,7 +215,7 @@ public:
 
     // Like view(), but calls `use(const Record&)`, for callers that need the stamp.
     template <class Use>
-    Result<bool> view_record(Bytes key, const std::optional<SnapshotMark>& at, Use use) const {
+    Result<bool> view_record(Bytes key, const std::optional<ReadPoint>& at, Use use) const {
         const Pin pin(state_->epochs);
         bool live = false;
         const auto use_record = [&](const Record& record) {
@@ -257,13 +257,13 @@ public:
         return live;
     }
 
-    Scan<P> scan(Range range, std::optional<SnapshotMark> at, MapRows rows = MapRows::shown) const {
+    Scan<P> scan(Range range, std::optional<ReadPoint> at, KeySpace rows = KeySpace::all) const {
         if constexpr (counts_reads<P>) maintenance_.after_read(Pin(state_->epochs)); // counts the scans before this one
         return Scan<P>(*state_, std::move(range), at, rows);
     }
 
-    SnapshotMark take_snapshot() const { return state_->snapshots.take(state_->published); }
-    void release_snapshot(const SnapshotMark& at) const noexcept {
+    ReadPoint take_snapshot() const { return state_->snapshots.take(state_->published); }
+    void release_snapshot(const ReadPoint& at) const noexcept {
         state_->snapshots.release(at);
         state_->epochs.collect();
     }
@@ -297,7 +297,7 @@ public:
     }
 
     // The remaining TTL of `key`, or an empty optional if the key is absent.
-    Result<std::optional<std::chrono::microseconds>> time_left(Bytes key) const
+    Result<std::optional<std::chrono::microseconds>> ttl(Bytes key) const
         requires expires
     {
         std::optional<std::chrono::microseconds> left;
@@ -308,7 +308,7 @@ public:
     std::chrono::microseconds time_until(Deadline deadline) const
         requires expires
     {
-        return P::Conflict::time_left(deadline, now());
+        return P::Conflict::ttl(deadline, now());
     }
 
     // ---- maintenance

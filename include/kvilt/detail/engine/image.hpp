@@ -2,7 +2,7 @@
 // docs/decisions/0038-backups-share-files.md
 #pragma once
 
-#include <kvilt/detail/backup/backup_files.hpp>
+#include <kvilt/detail/engine/backup_files.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
 #include <algorithm>

@@ -53,9 +53,9 @@ public:
     void cut(NodeId from, NodeId to) noexcept {
         if (!cut_[link_index(from, to)].exchange(true)) cuts_.fetch_add(1);
     }
-    void mend(NodeId from, NodeId to) noexcept { mend(link_index(from, to)); }
+    void heal(NodeId from, NodeId to) noexcept { heal(link_index(from, to)); }
     void mend_all() noexcept {
-        for (std::size_t at = 0; at < endpoints_.size() * endpoints_.size(); ++at) mend(at);
+        for (std::size_t at = 0; at < endpoints_.size() * endpoints_.size(); ++at) heal(at);
     }
 
 private:
@@ -67,7 +67,7 @@ private:
     std::size_t link_index(NodeId from, NodeId to) const noexcept {
         return from.number * endpoints_.size() + to.number;
     }
-    void mend(std::size_t link_index) noexcept {
+    void heal(std::size_t link_index) noexcept {
         if (cut_[link_index].exchange(false)) cuts_.fetch_sub(1);
     }
 

@@ -1,12 +1,13 @@
 // Lets maps, scans, snapshots and other handles outlive their store safely.
 // docs/decisions/0052-handles-outlive-their-store.md
 //
-// A store owns its node through a NodeOwner. A handle refers to the node through a NodeRef, and keeps whatever must be
-// given back to the node (a cursor, a snapshot, unfinished files) in a Lease. All three share one Lifetime.
+// A store owns its backend through a BackendOwner. A handle refers to the backend through a BackendRef, and keeps
+// whatever must be given back to the backend (a cursor, a snapshot, unfinished files) in a Lease. All three share one
+// Lifetime.
 //
 // Invariants:
-// 1. The lifetime ends before the node is closed or deleted. A NodeRef cannot be dereferenced afterwards.
-// 2. Ending the lifetime destroys the content of every lease, newest first, while the node still works. So close()
+// 1. The lifetime ends before the backend is closed or deleted. A BackendRef cannot be dereferenced afterwards.
+// 2. Ending the lifetime destroys the content of every lease, newest first, while the backend still works. So close()
 //    releases all files and memory at once, whichever handles remain.
 // 3. Any thread may create and destroy leases. Ending the lifetime, like close(), needs exclusive access.
 // 4. A forked child never destroys a lease that it has inherited from its parent: see fork_guard.hpp.
@@ -35,7 +36,7 @@ namespace kvilt::detail {
     std::abort();
 }
 
-// Whether a node may still be used, and the list of its leases.
+// Whether a backend may still be used, and the list of its leases.
 class Lifetime {
 public:
     struct Link {
@@ -71,7 +72,7 @@ public:
         while (newest_ != nullptr) release(*newest_);
     }
 
-    // Ends the lifetime of a node that is leaked, so that its leases can stay as they are.
+    // Ends the lifetime of a backend that is leaked, so that its leases can stay as they are.
     void abandon() noexcept { open_.store(false, std::memory_order_relaxed); }
 
 private:
@@ -90,18 +91,19 @@ private:
     Link* newest_ = nullptr;
 };
 
-// A copyable pointer to a node that knows whether the node is still open. Dereferencing it afterwards throws
+// A copyable pointer to a backend that knows whether the backend is still open. Dereferencing it afterwards throws
 // kvilt::Exception, so a missing check() is never a use after free.
-template <class Node>
-class NodeRef {
+template <class Backend>
+class BackendRef {
 public:
-    NodeRef() = default;
-    NodeRef(Node* node, std::shared_ptr<Lifetime> lifetime) noexcept : node_(node), lifetime_(std::move(lifetime)) {}
+    BackendRef() = default;
+    BackendRef(Backend* backend, std::shared_ptr<Lifetime> lifetime) noexcept
+        : backend_(backend), lifetime_(std::move(lifetime)) {}
 
-    // For a handle that lives only during one call of the node. Costs no reference count.
-    static NodeRef during_call(Node& node) noexcept {
+    // For a handle that lives only during one call of the backend. Costs no reference count.
+    static BackendRef during_call(Backend& backend) noexcept {
         static constinit Lifetime endless;
-        return {&node, std::shared_ptr<Lifetime>(std::shared_ptr<Lifetime>(), &endless)};
+        return {&backend, std::shared_ptr<Lifetime>(std::shared_ptr<Lifetime>(), &endless)};
     }
 
     bool is_open() const noexcept { return lifetime_ != nullptr && lifetime_->is_open(); }
@@ -112,22 +114,22 @@ public:
         return handle_is_closed();
     }
 
-    Node* get() const {
+    Backend* get() const {
         if (!is_open()) [[unlikely]]
             throw_handle_is_closed();
-        return node_;
+        return backend_;
     }
-    Node& operator*() const { return *get(); }
-    Node* operator->() const { return get(); }
+    Backend& operator*() const { return *get(); }
+    Backend* operator->() const { return get(); }
 
     const std::shared_ptr<Lifetime>& lifetime() const noexcept { return lifetime_; }
 
 private:
-    Node* node_ = nullptr;
+    Backend* backend_ = nullptr;
     std::shared_ptr<Lifetime> lifetime_{};
 };
 
-// Owns a T that must be destroyed before a node is closed. The T keeps its address when the lease is moved.
+// Owns a T that must be destroyed before a backend is closed. The T keeps its address when the lease is moved.
 // Dereferencing an empty lease throws kvilt::Exception.
 template <class T>
 class Lease {
@@ -201,68 +203,71 @@ private:
     Body* body_ = nullptr;
 };
 
-// The pointer from a store to its node. With `leaks_in_child`, a forked child leaks the node instead of deleting it.
-template <class Node, bool leaks_in_child = false>
-class NodeOwner {
+// The pointer from a store to its backend. With `leaks_in_child`, a forked child leaks the backend instead of deleting
+// it.
+template <class Backend, bool leaks_in_child = false>
+class BackendOwner {
 public:
-    explicit NodeOwner(std::unique_ptr<Node> node) : lifetime_(std::make_shared<Lifetime>()), node_(node.release()) {}
+    explicit BackendOwner(std::unique_ptr<Backend> backend)
+        : lifetime_(std::make_shared<Lifetime>()), backend_(backend.release()) {}
 
-    // Does not delete the node, which must outlive this object. Handles that come from here end with this object.
-    explicit NodeOwner(Node& borrowed) : lifetime_(std::make_shared<Lifetime>()), node_(&borrowed), owns_(false) {}
+    // Does not delete the backend, which must outlive this object. Handles that come from here end with this object.
+    explicit BackendOwner(Backend& borrowed)
+        : lifetime_(std::make_shared<Lifetime>()), backend_(&borrowed), owns_(false) {}
 
-    NodeOwner(NodeOwner&& other) noexcept
-        : lifetime_(std::move(other.lifetime_)), node_(std::exchange(other.node_, nullptr)), creator_(other.creator_),
-          owns_(other.owns_) {}
-    NodeOwner& operator=(NodeOwner&& other) noexcept {
+    BackendOwner(BackendOwner&& other) noexcept
+        : lifetime_(std::move(other.lifetime_)), backend_(std::exchange(other.backend_, nullptr)),
+          creator_(other.creator_), owns_(other.owns_) {}
+    BackendOwner& operator=(BackendOwner&& other) noexcept {
         if (this == &other) return *this;
         reset();
         lifetime_ = std::move(other.lifetime_);
-        node_ = std::exchange(other.node_, nullptr);
+        backend_ = std::exchange(other.backend_, nullptr);
         creator_ = other.creator_;
         owns_ = other.owns_;
         return *this;
     }
-    ~NodeOwner() { reset(); }
+    ~BackendOwner() { reset(); }
 
     // Null after close() and after a move.
-    Node* get() const noexcept { return node_; }
-    Node& operator*() const noexcept { return *node_; }
-    Node* operator->() const noexcept { return node_; }
+    Backend* get() const noexcept { return backend_; }
+    Backend& operator*() const noexcept { return *backend_; }
+    Backend* operator->() const noexcept { return backend_; }
 
-    NodeRef<Node> ref() const noexcept { return {node_, lifetime_}; }
+    BackendRef<Backend> ref() const noexcept { return {backend_, lifetime_}; }
     const std::shared_ptr<Lifetime>& lifetime() const noexcept { return lifetime_; }
     const CreatorProcess& creator() const noexcept { return creator_; }
 
-    // Closes and deletes the node. Leases go first: releasing one may free a WAL segment, which must not happen after
-    // the node has listed its segments in the manifest.
+    // Closes and deletes the backend. Leases go first: releasing one may free a WAL segment, which must not happen
+    // after the backend has listed its segments in the manifest.
     Result<void> close() {
         end_lifetime();
-        const NodeOwner closing = std::move(*this);
+        const BackendOwner closing = std::move(*this);
         return closing->close();
     }
 
 private:
     void end_lifetime() noexcept {
-        // Only a monitored node has a hook, which may be using handles in a background thread.
-        if constexpr (requires(Node& node) { node.stop_events(); })
-            if (owns_) node_->stop_events();
+        // Only a monitored backend has a hook, which may be using handles in a background thread.
+        if constexpr (requires(Backend& backend) { backend.stop_events(); })
+            if (owns_) backend_->stop_events();
         lifetime_->end();
     }
 
     void reset() noexcept {
-        if (node_ == nullptr) return;
+        if (backend_ == nullptr) return;
         if (leaks_in_child && !creator_.is_current()) {
             lifetime_->abandon();
-            leak(std::exchange(node_, nullptr));
+            leak(std::exchange(backend_, nullptr));
             return;
         }
         end_lifetime();
-        Node* const node = std::exchange(node_, nullptr);
-        if (owns_) delete node;
+        Backend* const backend = std::exchange(backend_, nullptr);
+        if (owns_) delete backend;
     }
 
     std::shared_ptr<Lifetime> lifetime_;
-    Node* node_;
+    Backend* backend_;
     CreatorProcess creator_{};
     bool owns_ = true;
 };

@@ -24,11 +24,11 @@ template <class P>
 std::vector<engine::State<P>*> states_of(engine::Engine<P>& engine) {
     return {&engine.state()};
 }
-template <class Node>
-    requires requires(Node& node) { node.shards(); }
-auto states_of(Node& node) {
-    std::vector<decltype(&node.shards().front()->state())> states;
-    for (const auto& shard : node.shards()) states.push_back(&shard->state());
+template <class Backend>
+    requires requires(Backend& backend) { backend.shards(); }
+auto states_of(Backend& backend) {
+    std::vector<decltype(&backend.shards().front()->state())> states;
+    for (const auto& shard : backend.shards()) states.push_back(&shard->state());
     return states;
 }
 
@@ -55,9 +55,9 @@ inline Result<std::vector<engine::HistoryPosition>> decode_positions(Bytes text,
 
 // Returned by follow(). Movable, for one thread at a time. The store may be moved. Once it is closed or
 // destroyed, next() fails with Errc::closed, and position() still works.
-template <class Node>
+template <class Backend>
 class ChangeFeed {
-    using States = decltype(states_of(std::declval<Node&>()));
+    using States = decltype(states_of(std::declval<Backend&>()));
     template <class P>
     static P policies(const std::vector<engine::State<P>*>&);
     using P = decltype(policies(std::declval<States>()));
@@ -65,9 +65,9 @@ class ChangeFeed {
 public:
     using Positions = std::vector<engine::HistoryPosition>;
 
-    static Result<ChangeFeed> open(kvilt::detail::NodeRef<Node> node, const Positions& positions) {
-        KVILT_TRY(node.check());
-        ChangeFeed feed(std::move(node));
+    static Result<ChangeFeed> open(kvilt::detail::BackendRef<Backend> backend, const Positions& positions) {
+        KVILT_TRY(backend.check());
+        ChangeFeed feed(std::move(backend));
         for (std::size_t shard = 0; shard < feed.states_.size(); ++shard) {
             KVILT_TRY_ASSIGN(reader, engine::CommitReader<P>::open(*feed.states_[shard], positions[shard]));
             KVILT_TRY(reader.peek(feed.states_[shard]->published.load())); // finds a gap at once
@@ -82,7 +82,7 @@ public:
     // durable what it shows: after a power loss the store could otherwise lack what a follower has.
     // Errc::gap: the store no longer has the next changes.
     [[nodiscard]] Result<std::optional<Commit>> next() {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         KVILT_TRY(creator_.check_is_current());
         if (!has_more()) KVILT_TRY(make_durable());
         for (std::size_t count = 0; count < states_.size(); ++count) {
@@ -102,7 +102,7 @@ public:
         static_assert(P::Threads::many, "kvilt: only one thread may use this store, so no change can come while it "
                                         "waits. Call next() without a time, or use threads::Many.");
         constexpr std::uint64_t pause_us_max = 2'000;
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         Clock& clock = *states_.front()->disk.environment.clock;
         const std::uint64_t begin_us = clock.monotonic_us();
         for (std::uint64_t pause_us = 50;; pause_us = std::min(2 * pause_us, pause_us_max)) {
@@ -130,8 +130,9 @@ public:
 private:
     using Readers = std::vector<engine::CommitReader<P>>;
 
-    explicit ChangeFeed(kvilt::detail::NodeRef<Node> node)
-        : node_(std::move(node)), states_(states_of(*node_)), readers_(node_.lifetime(), [] { return Readers(); }) {}
+    explicit ChangeFeed(kvilt::detail::BackendRef<Backend> backend)
+        : backend_(std::move(backend)), states_(states_of(*backend_)),
+          readers_(backend_.lifetime(), [] { return Readers(); }) {}
 
     void note_position() {
         Positions positions;
@@ -150,7 +151,7 @@ private:
             for (const auto* state : states_) published.push_back(state->published.load());
         }
         if (published == durable_) return {};
-        KVILT_TRY(node_->sync());
+        KVILT_TRY(backend_->sync());
         durable_ = std::move(published);
         return {};
     }
@@ -245,7 +246,7 @@ private:
     }
     static void pass(Bytes& records) noexcept { records.remove_prefix(first(records).bytes()); }
 
-    kvilt::detail::NodeRef<Node> node_;
+    kvilt::detail::BackendRef<Backend> backend_;
     States states_;
     kvilt::detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
     std::string position_{};

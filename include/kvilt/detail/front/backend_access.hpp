@@ -7,25 +7,25 @@
 namespace kvilt::detail {
 
 // A friend of Store and of RingClient.
-struct NodeAccess {
+struct BackendAccess {
     template <class S>
     static Result<void> check(const S& store) {
         return store.check_not_forked();
     }
     template <class S>
-    static auto& node(S& store) {
-        return *store.node_;
+    static auto& backend(S& store) {
+        return *store.backend_;
     }
     // For handles that may outlive the store. Not open if the store was closed or moved from.
     template <class S>
     static auto ref(S& store) noexcept {
-        return store.node_.ref();
+        return store.backend_.ref();
     }
-    // A second store object for the same node, for helpers that call the store later. It stays valid when `store` is
+    // A second store object for the same backend, for helpers that call the store later. It stays valid when `store` is
     // moved, and the lease is empty once `store` is closed or destroyed.
     template <class S>
     static Lease<S> borrow(S& store) {
-        return {store.node_.lifetime(), [&] { return S(decltype(store.node_)(*store.node_)); }};
+        return {store.backend_.lifetime(), [&] { return S(decltype(store.backend_)(*store.backend_)); }};
     }
 
     static const auto& requests(const auto& client) { return client.requests_; }

@@ -19,7 +19,7 @@ struct ReplicationNeedsRingHeader {
 };
 
 template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
-struct BackendOf : ReplicationNeedsRingHeader<Replication::kind> {
+struct ComposedBackend : ReplicationNeedsRingHeader<Replication::kind> {
     using EnginePolicies = engine::EnginePolicies<MemTable, Log, Table, Conflict>;
     static_assert(!EnginePolicies::expires || Replication::kind != ReplicationKind::none ||
                       engine::Expiry<EnginePolicies>::supplied,
@@ -30,37 +30,37 @@ struct BackendOf : ReplicationNeedsRingHeader<Replication::kind> {
     using Put = Result<void>;
     using Scan = std::nullopt_t; // scans have no options
     static constexpr Scan newest = std::nullopt;
-    static auto scan(const auto& node, Range range, Scan) {
-        return node.scan(std::move(range), std::nullopt, MapRows::hidden);
+    static auto scan(const auto& backend, Range range, Scan) {
+        return backend.scan(std::move(range), std::nullopt, KeySpace::user);
     }
 };
 
-// `Node`, or what a store with a monitor has in its place: see <kvilt/monitoring.hpp>.
-template <class EnginePolicies, class Node>
-struct MonitoredNodeOf {
-    using type = Node;
+// `Backend`, or what a store with a monitor has in its place: see <kvilt/monitoring.hpp>.
+template <class EnginePolicies, class Backend>
+struct MonitoredBackendOf {
+    using type = Backend;
 };
 
 // Whether this thread is inside a point read, whose callback or codec then runs under an epoch pin.
-template <class Node>
-bool is_inside_read(Node& node) noexcept {
-    if constexpr (requires { typename Node::Ring; }) {
+template <class Backend>
+bool is_inside_read(Backend& backend) noexcept {
+    if constexpr (requires { typename Backend::Ring; }) {
         return false; // a ring calls back after it has left its engines
-    } else if constexpr (requires { node.shards(); }) {
-        for (const auto& shard : node.shards())
+    } else if constexpr (requires { backend.shards(); }) {
+        for (const auto& shard : backend.shards())
             if (is_inside_read(*shard)) return true;
         return false;
     } else {
-        return node.state().epochs.pinned_by_this_thread();
+        return backend.state().epochs.pinned_by_this_thread();
     }
 }
 
 // Errc::invalid_argument: this thread runs code that the store has called.
-template <class Node>
-Result<void> check_may_close(Node& node) {
-    KVILT_TRY(RunningTransaction::check_none(&node, "close store", "close it later"));
-    if constexpr (requires { node.check_outside_hook(); }) KVILT_TRY(node.check_outside_hook());
-    if (RunningCallback::exists_for(&node) || is_inside_read(node)) return closed_by_callback();
+template <class Backend>
+Result<void> check_may_close(Backend& backend) {
+    KVILT_TRY(RunningTransaction::check_none(&backend, "close store", "close it later"));
+    if constexpr (requires { backend.check_outside_hook(); }) KVILT_TRY(backend.check_outside_hook());
+    if (RunningCallback::exists_for(&backend) || is_inside_read(backend)) return closed_by_callback();
     return {};
 }
 

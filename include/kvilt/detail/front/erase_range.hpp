@@ -27,8 +27,8 @@ public:
                       "kvilt: this store cannot erase a range of keys. That needs table::Lsm or an ordered memtable "
                       "(memtable::Art), and no replicas. Erase the keys one by one, or choose these.");
         S_& store = static_cast<S_&>(*this);
-        KVILT_TRY(NodeAccess::check(store));
-        return cluster::erase_ranges(NodeAccess::node(store), range_tombstones(range), options);
+        KVILT_TRY(BackendAccess::check(store));
+        return cluster::erase_ranges(BackendAccess::backend(store), range_tombstones(range), options);
     }
 };
 

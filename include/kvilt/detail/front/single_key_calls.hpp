@@ -1,4 +1,4 @@
-// The calls for one key that stores have in common which forward them to a node without any more ado.
+// The calls for one key that stores have in common which forward them to a backend without any more ado.
 #pragma once
 
 #include <kvilt/core/codec.hpp>
@@ -22,7 +22,7 @@ public:
                                              const typename S_::PutOptions& options = {}) {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
-        return node().put(bytes, ValueBytes<Value>(value), options);
+        return backend().put(bytes, ValueBytes<Value>(value), options);
     }
 
     // Erasing an absent key succeeds.
@@ -30,7 +30,7 @@ public:
     [[nodiscard]] typename S_::PutResult erase(const Key& key, const typename S_::EraseOptions& options = {}) {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
-        return node().erase(bytes, options);
+        return backend().erase(bytes, options);
     }
 
     // Writes `value` if `key` is absent. Returns whether it wrote.
@@ -41,7 +41,7 @@ public:
     {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
-        return node().compare_and_set(bytes, std::nullopt, Bytes(ValueBytes<Value>(value)), options);
+        return backend().compare_and_set(bytes, std::nullopt, Bytes(ValueBytes<Value>(value)), options);
     }
 
     // Writes `desired` if the present value has the same bytes as `expected`. Returns whether it wrote.
@@ -53,7 +53,7 @@ public:
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
         return compare_encodings(expected, [&](Bytes present) {
-            return node().compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
+            return backend().compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
         });
     }
 
@@ -62,19 +62,19 @@ public:
     [[nodiscard]] Result<std::optional<Value>> get(const Key& key) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
-        return read_value<Value>(node(), bytes, std::nullopt);
+        return read_value<Value>(backend(), bytes, std::nullopt);
     }
 
 protected:
     // Errc: closed; invalid_argument: the key belongs to a map.
     Result<void> check_key(Bytes key) const {
-        KVILT_TRY(NodeAccess::check(static_cast<const S&>(*this)));
+        KVILT_TRY(BackendAccess::check(static_cast<const S&>(*this)));
         return check_no_row_key(key);
     }
 
 private:
-    auto& node() { return NodeAccess::node(static_cast<S&>(*this)); }
-    const auto& node() const { return NodeAccess::node(static_cast<const S&>(*this)); }
+    auto& backend() { return BackendAccess::backend(static_cast<S&>(*this)); }
+    const auto& backend() const { return BackendAccess::backend(static_cast<const S&>(*this)); }
 };
 
 } // namespace kvilt::detail

@@ -40,17 +40,17 @@ private:
 
 // Does what its base does, times the calls and counts the errors. `P` are the policies of the engines.
 template <class Base, class P>
-class MonitoredNode final : public Base {
+class MonitoredBackend final : public Base {
     using Monitor = typename engine::MonitorOf<P>::Shared;
 
 public:
     using Base::Base;
-    using typename Base::SnapshotMark;
+    using typename Base::ReadPoint;
     using ScanCursor = MonitoredScan<typename Base::ScanCursor, Monitor>;
 
     // `where` ends with the directory and the environment if the store has files.
     template <class... Where>
-    static Result<std::unique_ptr<MonitoredNode>> open(engine::EngineOptions<P> options, const Where&... where) {
+    static Result<std::unique_ptr<MonitoredBackend>> open(engine::EngineOptions<P> options, const Where&... where) {
         const std::shared_ptr<Monitor> monitor = options.monitor;
         Event event{.kind = EventKind::opened};
         if constexpr (P::on_disk) {
@@ -59,12 +59,12 @@ public:
             event.directory = std::get<sizeof...(Where) - 2>(all);
         }
         const std::uint64_t begin_us = monitor->now_us();
-        auto node = Base::template open<MonitoredNode>(std::move(options), where...);
-        if (!node) return node;
-        (*node)->monitor_ = monitor.get();
+        auto backend = Base::template open<MonitoredBackend>(std::move(options), where...);
+        if (!backend) return backend;
+        (*backend)->monitor_ = monitor.get();
         event.duration_us = monitor->now_us() - begin_us;
         std::uint64_t cut = 0;
-        (*node)->for_each_engine([&](auto& engine) {
+        (*backend)->for_each_engine([&](auto& engine) {
             event.bytes += engine.state().active->log_bytes;
             cut += engine.state().counters.bytes_cut.load();
         });
@@ -72,12 +72,12 @@ public:
             event.message = "a crash had left " + std::to_string(cut) + " bytes at the end of the log half-written";
         monitor->add(std::move(event), [](Event&) {});
         monitor->deliver();
-        return node;
+        return backend;
     }
 
     // Returns when no thread runs the hook any more. The hook may use the store, and workers still run.
     void stop_events() noexcept { monitor().stop_events(); }
-    ~MonitoredNode() {
+    ~MonitoredBackend() {
         if (monitor_ != nullptr) stop_events();
     }
 
@@ -108,7 +108,7 @@ public:
     // ---- reading
 
     template <class Use>
-    Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+    Result<bool> view(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
         return timed(StoreCall::get, [&] { return Base::view(key, at, std::forward<Use>(use)); });
     }
     template <class Use>
@@ -117,10 +117,10 @@ public:
     {
         return timed(StoreCall::get_many, [&] { return Base::view_many(keys, std::forward<Use>(use)); });
     }
-    ScanCursor scan(Range range, const std::optional<SnapshotMark>& at, MapRows rows = MapRows::shown) const {
+    ScanCursor scan(Range range, const std::optional<ReadPoint>& at, KeySpace rows = KeySpace::all) const {
         return ScanCursor(Base::scan(std::move(range), at, rows), monitor());
     }
-    auto scan_shard(std::size_t shard, Range range, const std::optional<SnapshotMark>& at = {}) const
+    auto scan_shard(std::size_t shard, Range range, const std::optional<ReadPoint>& at = {}) const
         requires sharded<Base>
     {
         return MonitoredScan<engine::Scan<P>, Monitor>(Base::scan_shard(shard, std::move(range), at), monitor());
@@ -175,15 +175,16 @@ public:
     // Measures what happens while it exists.
     class Span {
     public:
-        Span(const MonitoredNode& node, StoreCall call) : node_(node), timer_(node.monitor().sampler(), call) {}
+        Span(const MonitoredBackend& backend, StoreCall call)
+            : backend_(backend), timer_(backend.monitor().sampler(), call) {}
         Span(const Span&) = delete;
         Span& operator=(const Span&) = delete;
         ~Span() {
-            if (timer_.finish()) node_.report(nullptr);
+            if (timer_.finish()) backend_.report(nullptr);
         }
 
     private:
-        const MonitoredNode& node_;
+        const MonitoredBackend& backend_;
         typename Monitor::Timer timer_;
     };
 

@@ -79,12 +79,12 @@ inline Result<void> check_prefix(Bytes prefix) {
 
 /// Determines the layout of a store while it is being opened.
 ///
-/// `Node` reads and writes under the unmodified prefix. `List` is called as list(visit); it calls visit(Bytes key) for
-/// each name under that prefix, in any order, until visit returns Visit::stop, and returns a Result<void>.
-template <class Node, class List>
+/// `Backend` reads and writes under the unmodified prefix. `List` is called as list(visit); it calls visit(Bytes key)
+/// for each name under that prefix, in any order, until visit returns Visit::stop, and returns a Result<void>.
+template <class Backend, class List>
 class LayoutChooser {
 public:
-    LayoutChooser(Node& node, List list) : node_(node), list_(std::move(list)) {}
+    LayoutChooser(Backend& backend, List list) : backend_(backend), list_(std::move(list)) {}
 
     /// Costs one read. The first call for a store adds one write and, unless the prefix ends with '/' or ':', lists the
     /// keys under the prefix.
@@ -159,14 +159,14 @@ private:
 
     Result<std::optional<std::string>> read(Bytes key) {
         std::optional<std::string> value;
-        KVILT_TRY(node_.view(key, std::nullopt, [&](Bytes found) { value = found; }));
+        KVILT_TRY(backend_.view(key, std::nullopt, [&](Bytes found) { value = found; }));
         return value;
     }
     Result<bool> record(Bytes layout) {
-        return node_.compare_and_set(layout_key, std::nullopt, layout, typename Node::PutOptions());
+        return backend_.compare_and_set(layout_key, std::nullopt, layout, typename Backend::PutOptions());
     }
 
-    Node& node_;
+    Backend& backend_;
     List list_;
 };
 

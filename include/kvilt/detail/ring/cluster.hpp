@@ -79,18 +79,18 @@ public:
     Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options) { return erase(key, options, front()); }
 
     // A ring has no snapshots. Where other stores take one, it takes the level of a read.
-    using SnapshotMark = Level;
+    using ReadPoint = ConsistencyLevel;
     using ScanCursor = ClusterScan<Ring>;
     template <class Use>
-    Result<bool> view(Bytes key, const std::optional<Level>& level, Use&& use) const {
+    Result<bool> view(Bytes key, const std::optional<ConsistencyLevel>& level, Use&& use) const {
         Result<bool> used = false;
-        KVILT_TRY(read(key, level.value_or(Level::standard), front(),
+        KVILT_TRY(read(key, level.value_or(ConsistencyLevel::standard), front(),
                        [&](const std::optional<Cell>& cell, const ReadSummary&) {
                            if (cell) used = use_value<C>(*cell, use);
                        }));
         return used;
     }
-    ScanCursor scan(Range range, const RingReadOptions& options, MapRows rows = MapRows::hidden) const {
+    ScanCursor scan(Range range, const RingReadOptions& options, KeySpace rows = KeySpace::user) const {
         return ScanCursor(*front_, nodes_, std::move(range), options.level, rows);
     }
 
@@ -101,17 +101,17 @@ public:
         const typename Gate::Pass pass(nodes_.gate());
         return placement().shard_of(key);
     }
-    ScanCursor scan_shard(std::size_t shard, Range range, const std::optional<Level>& level) const {
-        return ScanCursor(*front_, nodes_, std::move(range), level.value_or(Level::standard), MapRows::shown,
+    ScanCursor scan_shard(std::size_t shard, Range range, const std::optional<ConsistencyLevel>& level) const {
+        return ScanCursor(*front_, nodes_, std::move(range), level.value_or(ConsistencyLevel::standard), KeySpace::all,
                           static_cast<ShardId>(shard));
     }
 
     // How long the value of `key` will still be there: see <kvilt/expiry.hpp>.
     template <has_deadlines Expiring = C>
-    Result<std::optional<decltype(Expiring::time_left(no_deadline, 0))>> time_left(Bytes key) const {
-        std::optional<decltype(Expiring::time_left(no_deadline, 0))> left;
-        KVILT_TRY(read(key, Level::standard, front(), [&](const auto& cell, const auto&) {
-            if (cell && C::values(*cell) != 0) left = C::time_left(C::deadline(*cell), front_->wall_us());
+    Result<std::optional<decltype(Expiring::ttl(no_deadline, 0))>> ttl(Bytes key) const {
+        std::optional<decltype(Expiring::ttl(no_deadline, 0))> left;
+        KVILT_TRY(read(key, ConsistencyLevel::standard, front(), [&](const auto& cell, const auto&) {
+            if (cell && C::values(*cell) != 0) left = C::ttl(C::deadline(*cell), front_->wall_us());
         }));
         return left;
     }
@@ -169,7 +169,7 @@ public:
 
     // Calls use(const std::optional<Cell>&, const ReadSummary&) when enough replicas have answered.
     template <class Use>
-    Result<void> read(Bytes key, Level level, NodeId via, Use use) const {
+    Result<void> read(Bytes key, ConsistencyLevel level, NodeId via, Use use) const {
         return request_through(via, [&](Coordinator& coordinator) -> Result<void> {
             typename Gate::Pass pass(nodes_.gate());
             const ShardId shard = placement().shard_of(key);
@@ -191,7 +191,7 @@ public:
         return close_nodes(nodes_, environment_.executor);
     }
 
-    // ---- for the operator: see RingHandle
+    // ---- for the operator: see ClusterAdmin
 
     RingNodes<Ring>& nodes() noexcept { return nodes_; }
     const typename Ring::Placement& placement() const noexcept { return nodes_.placement(); }
@@ -346,7 +346,7 @@ private:
     }
     [[gnu::noinline]] bool must_prune_at(Bytes key) const {
         bool must_prune = false;
-        (void)read(key, Level::one, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
+        (void)read(key, ConsistencyLevel::one, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
             must_prune = cell && has_long_stamp<C>(*cell);
         });
         return must_prune;

@@ -27,8 +27,8 @@ public:
 
     // Reads only the shard `only`, if there is one. If the partition keeps keys in order, the range alone decides: its
     // keys may get another shard by a split.
-    ClusterScan(Coordinator& coordinator, const RingNodes<Ring>& nodes, Range range, Level level, MapRows rows,
-                std::optional<ShardId> only = std::nullopt)
+    ClusterScan(Coordinator& coordinator, const RingNodes<Ring>& nodes, Range range, ConsistencyLevel level,
+                KeySpace rows, std::optional<ShardId> only = std::nullopt)
         : coordinator_(&coordinator), nodes_(&nodes), range_(std::move(range)), level_(level), rows_(rows), only_(only),
           page_bytes_(only || !ordered ? page_bytes_min : page_bytes_max) {}
 
@@ -101,7 +101,7 @@ private:
             cursor.from = std::move(cursor.page.next);
             cursor.at = 0;
             if (only_) page_bytes_ = std::min(2 * page_bytes_, page_bytes_max);
-            if (rows_ == MapRows::hidden) hide_rows(cursor);
+            if (rows_ == KeySpace::user) hide_rows(cursor);
         }
         return true;
     }
@@ -169,8 +169,8 @@ private:
     Coordinator* coordinator_;
     const RingNodes<Ring>* nodes_;
     Range range_;
-    Level level_;
-    MapRows rows_;
+    ConsistencyLevel level_;
+    KeySpace rows_;
     std::optional<ShardId> only_;
     std::size_t page_bytes_;
     bool reverse_ = false;

@@ -12,14 +12,14 @@
 
 namespace kvilt::cluster {
 
-// Erases the keys of some ranges one by one, if there are few, and nobody writes to the ranges meanwhile. `Node` is an
-// engine or a router over shards, and `P` has the policies of its engines.
-template <class Node, class P>
+// Erases the keys of some ranges one by one, if there are few, and nobody writes to the ranges meanwhile. `Backend` is
+// an engine or a router over shards, and `P` has the policies of its engines.
+template <class Backend, class P>
 class RangeEraser {
     using Engine = engine::Engine<P>;
 
 public:
-    RangeEraser(Node& node, const std::vector<Engine*>& engines, const Batch& ranges) : node_(node) {
+    RangeEraser(Backend& backend, const std::vector<Engine*>& engines, const Batch& ranges) : backend_(backend) {
         ranges.for_each([this](const LogRecord& record) { ranges_.emplace_back(record); });
         for (Engine* const one : engines) shards_.push_back({*one, begin(one->state())});
     }
@@ -39,7 +39,7 @@ public:
             if (!committed) return false;
         }
         if constexpr (P::durable)
-            if (options.sync && keys_.empty()) KVILT_TRY(node_.sync()); // the earlier erases may not be durable
+            if (options.sync && keys_.empty()) KVILT_TRY(backend_.sync()); // the earlier erases may not be durable
         return true;
     }
 
@@ -87,12 +87,12 @@ private:
         const auto unchanged = [this]() -> Result<bool> {
             return std::all_of(shards_.begin(), shards_.end(), [this](Shard& shard) { return is_unchanged(shard); });
         };
-        if constexpr (requires { node_.shards(); }) {
+        if constexpr (requires { backend_.shards(); }) {
             std::vector<std::size_t> all;
             while (all.size() < shards_.size()) all.push_back(all.size());
-            return node_.commit(keys_, unchanged, options, std::move(all));
+            return backend_.commit(keys_, unchanged, options, std::move(all));
         } else {
-            return node_.commit(keys_, unchanged, options);
+            return backend_.commit(keys_, unchanged, options);
         }
     }
 
@@ -108,7 +108,7 @@ private:
                engine::Changes::none;
     }
 
-    Node& node_;
+    Backend& backend_;
     std::vector<RangeTombstone> ranges_{};
     std::vector<Shard> shards_{};
     Batch keys_{};
@@ -118,33 +118,33 @@ template <class P>
 std::vector<engine::Engine<P>*> engines_of(engine::Engine<P>& engine) {
     return {&engine};
 }
-template <class Node>
-    requires requires(const Node& node) { node.shards(); }
-auto engines_of(const Node& node) {
-    std::vector<decltype(node.shards().front().get())> engines;
-    for (const auto& shard : node.shards()) engines.push_back(shard.get());
+template <class Backend>
+    requires requires(const Backend& backend) { backend.shards(); }
+auto engines_of(const Backend& backend) {
+    std::vector<decltype(backend.shards().front().get())> engines;
+    for (const auto& shard : backend.shards()) engines.push_back(shard.get());
     return engines;
 }
 
 // Erases all keys in the range tombstones of which `ranges` consists, at one moment.
-template <class Node, class P>
-Result<void> erase_ranges(Node& node, const std::vector<engine::Engine<P>*>& engines, const Batch& ranges,
+template <class Backend, class P>
+Result<void> erase_ranges(Backend& backend, const std::vector<engine::Engine<P>*>& engines, const Batch& ranges,
                           const WriteOptions& options) {
     KVILT_TRY(ranges.check());
     if constexpr (P::ordered) {
-        KVILT_TRY_ASSIGN(erased, (RangeEraser<Node, P>(node, engines, ranges).erase(options)));
+        KVILT_TRY_ASSIGN(erased, (RangeEraser<Backend, P>(backend, engines, ranges).erase(options)));
         if (erased) return {};
     }
-    return node.apply(ranges, options);
+    return backend.apply(ranges, options);
 }
 
-// The same for any node. One on other machines erases them by itself.
-template <class Node>
-Result<void> erase_ranges(Node& node, const Batch& ranges, const WriteOptions& options) {
-    if constexpr (requires { node.erase_ranges(ranges, options); })
-        return node.erase_ranges(ranges, options);
+// The same for any backend. One on other machines erases them by itself.
+template <class Backend>
+Result<void> erase_ranges(Backend& backend, const Batch& ranges, const WriteOptions& options) {
+    if constexpr (requires { backend.erase_ranges(ranges, options); })
+        return backend.erase_ranges(ranges, options);
     else
-        return erase_ranges(node, engines_of(node), ranges, options);
+        return erase_ranges(backend, engines_of(backend), ranges, options);
 }
 
 } // namespace kvilt::cluster

@@ -31,7 +31,7 @@ class Router : private engine::ShardGroup {
 public:
     using Engine = engine::Engine<P>;
     using WriteOptions = engine::WriteOptions;
-    using SnapshotMark = std::vector<typename engine::SnapshotsOf<P>::type::Mark>; // one for each shard
+    using ReadPoint = std::vector<typename engine::SnapshotsOf<P>::type::Mark>; // one for each shard
     using Map = typename Partition::Map;
     using ScanCursor = std::conditional_t<scatters<Partition>, MergedScan<P>, ConcatenatedScan<P>>;
     using StoreDirectory = engine::StoreDirectoryOf<P>;
@@ -142,23 +142,23 @@ public:
     // ---- reading
 
     template <class Use>
-    Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+    Result<bool> view(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
         const std::size_t shard = shard_index(key);
         return shards_[shard]->view(key, at ? std::optional((*at)[shard]) : std::nullopt, std::forward<Use>(use));
     }
 
     template <class Use>
-    Result<bool> view_record(Bytes key, const std::optional<SnapshotMark>& at, Use use) const {
+    Result<bool> view_record(Bytes key, const std::optional<ReadPoint>& at, Use use) const {
         const std::size_t shard = shard_index(key);
         return shards_[shard]->view_record(key, at ? std::optional((*at)[shard]) : std::nullopt, std::move(use));
     }
 
     // One shard after the other if their keys are in that order, else merged.
-    ScanCursor scan(Range range, const std::optional<SnapshotMark>& at, MapRows rows = MapRows::shown) const
+    ScanCursor scan(Range range, const std::optional<ReadPoint>& at, KeySpace rows = KeySpace::all) const
         requires(Map::ordered || scatters<Partition>)
     {
         std::vector<engine::Scan<P>> scans;
-        const SnapshotMark marks = at ? *at : take_snapshot();
+        const ReadPoint marks = at ? *at : take_snapshot();
         for (std::size_t shard = 0; shard < shards_.size(); ++shard)
             scans.push_back(shards_[shard]->scan(range, marks[shard], rows));
         if (!at) release_snapshot(marks);
@@ -168,21 +168,21 @@ public:
     // For tables, whose queries ask one shard.
     std::size_t shard_count() const noexcept { return shards_.size(); }
     std::size_t shard_index(Bytes key) const { return map_.owner(map_.shard_of(placed_part(key))).number; }
-    engine::Scan<P> scan_shard(std::size_t shard, Range range, const std::optional<SnapshotMark>& at = {}) const {
+    engine::Scan<P> scan_shard(std::size_t shard, Range range, const std::optional<ReadPoint>& at = {}) const {
         return shards_[shard]->scan(std::move(range), at ? std::optional((*at)[shard]) : std::nullopt);
     }
 
     // One sequence for each shard, taken while no thread writes to any shard. All check TTLs against the same time.
-    SnapshotMark take_snapshot() const {
+    ReadPoint take_snapshot() const {
         const auto locks = lock_all();
-        SnapshotMark marks;
+        ReadPoint marks;
         for (const auto& shard : shards_) marks.push_back(shard->take_snapshot());
         if constexpr (expires)
             for (std::size_t shard = 0; shard < marks.size(); ++shard)
                 shards_[shard]->state().snapshots.move(marks[shard], marks.back().now); // the latest time
         return marks;
     }
-    void release_snapshot(const SnapshotMark& marks) const noexcept {
+    void release_snapshot(const ReadPoint& marks) const noexcept {
         for (std::size_t shard = 0; shard < shards_.size(); ++shard) shards_[shard]->release_snapshot(marks[shard]);
     }
 
@@ -209,10 +209,10 @@ public:
         batch.add_row({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, this);
         return {};
     }
-    Result<std::optional<std::chrono::microseconds>> time_left(Bytes key) const
+    Result<std::optional<std::chrono::microseconds>> ttl(Bytes key) const
         requires expires
     {
-        return shard_of(key).time_left(key);
+        return shard_of(key).ttl(key);
     }
     std::chrono::microseconds time_until(Deadline deadline) const
         requires expires

@@ -46,27 +46,28 @@ struct CopyState {
 template <class S>
 struct StoreKeys {
     // Redis lists its keys in no order.
-    static constexpr bool listed = requires(NodeOf<S>& node, Visit (*visit)(Bytes)) { node.for_each_key(visit); };
+    static constexpr bool listed =
+        requires(BackendOf<S>& backend, Visit (*visit)(Bytes)) { backend.for_each_key(visit); };
     static constexpr bool can_be_found = listed || S::template has<Capability::ordered_keys>;
 
     static std::size_t shards(S& store) {
         if constexpr (S::template has<Capability::replicated>)
             return 1;
         else
-            return shard_count(detail::NodeAccess::node(store));
+            return shard_count(detail::BackendAccess::backend(store));
     }
     static auto scan(S& store, std::size_t shard, Range range) {
         if constexpr (S::template has<Capability::replicated>)
-            return scan_all(detail::NodeAccess::node(store), std::move(range));
+            return scan_all(detail::BackendAccess::backend(store), std::move(range));
         else
-            return scan_shard(detail::NodeAccess::node(store), shard, std::move(range));
+            return scan_shard(detail::BackendAccess::backend(store), shard, std::move(range));
     }
 
     // Calls visit(Bytes key) for each key of a range, until it returns Visit::stop.
     template <class Visitor>
     static Result<void> visit(S& store, const Range& range, Visitor visit) {
         if constexpr (listed) {
-            return detail::NodeAccess::node(store).for_each_key(
+            return detail::BackendAccess::backend(store).for_each_key(
                 [&](Bytes key) { return range.contains(key) ? visit(key) : Visit::more; });
         } else {
             for (std::size_t shard = 0; shard < shards(store); ++shard) {
@@ -110,7 +111,7 @@ Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
     } else if constexpr (requires { rows.cell(); }) {
         to.add({.key = rows.key(), .cell = rows.cell()});
     } else {
-        KVILT_TRY_ASSIGN(left, detail::NodeAccess::node(from).time_left(rows.key()));
+        KVILT_TRY_ASSIGN(left, detail::BackendAccess::backend(from).ttl(rows.key()));
         if (left) to.add({.key = rows.key(), .cell = {.stamp = deadline_after(*left).bytes(), .value = rows.value()}});
     }
     return {};
@@ -159,24 +160,24 @@ struct PresentValue {
 // Reads the values of some keys.
 template <class S>
 Result<std::vector<PresentValue>> read_present(S& from, const std::vector<std::string>& keys) {
-    auto& node = detail::NodeAccess::node(from);
+    auto& backend = detail::BackendAccess::backend(from);
     std::vector<PresentValue> values(keys.size());
     const auto take = [&](std::size_t n, const Record& record) {
         values[n] = {std::string(record.cell.value), DeadlineStamp::read(record.cell)};
     };
-    if constexpr (requires { node.view_records(std::span<const Bytes>(), take); }) {
+    if constexpr (requires { backend.view_records(std::span<const Bytes>(), take); }) {
         const std::vector<Bytes> bytes(keys.begin(), keys.end());
-        KVILT_TRY(node.view_records(std::span<const Bytes>(bytes), take));
+        KVILT_TRY(backend.view_records(std::span<const Bytes>(bytes), take));
         return values;
     }
     for (std::size_t n = 0; n < keys.size(); ++n) {
         if constexpr (S::template has<Capability::expires> &&
-                      requires { node.view_record(keys[n], std::nullopt, [](const Record&) {}); }) {
-            KVILT_TRY(node.view_record(keys[n], std::nullopt, [&](const Record& record) { take(n, record); }));
+                      requires { backend.view_record(keys[n], std::nullopt, [](const Record&) {}); }) {
+            KVILT_TRY(backend.view_record(keys[n], std::nullopt, [&](const Record& record) { take(n, record); }));
         } else {
-            KVILT_TRY(node.view(keys[n], std::nullopt, [&](Bytes value) { values[n].value = value; }));
+            KVILT_TRY(backend.view(keys[n], std::nullopt, [&](Bytes value) { values[n].value = value; }));
             if constexpr (S::template has<Capability::expires>) {
-                KVILT_TRY_ASSIGN(left, node.time_left(keys[n]));
+                KVILT_TRY_ASSIGN(left, backend.ttl(keys[n]));
                 if (left) values[n].deadline = DeadlineStamp::read({.stamp = deadline_after(*left).bytes()});
             }
         }
@@ -192,19 +193,20 @@ Result<std::vector<PresentValue>> read_present(S& from, const std::vector<std::s
 // written again, which changes nothing.
 template <class S>
 class CopyTarget {
-    using Node = NodeOf<S>;
+    using Backend = BackendOf<S>;
     static constexpr bool commits = requires { typename S::Composition; } && !S::template has<Capability::replicated>;
-    static constexpr bool has_batches = requires(Node& node, const Batch& some) { node.apply(some, WriteOptions()); };
+    static constexpr bool has_batches =
+        requires(Backend& backend, const Batch& some) { backend.apply(some, WriteOptions()); };
 
 public:
-    explicit CopyTarget(S& store) : store_(store), node_(detail::NodeAccess::node(store)) {}
+    explicit CopyTarget(S& store) : store_(store), backend_(detail::BackendAccess::backend(store)) {}
 
     // `records` may write a key several times. This changes them.
     Result<void> write(Batch& records, const CopyState& state) {
         if constexpr (commits && detail::can_erase_ranges<S>) {
             KVILT_TRY(prepare(records));
             records.add({.key = copy_state_key, .cell = {.value = ValueBytes<CopyState>(state)}});
-            return node_.apply(records, WriteOptions());
+            return backend_.apply(records, WriteOptions());
         } else {
             KVILT_TRY(write(records));
             return write_state(state);
@@ -213,7 +215,7 @@ public:
     Result<void> write(Batch& records) {
         KVILT_TRY(prepare(records));
         if constexpr (commits && detail::can_erase_ranges<S>) {
-            return node_.apply(records, WriteOptions());
+            return backend_.apply(records, WriteOptions());
         } else {
             // Writes may overtake each other, so each key is written once.
             std::map<Bytes, const LogRecord*> last;
@@ -233,12 +235,12 @@ public:
     }
 
     Result<void> write_state(const CopyState& state) {
-        KVILT_TRY(node_.put(copy_state_key, ValueBytes<CopyState>(state), typename S::PutOptions()));
+        KVILT_TRY(backend_.put(copy_state_key, ValueBytes<CopyState>(state), typename S::PutOptions()));
         return {};
     }
     // Returns the state of a copy that was begun, or an empty optional if the store is empty. Errc::exists: otherwise.
     Result<std::optional<CopyState>> find_state(Bytes kind) const {
-        KVILT_TRY_ASSIGN(state, read_value<CopyState>(node_, copy_state_key, std::nullopt));
+        KVILT_TRY_ASSIGN(state, read_value<CopyState>(backend_, copy_state_key, std::nullopt));
         const char* reason = nullptr;
         if (!state) {
             KVILT_TRY_ASSIGN(empty, is_empty());
@@ -261,10 +263,10 @@ public:
     }
     // Nothing that was written gets lost any more, as far as the store can promise that.
     Result<void> make_durable() {
-        if constexpr (requires { node_.sync(); })
-            return node_.sync();
+        if constexpr (requires { backend_.sync(); })
+            return backend_.sync();
         else if constexpr (S::template has<Capability::tables>)
-            return node_.flush();
+            return backend_.flush();
         else
             return {};
     }
@@ -272,7 +274,7 @@ public:
 private:
     // Whether the store has any key. One without scans is empty if it has no maps and tables.
     Result<bool> is_empty() const {
-        KVILT_TRY_ASSIGN(has_maps, node_.view(map_catalogue_key, std::nullopt, [](Bytes) {}));
+        KVILT_TRY_ASSIGN(has_maps, backend_.view(map_catalogue_key, std::nullopt, [](Bytes) {}));
         bool any = has_maps;
         if constexpr (StoreKeys<S>::can_be_found)
             KVILT_TRY(StoreKeys<S>::visit(store_, {}, [&](Bytes) {
@@ -294,13 +296,13 @@ private:
         if constexpr (!S::template has<Capability::expires>)
             return failure(Errc::incompatible, "copy store",
                            "its values expire: give the new store the policy conflict::Expiring");
-        else if constexpr (requires { node_.deadline_of({}); })
-            KVILT_TRY(node_.deadline_of({.expires_in = std::chrono::microseconds::max()}));
+        else if constexpr (requires { backend_.deadline_of({}); })
+            KVILT_TRY(backend_.deadline_of({.expires_in = std::chrono::microseconds::max()}));
         return {};
     }
 
     Result<void> write_all(const Records& records) {
-        constexpr bool each_by_itself = requires(const Batch& each) { node_.write_each(each); };
+        constexpr bool each_by_itself = requires(const Batch& each) { backend_.write_each(each); };
         // etcd refuses a transaction with more than 128 writes or 1.5 MiB, unless its options say otherwise.
         constexpr std::size_t count_max = 100;
         constexpr std::size_t bytes_max = 1_MiB;
@@ -322,10 +324,10 @@ private:
         return some.empty() ? Result<void>() : write_some(some);
     }
     Result<void> write_some(const Batch& some) {
-        if constexpr (requires { node_.write_each(some); })
-            return node_.write_each(some);
+        if constexpr (requires { backend_.write_each(some); })
+            return backend_.write_each(some);
         else if constexpr (has_batches)
-            return name_refused(some, node_.apply(some, WriteOptions()));
+            return name_refused(some, backend_.apply(some, WriteOptions()));
         else
             return {};
     }
@@ -340,22 +342,22 @@ private:
     }
     Result<void> write_one(const LogRecord& record) {
         if (record.kind() == Kind::tombstone) {
-            KVILT_TRY(node_.erase(record.key(), typename S::EraseOptions()));
+            KVILT_TRY(backend_.erase(record.key(), typename S::EraseOptions()));
             return {};
         }
         typename S::PutOptions put{};
         if constexpr (S::template has<Capability::expires>)
             if (const Deadline deadline = DeadlineStamp::read(record.cell()); deadline != no_deadline)
                 put.expires_at.emplace(std::chrono::microseconds(static_cast<std::int64_t>(deadline)));
-        KVILT_TRY(node_.put(record.key(), record.value(), put));
+        KVILT_TRY(backend_.put(record.key(), record.value(), put));
         return {};
     }
 
     Result<void> erase_range(Bytes first, Bytes end) {
-        if constexpr (requires(const Batch& ranges) { node_.erase_ranges(ranges, WriteOptions()); }) {
+        if constexpr (requires(const Batch& ranges) { backend_.erase_ranges(ranges, WriteOptions()); }) {
             Batch range;
             range.add({.key = first, .cell = {.kind = Kind::range_tombstone, .value = end}});
-            return node_.erase_ranges(range, WriteOptions());
+            return backend_.erase_ranges(range, WriteOptions());
         }
         if constexpr (!StoreKeys<S>::can_be_found)
             return failure(Errc::incompatible, "copy store",
@@ -378,7 +380,7 @@ private:
     }
 
     S& store_;
-    Node& node_;
+    Backend& backend_;
 };
 
 } // namespace kvilt::collections

@@ -28,39 +28,39 @@ struct CanWriteToBoth {
         "Use memtable::Art.");
 };
 
-// What the list of tables of a ring asks its node for.
-template <class Node>
+// What the list of tables of a ring asks its backend for.
+template <class Backend>
 struct PoliciesOf {};
-template <class Node>
-    requires requires { typename Node::P; }
-struct PoliciesOf<Node> {
-    using P = typename Node::P;
+template <class Backend>
+    requires requires { typename Backend::P; }
+struct PoliciesOf<Backend> {
+    using P = typename Backend::P;
 };
 // After each write to the first store, the writer gives the second one what the first then has, and looks whether that
 // is still so; else it does it again. The copier treats all keys in the same way. So whoever writes a key to the second
 // store last sees afterwards that the first one has the same, whatever others write meanwhile. Nobody waits for a lock,
 // and several processes may do this.
 template <class From, class To>
-class DualNode : public PoliciesOf<NodeOf<From>> {
-    using First = NodeOf<From>;
+class DualBackend : public PoliciesOf<BackendOf<From>> {
+    using First = BackendOf<From>;
     using PutOptions = typename From::PutOptions;
     using EraseOptions = typename From::EraseOptions;
     static constexpr const char* kind = "writes to both";
 
 public:
-    using SnapshotMark = typename First::SnapshotMark;
+    using ReadPoint = typename First::ReadPoint;
 
-    static Result<std::unique_ptr<DualNode>> open(From& from, To& to) {
-        KVILT_TRY(detail::NodeAccess::check(from));
-        KVILT_TRY(detail::NodeAccess::check(to));
+    static Result<std::unique_ptr<DualBackend>> open(From& from, To& to) {
+        KVILT_TRY(detail::BackendAccess::check(from));
+        KVILT_TRY(detail::BackendAccess::check(to));
         CopyTarget<To> target(to);
         KVILT_TRY_ASSIGN(state, target.find_state(kind));
         if (!state) KVILT_TRY(target.write_state({.kind = kind}));
-        return std::make_unique<DualNode>(from, to);
+        return std::make_unique<DualBackend>(from, to);
     }
-    DualNode(From& from, To& to) : from_(from), to_(to), first_(detail::NodeAccess::node(from)) {}
+    DualBackend(From& from, To& to) : from_(from), to_(to), first_(detail::BackendAccess::backend(from)) {}
 
-    Result<void> check() const { return detail::NodeAccess::check(from_); }
+    Result<void> check() const { return detail::BackendAccess::check(from_); }
 
     // ---- writing
 
@@ -106,12 +106,12 @@ public:
     // ---- reading
 
     template <class Use>
-    Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+    Result<bool> view(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
         return first_.view(key, at, std::forward<Use>(use));
     }
     template <class First_ = First>
-    auto time_left(Bytes key) const -> decltype(std::declval<const First_&>().time_left(key)) {
-        return first_.time_left(key);
+    auto ttl(Bytes key) const -> decltype(std::declval<const First_&>().ttl(key)) {
+        return first_.ttl(key);
     }
     template <class... Arguments>
     auto scan(Arguments&&... arguments) const {
@@ -131,8 +131,8 @@ public:
     // After an error it goes on with what was missed. Else it reads all keys again, also if some were missed since the
     // last call: other processes may have missed others.
     Result<CopyProgress> copy(const CopyOptions& options) {
-        const detail::RunningCallback in_first(&detail::NodeAccess::node(from_)); // for options.on_progress
-        const detail::RunningCallback in_second(&detail::NodeAccess::node(to_));
+        const detail::RunningCallback in_first(&detail::BackendAccess::backend(from_)); // for options.on_progress
+        const detail::RunningCallback in_second(&detail::BackendAccess::backend(to_));
         const std::uint64_t lost = lost_.load();
         if (copied_ != lost || !std::exchange(goes_on_, false)) {
             copied_.reset();

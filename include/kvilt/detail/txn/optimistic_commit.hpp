@@ -1,6 +1,6 @@
-// Optimistic concurrency control: commits a batch if nothing was changed that it depends on. The node may be an engine
-// or a router over shards.
-// docs/decisions/0029-the-log-tells-of-conflicts.md, docs/decisions/0051-a-starving-transaction-holds-back-writers.md
+// Optimistic concurrency control: commits a batch if nothing was changed that it depends on. The backend may be an
+// engine or a router over shards. docs/decisions/0029-the-log-tells-of-conflicts.md,
+// docs/decisions/0051-a-starving-transaction-holds-back-writers.md
 #pragma once
 
 #include <kvilt/detail/core/deadline.hpp>
@@ -54,7 +54,7 @@ Changes changes_so_far(engine::Engine<P>& engine, CommitCursor& cursor, Sequence
 
 // Forgets the snapshot, so that the next commit need not keep the versions that it sees.
 template <class P>
-void forget_snapshot(engine::Engine<P>& engine, const typename engine::Engine<P>::SnapshotMark& at) noexcept {
+void forget_snapshot(engine::Engine<P>& engine, const typename engine::Engine<P>::ReadPoint& at) noexcept {
     engine.state().snapshots.release(at);
 }
 
@@ -92,40 +92,40 @@ template <class P, class Partition>
 consteval bool is_ordered(const Router<P, Partition>*) {
     return P::ordered;
 }
-template <class Node>
-inline constexpr bool ordered_keys = is_ordered(static_cast<const Node*>(nullptr));
+template <class Backend>
+inline constexpr bool ordered_keys = is_ordered(static_cast<const Backend*>(nullptr));
 
-template <class Node>
-inline constexpr bool sharded = !std::convertible_to<typename Node::SnapshotMark, Sequence>;
+template <class Backend>
+inline constexpr bool sharded = !std::convertible_to<typename Backend::ReadPoint, Sequence>;
 
-// The snapshot that a transaction reads from, and its commit. For one thread; destroy it before the node.
+// The snapshot that a transaction reads from, and its commit. For one thread; destroy it before the backend.
 //
 // The commit validates the read set against the log, under the writer locks. It finishes in a bounded number of steps:
 // 1. If the log has many new records, it catches up without the locks, at most `catch_ups_max` times. After that it
 //    reads the rest under the locks.
 // 2. If the log no longer has all of them, it revalidates: it reads everything again at a new snapshot. If the log is
 //    lost again meanwhile, it revalidates once more while other writers wait. A third loss counts as a conflict.
-template <class Node>
+template <class Backend>
 class OptimisticCommit {
 public:
-    using SnapshotMark = typename Node::SnapshotMark;
+    using ReadPoint = typename Backend::ReadPoint;
 
-    explicit OptimisticCommit(Node& node) : node_(node) {}
+    explicit OptimisticCommit(Backend& backend) : backend_(backend) {}
     OptimisticCommit(const OptimisticCommit&) = delete;
     OptimisticCommit& operator=(const OptimisticCommit&) = delete;
     ~OptimisticCommit() {
         if (!creator_.is_current()) return;
         admit_writers();
-        if (start_) node_.release_snapshot(start_->at);
+        if (start_) backend_.release_snapshot(start_->at);
     }
 
-    Node& node() const noexcept { return node_; }
+    Backend& backend() const noexcept { return backend_; }
 
     // Takes the snapshot at the first call.
-    const SnapshotMark& snapshot() {
+    const ReadPoint& snapshot() {
         if (!start_) {
-            auto cursor = commit_cursor(node_); // before the snapshot
-            start_.emplace(Start{std::move(cursor), node_.take_snapshot()});
+            auto cursor = commit_cursor(backend_); // before the snapshot
+            start_.emplace(Start{std::move(cursor), backend_.take_snapshot()});
         }
         return start_->at;
     }
@@ -136,7 +136,7 @@ public:
         held_since_snapshot_ = !start_;
         if constexpr (has_threads) {
             admit_writers();
-            engines_ = engines_of(node_);
+            engines_ = engines_of(backend_);
             turns_.reserve(engines_.size());
             for (auto* const shard : engines_) {
                 turns_.push_back(shard->state().gate.close(lease_factor * expected + lease_min));
@@ -150,11 +150,11 @@ public:
     Result<bool> commit(const Batch& batch, engine::ReadSet& reads, const WriteOptions& options,
                         Deadline read_until = no_deadline) {
         if (!start_) {
-            KVILT_TRY(node_.apply(batch, options));
+            KVILT_TRY(backend_.apply(batch, options));
             return true;
         }
         reads.sort();
-        const std::vector<std::size_t> shards = shards_of(node_, reads);
+        const std::vector<std::size_t> shards = shards_of(backend_, reads);
         std::size_t catch_ups = 0;
         std::size_t revalidations = 0;
         engine::LeaseClock::duration revalidation_took{};
@@ -171,10 +171,10 @@ public:
             };
             // Shards that were only read are locked too. Otherwise two transactions could each change what the other
             // has read.
-            if constexpr (sharded<Node>)
-                KVILT_TRY(node_.commit(batch, unchanged, options, shards));
+            if constexpr (sharded<Backend>)
+                KVILT_TRY(backend_.commit(batch, unchanged, options, shards));
             else
-                KVILT_TRY(node_.commit(batch, unchanged, options));
+                KVILT_TRY(backend_.commit(batch, unchanged, options));
             if (changes == Changes::none) return true;
             if (changes == Changes::more) {
                 ++catch_ups;
@@ -192,7 +192,7 @@ public:
     }
 
 private:
-    using Engines = decltype(engines_of(std::declval<Node&>()));
+    using Engines = decltype(engines_of(std::declval<Backend&>()));
 
     template <class P>
     static consteval bool is_threaded(const std::vector<engine::Engine<P>*>*) {
@@ -207,15 +207,15 @@ private:
     static constexpr std::chrono::milliseconds lease_min{100};
 
     struct Start {
-        decltype(commit_cursor(std::declval<Node&>())) cursor;
-        SnapshotMark at;
+        decltype(commit_cursor(std::declval<Backend&>())) cursor;
+        ReadPoint at;
     };
 
     // Whether the expiry of a value that was read is a conflict. It is not if all other writers have waited since the
     // snapshot: no write can depend on the expiry then, so the transaction takes effect at the time of its snapshot.
     bool conflicts_by_expiry([[maybe_unused]] Deadline read_until) const {
-        if constexpr (Node::expires) {
-            if (read_until > node_.now()) return false;
+        if constexpr (Backend::expires) {
+            if (read_until > backend_.now()) return false;
             for (std::size_t shard = 0; shard < turns_.size(); ++shard)
                 if (!engines_[shard]->state().gate.is_closed_for(turns_[shard])) return true;
             return !held_since_snapshot_;
@@ -232,12 +232,12 @@ private:
     // Calls look(engine, cursor, at) for the engine, or for each of these shards until one has changes.
     template <class Look>
     Changes look(const std::vector<std::size_t>& shards, Look look_at) {
-        if constexpr (!sharded<Node>) {
-            return look_at(node_, start_->cursor, start_->at);
+        if constexpr (!sharded<Backend>) {
+            return look_at(backend_, start_->cursor, start_->at);
         } else {
             Changes changes = Changes::none;
             for (const std::size_t shard : shards) {
-                changes = look_at(*node_.shards()[shard], start_->cursor[shard], start_->at[shard]);
+                changes = look_at(*backend_.shards()[shard], start_->cursor[shard], start_->at[shard]);
                 if (changes != Changes::none) break;
             }
             return changes;
@@ -245,24 +245,24 @@ private:
     }
 
     void forget_snapshots() noexcept {
-        if constexpr (!sharded<Node>)
-            forget_snapshot(node_, start_->at);
+        if constexpr (!sharded<Backend>)
+            forget_snapshot(backend_, start_->at);
         else
             for (std::size_t shard = 0; shard < start_->at.size(); ++shard)
-                forget_snapshot(*node_.shards()[shard], start_->at[shard]);
+                forget_snapshot(*backend_.shards()[shard], start_->at[shard]);
         start_.reset();
     }
 
     // For a transaction that took so long that the log no longer has all commits since its snapshot. Takes a new
     // snapshot and reads everything again. Returns whether it is the same; then the new snapshot replaces the old one.
     Result<bool> move_snapshot(const engine::ReadSet& reads) {
-        OptimisticCommit later(node_);
+        OptimisticCommit later(backend_);
         later.snapshot();
         for (const std::string& key : reads.keys()) {
             KVILT_TRY_ASSIGN(same, same_value(key, later.start_->at));
             if (!same) return false;
         }
-        if constexpr (ordered_keys<Node>)
+        if constexpr (ordered_keys<Backend>)
             for (const auto& [place, ranges] : reads.ranges())
                 for (const Range& range : ranges) {
                     KVILT_TRY_ASSIGN(same, same_range(place, range, later.start_->at));
@@ -272,33 +272,33 @@ private:
         return true;
     }
 
-    Result<bool> same_value(Bytes key, const SnapshotMark& later) const {
+    Result<bool> same_value(Bytes key, const ReadPoint& later) const {
         KVILT_TRY_ASSIGN(before, stored_at(key, start_->at));
         KVILT_TRY_ASSIGN(after, stored_at(key, later));
         return before == after;
     }
 
     // Returns a value with its deadline, which the transaction keeps if it only changes the value.
-    Result<std::optional<std::pair<std::string, Deadline>>> stored_at(Bytes key, const SnapshotMark& at) const {
+    Result<std::optional<std::pair<std::string, Deadline>>> stored_at(Bytes key, const ReadPoint& at) const {
         std::optional<std::pair<std::string, Deadline>> stored;
-        if constexpr (Node::expires)
-            KVILT_TRY(node_.view_record(key, at, [&](const Record& record) {
+        if constexpr (Backend::expires)
+            KVILT_TRY(backend_.view_record(key, at, [&](const Record& record) {
                 stored.emplace(record.cell.value, DeadlineStamp::read(record.cell));
             }));
         else
-            KVILT_TRY(node_.view(key, at, [&](Bytes value) { stored.emplace(value, no_deadline); }));
+            KVILT_TRY(backend_.view(key, at, [&](Bytes value) { stored.emplace(value, no_deadline); }));
         return stored;
     }
 
-    Result<bool> same_range(const engine::ReadSet::Place& place, const Range& range, const SnapshotMark& later) const {
-        if constexpr (sharded<Node>)
+    Result<bool> same_range(const engine::ReadSet::Place& place, const Range& range, const ReadPoint& later) const {
+        if constexpr (sharded<Backend>)
             if (place.shard) {
-                const auto& shard = *node_.shards()[*place.shard];
+                const auto& shard = *backend_.shards()[*place.shard];
                 return same_pairs(shard.scan(range, start_->at[*place.shard], place.rows),
                                   shard.scan(range, later[*place.shard], place.rows));
             }
-        if constexpr (requires { node_.scan(range, later, place.rows); })
-            return same_pairs(node_.scan(range, start_->at, place.rows), node_.scan(range, later, place.rows));
+        if constexpr (requires { backend_.scan(range, later, place.rows); })
+            return same_pairs(backend_.scan(range, start_->at, place.rows), backend_.scan(range, later, place.rows));
         else
             return true; // nothing has scanned all of these shards
     }
@@ -315,7 +315,7 @@ private:
         return same;
     }
 
-    Node& node_;
+    Backend& backend_;
     std::optional<Start> start_{};
     Engines engines_{};
     std::vector<std::uint64_t> turns_{}; // at the gates of engines_, while writers are held back

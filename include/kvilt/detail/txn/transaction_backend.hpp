@@ -14,24 +14,24 @@
 namespace kvilt {
 
 // Reads from a snapshot, which it takes at the first read, and from its own writes. Keeps all writes until commit().
-// For one thread; destroy it before `Node`. It has the calls of a node that collections use, and ignores their
+// For one thread; destroy it before `Backend`. It has the calls of a backend that collections use, and ignores their
 // option `sync`.
 //
 // With TTLs, time stands still within the transaction: a value that it has read or written stays visible to it until
 // the end, so a row and its index entries never disagree. If a value that it has read expires before the commit, the
 // transaction runs again, as if another writer had erased the value.
-template <class Node>
-class TransactionNode {
+template <class Backend>
+class TransactionBackend {
 public:
     // The one snapshot of the transaction, with the writes that it had made when the mark was taken.
-    using SnapshotMark = WriteSet::Reader;
-    using ScanCursor = TransactionScan<Node, typename Node::ScanCursor, false>;
-    using PutOptions = typename Node::PutOptions;
-    static constexpr bool expires = Node::expires;
+    using ReadPoint = WriteSet::Reader;
+    using ScanCursor = TransactionScan<Backend, typename Backend::ScanCursor, false>;
+    using PutOptions = typename Backend::PutOptions;
+    static constexpr bool expires = Backend::expires;
 
-    explicit TransactionNode(Node& node) : commit_(node) {}
+    explicit TransactionBackend(Backend& backend) : commit_(backend) {}
 
-    const Node* store() const noexcept { return &commit_.node(); }
+    const Backend* store() const noexcept { return &commit_.backend(); }
 
     // Writes everything, unless another commit has changed what was read here. Returns whether it did. Must be the last
     // call if it returns true or an error.
@@ -50,7 +50,7 @@ public:
     // See OptimisticCommit. Call it before the first read.
     void hold_back_writers(engine::LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
 
-    // ---- calls of a node
+    // ---- calls of a backend
 
     template <class Options = WriteOptions>
     Result<void> put(Bytes key, Bytes value, const Options& options = {}) {
@@ -84,43 +84,43 @@ public:
         return same;
     }
 
-    SnapshotMark take_snapshot() const { return SnapshotMark(writes_); }
-    void release_snapshot(const SnapshotMark&) const noexcept {}
+    ReadPoint take_snapshot() const { return ReadPoint(writes_); }
+    void release_snapshot(const ReadPoint&) const noexcept {}
 
     // The bytes are valid until `use` returns, which must not write the same key.
     template <class Use>
-    Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+    Result<bool> view(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
         return read(key, at, [&](Bytes value, Deadline) { use(value); });
     }
     // For rows that have entries in indexes: see detail/collections/row_commit.hpp.
     template <class Use>
-    Result<bool> view_record(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+    Result<bool> view_record(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
         return read(key, at, [&](Bytes value, Deadline deadline) {
             const DeadlineStamp stamp(deadline);
             use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = value}});
         });
     }
 
-    ScanCursor scan(Range range, const std::optional<SnapshotMark>& at, MapRows rows = MapRows::shown) const {
+    ScanCursor scan(Range range, const std::optional<ReadPoint>& at, KeySpace rows = KeySpace::all) const {
         return open_scan<ScanCursor>(at, {.rows = rows}, std::move(range));
     }
 
     // For tables, whose queries ask one shard.
     std::size_t shard_count() const noexcept
-        requires cluster::sharded<Node>
+        requires cluster::sharded<Backend>
     {
-        return commit_.node().shard_count();
+        return commit_.backend().shard_count();
     }
     std::size_t shard_index(Bytes key) const
-        requires cluster::sharded<Node>
+        requires cluster::sharded<Backend>
     {
-        return commit_.node().shard_index(key);
+        return commit_.backend().shard_index(key);
     }
-    auto scan_shard(std::size_t shard, Range range, const std::optional<SnapshotMark>& at) const
-        requires cluster::sharded<Node>
+    auto scan_shard(std::size_t shard, Range range, const std::optional<ReadPoint>& at) const
+        requires cluster::sharded<Backend>
     {
-        using Cursor = decltype(commit_.node().scan_shard(shard, range, commit_.snapshot()));
-        return open_scan<TransactionScan<Node, Cursor, true>>(at, {.shard = shard}, std::move(range));
+        using Cursor = decltype(commit_.backend().scan_shard(shard, range, commit_.snapshot()));
+        return open_scan<TransactionScan<Backend, Cursor, true>>(at, {.shard = shard}, std::move(range));
     }
 
     // ---- TTL
@@ -129,16 +129,16 @@ public:
     Result<Deadline> deadline_of(const PutOptions& options)
         requires expires
     {
-        KVILT_TRY_ASSIGN(deadline, commit_.node().deadline_of(options));
-        return deadline != no_deadline && deadline <= commit_.node().now() ? WriteSet::expired : deadline;
+        KVILT_TRY_ASSIGN(deadline, commit_.backend().deadline_of(options));
+        return deadline != no_deadline && deadline <= commit_.backend().now() ? WriteSet::expired : deadline;
     }
 
-    Result<std::optional<std::chrono::microseconds>> time_left(Bytes key) const
+    Result<std::optional<std::chrono::microseconds>> ttl(Bytes key) const
         requires expires
     {
         std::optional<std::chrono::microseconds> left;
         KVILT_TRY(
-            read(key, std::nullopt, [&](Bytes, Deadline deadline) { left = commit_.node().time_until(deadline); }));
+            read(key, std::nullopt, [&](Bytes, Deadline deadline) { left = commit_.backend().time_until(deadline); }));
         return left;
     }
 
@@ -156,13 +156,13 @@ private:
 
     // Calls use(Bytes value, Deadline) with the transaction's own write, or else with the value at its snapshot.
     template <class Use>
-    Result<bool> read(Bytes key, const std::optional<SnapshotMark>& at, Use use) const {
+    Result<bool> read(Bytes key, const std::optional<ReadPoint>& at, Use use) const {
         if (const WriteSet::Write* const own = writes_.find(key, at ? at->at() : writes_.last())) {
             if (own->value) use(Bytes(*own->value), own->deadline);
             return own->value.has_value();
         }
         reads_.add(key);
-        return commit_.node().view_record(key, commit_.snapshot(), [&](const Record& record) {
+        return commit_.backend().view_record(key, commit_.snapshot(), [&](const Record& record) {
             const Deadline deadline = expires ? DeadlineStamp::read(record.cell) : no_deadline;
             read_until_ = std::min(read_until_, deadline);
             use(record.cell.value, deadline);
@@ -171,17 +171,17 @@ private:
 
     // Each value that the scan finds lowers read_until_.
     template <class Scan>
-    Scan open_scan(const std::optional<SnapshotMark>& own, const engine::ReadSet::Place& place, Range range) const {
-        typename Node::SnapshotMark stored = commit_.snapshot();
-        if constexpr (expires && cluster::sharded<Node>)
+    Scan open_scan(const std::optional<ReadPoint>& own, const engine::ReadSet::Place& place, Range range) const {
+        typename Backend::ReadPoint stored = commit_.snapshot();
+        if constexpr (expires && cluster::sharded<Backend>)
             for (auto& shard : stored) shard.first_deadline = &read_until_;
         else if constexpr (expires)
             stored.first_deadline = &read_until_;
-        return Scan({&commit_.node(), std::move(stored), &writes_, own ? *own : take_snapshot()}, reads_, place,
+        return Scan({&commit_.backend(), std::move(stored), &writes_, own ? *own : take_snapshot()}, reads_, place,
                     std::move(range));
     }
 
-    mutable cluster::OptimisticCommit<Node> commit_; // changed by reads, as the other members are
+    mutable cluster::OptimisticCommit<Backend> commit_; // changed by reads, as the other members are
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
     Batch fences_{};                            // has no records
@@ -189,11 +189,11 @@ private:
 };
 
 // Measures one attempt of a transaction. It does nothing unless the store has a monitor: see <kvilt/monitoring.hpp>.
-template <class Node>
+template <class Backend>
 struct TransactionMonitor {
-    using Unmonitored = Node; // the transaction reads from it and commits to it
+    using Unmonitored = Backend; // the transaction reads from it and commits to it
 
-    explicit TransactionMonitor(Node&) noexcept {}
+    explicit TransactionMonitor(Backend&) noexcept {}
     static Result<bool> reported(Result<bool> committed) { return committed; }
 };
 

@@ -11,22 +11,22 @@
 
 namespace kvilt {
 
-// The cursor of a TransactionNode. Shows the state at its creation, whatever the transaction writes meanwhile, and
+// The cursor of a TransactionBackend. Shows the state at its creation, whatever the transaction writes meanwhile, and
 // records in the read set how far it has read. Use it only while the transaction runs. `Cursor` is the cursor of
-// `Node`: over all shards, or over `one_shard`.
+// `Backend`: over all shards, or over `one_shard`.
 //
 // A transaction that drains a queue scans again and again behind the keys that it has erased. So a scan records long
 // runs of such keys in the write set, and later scans skip them, as an engine's scans do
 // (detail/engine/read/empty_ranges.hpp).
-template <class Node, class Cursor, bool one_shard>
+template <class Backend, class Cursor, bool one_shard>
 class TransactionScan {
 public:
     using Place = engine::ReadSet::Place;
 
     // The inputs of a scan: the store at the snapshot `at`, and the writes of the transaction as `own` sees them.
     struct Source {
-        const Node* node;
-        std::optional<typename Node::SnapshotMark> at;
+        const Backend* backend;
+        std::optional<typename Backend::ReadPoint> at;
         WriteSet* writes;
         WriteSet::Reader own;
     };
@@ -141,9 +141,9 @@ private:
 
     void open_stored(Range range) {
         if constexpr (one_shard)
-            stored_.emplace(source_.node->scan_shard(*place_.shard, std::move(range), source_.at));
+            stored_.emplace(source_.backend->scan_shard(*place_.shard, std::move(range), source_.at));
         else
-            stored_.emplace(source_.node->scan(std::move(range), source_.at, place_.rows));
+            stored_.emplace(source_.backend->scan(std::move(range), source_.at, place_.rows));
         if (reverse_) stored_->reverse();
         step_stored();
     }
@@ -180,9 +180,9 @@ private:
 
     // The version of the current own key that belongs to this scan, or null.
     const WriteSet::Write* own_write() const {
-        if (place_.rows == MapRows::hidden && is_row_key(own_->first)) return nullptr;
+        if (place_.rows == KeySpace::user && is_row_key(own_->first)) return nullptr;
         if constexpr (one_shard)
-            if (source_.node->shard_index(own_->first) != *place_.shard) return nullptr;
+            if (source_.backend->shard_index(own_->first) != *place_.shard) return nullptr;
         return WriteSet::visible(own_->second, source_.own.at());
     }
 

@@ -93,14 +93,14 @@ std::string check_deadlines() {
     for (const Deadline now : {Deadline{1}, Deadline{1'700'000'000'000'000}}) {
         if (PutOptions{}.has_deadline() || PutOptions{}.deadline(now) != no_deadline)
             return "a write without options has a deadline";
-        if (C::time_left(no_deadline, now) <= C::time_left(now + 1'000'000'000'000'000, now))
+        if (C::ttl(no_deadline, now) <= C::ttl(now + 1'000'000'000'000'000, now))
             return "a value with a deadline stays longer than one without";
         for (const Deadline left : {Deadline{0}, Deadline{1}, Deadline{3'600'000'000}}) {
-            const PutOptions options{.expires_in = C::time_left(now + left, now)};
+            const PutOptions options{.expires_in = C::ttl(now + left, now)};
             if (!options.has_deadline() || options.deadline(now) != now + left)
                 return "a write with the time that a value has left gets another deadline";
         }
-        if (C::time_left(now, now + 1) != C::time_left(now, now)) return "an expired value has less than no time left";
+        if (C::ttl(now, now + 1) != C::ttl(now, now)) return "an expired value has less than no time left";
     }
     return {};
 }

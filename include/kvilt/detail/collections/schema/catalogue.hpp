@@ -38,16 +38,16 @@ class Catalogue {
 public:
     using Value = std::optional<std::string>;
 
-    // For a store of type S. `node` must outlive every call.
+    // For a store of type S. `backend` must outlive every call.
     template <class S>
-    static Catalogue of(NodeOf<S>& node) {
+    static Catalogue of(BackendOf<S>& backend) {
         Catalogue catalogue;
-        catalogue.node_ = &node;
+        catalogue.backend_ = &backend;
         catalogue.read_ = read_from<S>;
         catalogue.swap_ = swap_in<S>;
         catalogue.sync_ = sync_shards<S>;
         catalogue.settle_ = settle_shards<S>;
-        catalogue.in_use_ = CollectionsInUse::of(node);
+        catalogue.in_use_ = CollectionsInUse::of(backend);
         return catalogue;
     }
 
@@ -59,7 +59,7 @@ public:
         StoredEntry stored{{.name = std::string(name), .generation = root.root.first_generation},
                            catalogue_key(entry_key_prefix, name)};
         if (!root.bytes || !is_legacy_list(*root.bytes)) {
-            KVILT_TRY_ASSIGN(bytes, read_(node_, stored.key));
+            KVILT_TRY_ASSIGN(bytes, read_(backend_, stored.key));
             stored.bytes = std::move(bytes);
         }
         if (stored.bytes) {
@@ -70,7 +70,7 @@ public:
         for (const LegacyEntry& legacy : list.entries)
             if (legacy.name == name)
                 return with_entry({stored.entry, std::string(map_catalogue_key), root.bytes}, import_entry(legacy));
-        KVILT_TRY_ASSIGN(of_ring, read_(node_, catalogue_key(ring_entry_key_prefix, name)));
+        KVILT_TRY_ASSIGN(of_ring, read_(backend_, catalogue_key(ring_entry_key_prefix, name)));
         if (!of_ring) return stored;
         KVILT_TRY_ASSIGN(legacy, ValueCodec<LegacyEntry>::decode(*of_ring));
         return with_entry(std::move(stored), import_entry(legacy));
@@ -98,9 +98,9 @@ public:
         if (!ready) return false;
         const std::uint64_t number = next.number;
         next.generation = next_generation(stored.entry.generation, number);
-        if (describes_rows(stored.entry, next)) KVILT_TRY(settle_(node_));
+        if (describes_rows(stored.entry, next)) KVILT_TRY(settle_(backend_));
         std::string bytes(ValueBytes<CatalogueEntry>{next});
-        KVILT_TRY_ASSIGN(replaced, swap_(node_, stored.key, stored.bytes, bytes));
+        KVILT_TRY_ASSIGN(replaced, swap_(backend_, stored.key, stored.bytes, bytes));
         if (!replaced) return false;
         in_use_->observe(number, next.generation);
         if (!stored.bytes && !stored.entry.kind.empty()) KVILT_TRY(retire_ring_entry(next.name));
@@ -135,7 +135,7 @@ public:
         }
         candidates.insert(candidates.end(), root.root.names.begin(), root.root.names.end());
         for (std::uint64_t page = 0; page < root.root.pages; ++page) {
-            KVILT_TRY_ASSIGN(bytes, read_(node_, page_key(page)));
+            KVILT_TRY_ASSIGN(bytes, read_(backend_, page_key(page)));
             if (!bytes) return failure(Errc::corruption, "list collections", "a page of their names is lost");
             KVILT_TRY_ASSIGN(more, ValueCodec<std::vector<std::string>>::decode(*bytes));
             candidates.insert(candidates.end(), more.begin(), more.end());
@@ -154,7 +154,7 @@ public:
         Value bytes{};
     };
     Result<StoredRoot> read_root() const {
-        KVILT_TRY_ASSIGN(bytes, read_(node_, map_catalogue_key));
+        KVILT_TRY_ASSIGN(bytes, read_(backend_, map_catalogue_key));
         if (!bytes) return StoredRoot();
         KVILT_TRY_ASSIGN(root, decode_root(*bytes));
         return StoredRoot{std::move(root), std::move(bytes)};
@@ -171,11 +171,11 @@ public:
             if (root.names.size() >= page_names) {
                 const std::string key = page_key(root.pages++);
                 const std::string page(ValueBytes<std::vector<std::string>>{std::exchange(root.names, {})});
-                KVILT_TRY_ASSIGN(present, read_(node_, key));
-                KVILT_TRY(swap_(node_, key, present, page));
+                KVILT_TRY_ASSIGN(present, read_(backend_, key));
+                KVILT_TRY(swap_(backend_, key, present, page));
             }
             change(root);
-            KVILT_TRY_ASSIGN(done, swap_(node_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{root}));
+            KVILT_TRY_ASSIGN(done, swap_(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{root}));
             if (done) return {};
         }
     }
@@ -187,14 +187,14 @@ public:
         if (stored.root.importing.empty()) return false;
         if (is_legacy_list(*stored.bytes)) {
             KVILT_TRY(decode_legacy_list(stored.root));
-            KVILT_TRY(swap_(node_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{stored.root}));
+            KVILT_TRY(swap_(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{stored.root}));
             KVILT_TRY(import_legacy_list());
             return true;
         }
         KVILT_TRY_ASSIGN(list, decode_legacy_list(stored.root));
         for (const LegacyEntry& legacy : list.entries) {
             KVILT_TRY_ASSIGN(entry, import_entry(legacy));
-            KVILT_TRY(swap_(node_, catalogue_key(entry_key_prefix, entry.name), std::nullopt,
+            KVILT_TRY(swap_(backend_, catalogue_key(entry_key_prefix, entry.name), std::nullopt,
                             ValueBytes<CatalogueEntry>{entry}));
         }
         KVILT_TRY(change_root([&](CatalogueRoot& root) {
@@ -208,14 +208,14 @@ public:
 
     // Whether apply() copies the catalogue from another store. That ends when the user erases the key of the position.
     Result<bool> is_replica() const {
-        KVILT_TRY_ASSIGN(position_key, read_(node_, catalogue_key(replica_key_prefix, "")));
+        KVILT_TRY_ASSIGN(position_key, read_(backend_, catalogue_key(replica_key_prefix, "")));
         if (!position_key) return false;
-        KVILT_TRY_ASSIGN(position, read_(node_, *position_key));
+        KVILT_TRY_ASSIGN(position, read_(backend_, *position_key));
         return position.has_value();
     }
 
     // Over shards, a device may keep a row and lose the entry that describes it, which is on another shard.
-    Result<void> make_durable() const { return sync_(node_); }
+    Result<void> make_durable() const { return sync_(backend_); }
 
 private:
     Catalogue() = default;
@@ -232,40 +232,40 @@ private:
     // Makes kvilt 0.6.0 refuse a table whose entry it can no longer see.
     Result<void> retire_ring_entry(std::string_view name) const {
         const std::string key = catalogue_key(ring_entry_key_prefix, name);
-        KVILT_TRY_ASSIGN(legacy, read_(node_, key));
-        KVILT_TRY(swap_(node_, key, legacy, "moved"));
+        KVILT_TRY_ASSIGN(legacy, read_(backend_, key));
+        KVILT_TRY(swap_(backend_, key, legacy, "moved"));
         return {};
     }
 
     template <class S>
-    static Result<Value> read_from(void* node, Bytes key) {
+    static Result<Value> read_from(void* backend, Bytes key) {
         Value value;
-        KVILT_TRY(static_cast<NodeOf<S>*>(node)->view(key, std::nullopt, [&](Bytes bytes) { value = bytes; }));
+        KVILT_TRY(static_cast<BackendOf<S>*>(backend)->view(key, std::nullopt, [&](Bytes bytes) { value = bytes; }));
         return value;
     }
 
     template <class S>
     static Result<bool> swap_in(void* erased, Bytes key, const Value& expected, Bytes desired) {
-        auto& node = *static_cast<NodeOf<S>*>(erased);
+        auto& backend = *static_cast<BackendOf<S>*>(erased);
         if constexpr (S::template has<Capability::replicated>) {
-            const auto in_use = CollectionsInUse::of(node);
+            const auto in_use = CollectionsInUse::of(backend);
             const std::lock_guard lock(in_use->ring_mutex());
             KVILT_TRY_ASSIGN(present, read_from<S>(erased, key));
             if (present != expected) return false;
-            KVILT_TRY(node.put(key, desired, {.sync = NodeOf<S>::P::durable}));
+            KVILT_TRY(backend.put(key, desired, {.sync = BackendOf<S>::P::durable}));
             return true;
         } else {
-            KVILT_TRY_ASSIGN(swapped, node.compare_and_set(key, expected, desired, WriteOptions()));
+            KVILT_TRY_ASSIGN(swapped, backend.compare_and_set(key, expected, desired, WriteOptions()));
             KVILT_TRY(sync_shards<S>(erased));
             return swapped;
         }
     }
 
     template <class S>
-    static Result<void> sync_shards([[maybe_unused]] void* node) {
+    static Result<void> sync_shards([[maybe_unused]] void* backend) {
         if constexpr (S::template has<Capability::sharded> && S::template has<Capability::durable> &&
                       !S::template has<Capability::replicated>)
-            return static_cast<NodeOf<S>*>(node)->sync();
+            return static_cast<BackendOf<S>*>(backend)->sync();
         else
             return {};
     }
@@ -273,10 +273,10 @@ private:
     // Before an entry says something about all rows, they must be durable. A checkpoint copies one shard after the
     // other and the catalogue last, so none may be running that has copied a shard before these rows were written.
     template <class S>
-    static Result<void> settle_shards(void* node) {
+    static Result<void> settle_shards(void* backend) {
         if constexpr (S::template has<Capability::sharded> && on_disk<S> && !S::template has<Capability::replicated>)
-            static_cast<void>(static_cast<NodeOf<S>*>(node)->hold_back_checkpoints());
-        return sync_shards<S>(node);
+            static_cast<void>(static_cast<BackendOf<S>*>(backend)->hold_back_checkpoints());
+        return sync_shards<S>(backend);
     }
 
     // Whether the change may rest on a pass over the rows, unlike a new collection or a new schema.
@@ -287,7 +287,7 @@ private:
                    std::count_if(after.schemas.begin(), after.schemas.end(), is_retired);
     }
 
-    void* node_ = nullptr;
+    void* backend_ = nullptr;
     Result<Value> (*read_)(void*, Bytes) = nullptr;
     Result<bool> (*swap_)(void*, Bytes, const Value&, Bytes) = nullptr;
     Result<void> (*sync_)(void*) = nullptr;
@@ -299,11 +299,11 @@ private:
 // transact() has called, and changes of the catalogue cannot be part of a transaction.
 template <class S>
 Result<Catalogue> catalogue_of(S& store) {
-    KVILT_TRY(detail::NodeAccess::check(store));
-    auto& node = detail::NodeAccess::node(store);
-    KVILT_TRY(RunningTransaction::check_none(&node, "use collections",
+    KVILT_TRY(detail::BackendAccess::check(store));
+    auto& backend = detail::BackendAccess::backend(store);
+    KVILT_TRY(RunningTransaction::check_none(&backend, "use collections",
                                              "open, list, rename and drop maps and tables before transact()"));
-    return Catalogue::of<S>(node);
+    return Catalogue::of<S>(backend);
 }
 
 } // namespace kvilt::collections

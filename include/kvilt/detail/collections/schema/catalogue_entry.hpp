@@ -20,7 +20,7 @@ namespace kvilt::collections {
 
 enum class SchemaState : std::uint8_t {
     live,     // rows may have this schema
-    draining, // convert_older_rows() is rewriting its rows, and no program may add one
+    draining, // migrate() is rewriting its rows, and no program may add one
     retired   // no row has it any more, but the change feed may still deliver such rows
 };
 

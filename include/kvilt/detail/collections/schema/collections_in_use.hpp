@@ -23,10 +23,10 @@ using CollectionUse = std::shared_ptr<const void>;
 // Thread-safe. No call runs code of the store or of the user.
 class CollectionsInUse {
 public:
-    // The one of this store. `node` is what a Store forwards its calls to.
-    template <class Node>
-    static std::shared_ptr<CollectionsInUse> of(Node& node) {
-        return at(node.collections_in_use());
+    // The one of this store. `backend` is what a Store forwards its calls to.
+    template <class Backend>
+    static std::shared_ptr<CollectionsInUse> of(Backend& backend) {
+        return at(backend.collections_in_use());
     }
 
     // Raises the newest known generation of a collection, which breaks the fences of all earlier ones. Whoever has read

@@ -14,17 +14,17 @@ namespace kvilt::collections {
 
 // The steps of an upgrade that visit rows, from rewrite_rows.hpp. A program compiles only those that it can need.
 struct RowWork {
-    void* node = nullptr;
-    Result<void> (*build)(void* node, const Definition&, const Declaration&) = nullptr;
-    Result<void> (*move_staged)(void* node, const Definition&) = nullptr;
-    Result<void> (*erase)(void* node, std::uint64_t number) = nullptr;
+    void* backend = nullptr;
+    Result<void> (*build)(void* backend, const Definition&, const Declaration&) = nullptr;
+    Result<void> (*move_staged)(void* backend, const Definition&) = nullptr;
+    Result<void> (*erase)(void* backend, std::uint64_t number) = nullptr;
 };
 
 // Erases the keys of dropped collections and indexes, and of cancelled upgrades. Numbers are never reused, so this may
 // run at any time and more than once.
 inline Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work) {
     if (stored.entry.garbage.empty()) return {};
-    for (const std::uint64_t number : stored.entry.garbage) KVILT_TRY(work.erase(work.node, number));
+    for (const std::uint64_t number : stored.entry.garbage) KVILT_TRY(work.erase(work.backend, number));
     CatalogueEntry clean = stored.entry;
     clean.garbage.clear();
     KVILT_TRY(catalogue.replace(stored, std::move(clean)));
@@ -241,7 +241,7 @@ private:
         if (!alone || !current || current->bytes != stored_.bytes) return false;
         // Staged rows come last in `garbage`, because only they tell a later attempt which index entries to replace.
         for (const std::uint64_t number : garbage)
-            if (!work_.erase(work_.node, number) || !catalogue_.make_durable()) return false;
+            if (!work_.erase(work_.backend, number) || !catalogue_.make_durable()) return false;
         return true;
     }
 
@@ -250,7 +250,7 @@ private:
         const auto working = Definition::of(catalogue_, stored_, history_, nullptr);
         working->entry = target;
         Result<void> built;
-        KVILT_TRY_BLOCK { built = work_.build(work_.node, *working, *program_); }
+        KVILT_TRY_BLOCK { built = work_.build(work_.backend, *working, *program_); }
         KVILT_CATCH(...) {
             static_cast<void>(abandon());
             detail::rethrow();
@@ -268,7 +268,7 @@ private:
     Result<void> move_staged() {
         KVILT_TRY(use(true));
         const auto working = Definition::of(catalogue_, stored_, history_, nullptr);
-        const Result<void> moved = work_.move_staged(work_.node, *working);
+        const Result<void> moved = work_.move_staged(work_.backend, *working);
         if (!moved) return working->fence.holds() ? moved : Result<void>();
         CatalogueEntry entry = stored_.entry;
         entry.staging = 0;

@@ -22,7 +22,7 @@ template <class S>
 Result<void> rename(S& store, std::string_view kind, std::string_view from, std::string_view to) {
     static_cast<void>(CanHoldMaps<S>());
     KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
-    if constexpr (!CommitsRows<NodeOf<S>>) {
+    if constexpr (!CommitsRows<BackendOf<S>>) {
         return failure(Errc::incompatible, "rename",
                        "this store cannot change two keys atomically: copy the " + std::string(kind) + " instead");
     } else {
@@ -49,7 +49,7 @@ Result<void> rename(S& store, std::string_view kind, std::string_view from, std:
             CatalogueEntry left = vacated(moved);
             left.name = from;
             left.garbage = target.entry.garbage;
-            RowCommit<NodeOf<S>> commit(detail::NodeAccess::node(store), source.key);
+            RowCommit<BackendOf<S>> commit(detail::BackendAccess::backend(store), source.key);
             KVILT_TRY(commit.read());
             if (!ready || commit.stored() != *source.bytes) return false;
             commit.expect(target.key, target.bytes);
@@ -72,7 +72,7 @@ inline Result<void> finish_drops(const Catalogue& catalogue, std::string_view na
         KVILT_TRY_ASSIGN(entry, catalogue.find(one));
         KVILT_TRY(erase_garbage(catalogue, std::move(entry), work));
     }
-    for (const std::uint64_t number : seen.garbage) KVILT_TRY(work.erase(work.node, number));
+    for (const std::uint64_t number : seen.garbage) KVILT_TRY(work.erase(work.backend, number));
     if (!is_listed) return {};
     KVILT_TRY(catalogue.make_durable()); // the root may not forget rows that are still there
     return catalogue.change_root([&](CatalogueRoot& root) {
@@ -112,7 +112,8 @@ template <class S>
 Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
     static_cast<void>(CanHoldMaps<S>());
     KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
-    return drop(catalogue, kind, name, {.node = &detail::NodeAccess::node(store), .erase = erase_number<NodeOf<S>>});
+    return drop(catalogue, kind, name,
+                {.backend = &detail::BackendAccess::backend(store), .erase = erase_number<BackendOf<S>>});
 }
 
 // Drops the indexes on exactly these fields that the program does not declare. Returns whether there were any.

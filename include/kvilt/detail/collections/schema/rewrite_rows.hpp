@@ -15,15 +15,15 @@ namespace kvilt::collections {
 
 // Calls visit(key) for each key with this prefix whose value select() accepts. No scan is open meanwhile, because it
 // would hold back what is freed.
-template <class Node, class Select, class Visitor>
-Result<void> visit_keys(Node& node, const std::string& first, Select select, Visitor visit) {
+template <class Backend, class Select, class Visitor>
+Result<void> visit_keys(Backend& backend, const std::string& first, Select select, Visitor visit) {
     constexpr std::size_t rows_max = 1'000;
-    for (std::size_t shard = 0; shard < shard_count(node); ++shard) {
+    for (std::size_t shard = 0; shard < shard_count(backend); ++shard) {
         Range rest = prefix(first);
         for (std::size_t seen = rows_max; seen == rows_max;) {
             std::vector<std::string> keys;
             {
-                auto rows = scan_shard(node, shard, rest);
+                auto rows = scan_shard(backend, shard, rest);
                 for (seen = 0; seen < rows_max && rows.next(); ++seen) {
                     rest.from = rows.key();
                     if (select(rows.value())) keys.push_back(rest.from);
@@ -47,52 +47,52 @@ Result<void> until_committed(Attempt attempt) {
     }
 }
 
-template <class Node>
+template <class Backend>
 Result<void> erase_number(void* erased, std::uint64_t number) {
-    Node& node = *static_cast<Node*>(erased);
+    Backend& backend = *static_cast<Backend*>(erased);
     for (const Bytes marker : {row_marker, table_marker}) // a number belongs to one of them
-        for (std::size_t shard = 0; shard < shard_count(node); ++shard)
-            KVILT_TRY(erase_rows_of_shard(node, shard, prefix(row_prefix(number, marker))));
+        for (std::size_t shard = 0; shard < shard_count(backend); ++shard)
+            KVILT_TRY(erase_rows_of_shard(backend, shard, prefix(row_prefix(number, marker))));
     return {};
 }
 
 // Steps 2 and 4 of an upgrade: see Opener. `Indexes::entries_of(row, row_key, prefixes)` returns the entries of a row
 // that ValueCodec has encoded, in the indexes that the program declares.
-template <class Node, class Indexes>
+template <class Backend, class Indexes>
 class Upgrade {
 public:
     static Result<void> build(void* erased, const Definition& table, const Declaration& program) {
-        Node& node = *static_cast<Node*>(erased);
-        Upgrade upgrade(node, table);
+        Backend& backend = *static_cast<Backend*>(erased);
+        Upgrade upgrade(backend, table);
         for (const CatalogueIndex& own : program.indexes) {
             upgrade.indexes_.push_back(table.entry.find_index(own));
             upgrade.prefixes_.push_back(row_prefix(upgrade.indexes_.back()->number, table_marker));
         }
-        return visit_keys(node, upgrade.rows_, every_row, [&](const std::string& key) {
+        return visit_keys(backend, upgrade.rows_, every_row, [&](const std::string& key) {
             return until_committed([&] { return upgrade.build_row(key); });
         });
     }
 
     static Result<void> move_staged(void* erased, const Definition& table) {
-        Node& node = *static_cast<Node*>(erased);
-        const Upgrade upgrade(node, table);
-        return visit_keys(node, upgrade.staging_, every_row, [&](const std::string& key) {
+        Backend& backend = *static_cast<Backend*>(erased);
+        const Upgrade upgrade(backend, table);
+        return visit_keys(backend, upgrade.staging_, every_row, [&](const std::string& key) {
             return until_committed([&] { return upgrade.move_row(key); });
         });
     }
 
 private:
-    Upgrade(Node& node, const Definition& table)
-        : node_(node), table_(table), rows_(rows_of(table.entry)), staging_(row_prefix(table.entry.staging)) {}
+    Upgrade(Backend& backend, const Definition& table)
+        : backend_(backend), table_(table), rows_(rows_of(table.entry)), staging_(row_prefix(table.entry.staging)) {}
 
     Result<std::optional<std::string>> read(Bytes key) const {
         std::optional<std::string> value;
-        KVILT_TRY(node_.view(key, std::nullopt, [&](Bytes bytes) { value = bytes; }));
+        KVILT_TRY(backend_.view(key, std::nullopt, [&](Bytes bytes) { value = bytes; }));
         return value;
     }
 
     Result<bool> build_row(const std::string& key) const {
-        RowCommit<Node> commit(node_, key, table_.fence);
+        RowCommit<Backend> commit(backend_, key, table_.fence);
         KVILT_TRY_ASSIGN(present, commit.read());
         if (!present) return true;
         KVILT_TRY(commit.choose_deadline(WriteOptions(), true));
@@ -126,7 +126,7 @@ private:
 
     Result<bool> move_row(const std::string& staged_key) const {
         const std::string key = rows_ + staged_key.substr(staging_.size());
-        RowCommit<Node> commit(node_, key, table_.fence);
+        RowCommit<Backend> commit(backend_, key, table_.fence);
         KVILT_TRY_ASSIGN(present, commit.read());
         KVILT_TRY_ASSIGN(staged, read(staged_key));
         if (!staged) return true;
@@ -137,7 +137,7 @@ private:
         return commit.commit({});
     }
 
-    Node& node_;
+    Backend& backend_;
     const Definition& table_;
     std::string rows_;
     std::string staging_;
@@ -151,10 +151,10 @@ struct NoIndexes {
 
 // Rewrites the rows whose schemas the program's type supersedes, concurrently with writers, and retires these schemas.
 // Returns how many rows it has written. No index entry changes, because no field does.
-template <class Node>
+template <class Backend>
 class RowConverter {
 public:
-    RowConverter(Node& node, const Collection& collection) : node_(node), collection_(collection) {}
+    RowConverter(Backend& backend, const Collection& collection) : backend_(backend), collection_(collection) {}
 
     Result<std::uint64_t> run() {
         for (;;) {
@@ -189,24 +189,24 @@ private:
 
     Result<void> convert_all(const Definition& current) {
         const auto is_other = [&](Bytes row) { return coding::Reader(row).fixed<std::uint32_t>() != current.tag; };
-        return visit_keys(node_, collection_.rows(), is_other, [&](const std::string& key) {
+        return visit_keys(backend_, collection_.rows(), is_other, [&](const std::string& key) {
             return until_committed([&] { return convert_row(current, key); });
         });
     }
 
     Result<bool> convert_row(const Definition& current, Bytes key) {
-        KVILT_TRY_ASSIGN(stored, read_replaced(node_, collection_, current, key));
+        KVILT_TRY_ASSIGN(stored, read_replaced(backend_, collection_, current, key));
         if (!stored) return true;
         KVILT_TRY_ASSIGN(is_older, current.history->supersedes_row(*stored));
         if (!is_older) return true;
         KVILT_TRY_ASSIGN(row, current.history->upgrade(*stored));
         set_tag(row, current.tag);
-        KVILT_TRY_ASSIGN(written, swap_value(node_, current, key, stored, Bytes(row), WriteOptions()));
+        KVILT_TRY_ASSIGN(written, swap_value(backend_, current, key, stored, Bytes(row), WriteOptions()));
         converted_ += written;
         return written;
     }
 
-    Node& node_;
+    Backend& backend_;
     const Collection& collection_;
     std::uint64_t converted_ = 0;
 };

@@ -332,7 +332,7 @@ private:
                 const bool takes_other = other.shape == conversion.from.text && other.stage() < schema.stage();
                 if (other.migration == schema.migration && (takes_other || schema.stage() < other.stage()))
                     return refuse("migration 1 must start from the result of the unnumbered function that was used "
-                                  "before: keep that function until convert_older_rows() has succeeded");
+                                  "before: keep that function until migrate() has succeeded");
             }
             return &conversion;
         }

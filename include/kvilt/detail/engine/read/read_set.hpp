@@ -22,7 +22,7 @@ public:
     // Where a scan reads.
     struct Place {
         std::optional<std::size_t> shard{}; // empty: the whole node
-        MapRows rows = MapRows::shown;
+        KeySpace rows = KeySpace::all;
         friend auto operator<=>(const Place&, const Place&) = default;
     };
 
@@ -48,7 +48,7 @@ public:
     bool contains(Bytes key) const {
         if (std::binary_search(keys_.begin(), keys_.end(), key)) return true;
         for (const auto& [place, ranges] : ranges_)
-            if ((place.rows == MapRows::shown || !is_row_key(key)) && lies_in(ranges, key)) return true;
+            if ((place.rows == KeySpace::all || !is_row_key(key)) && lies_in(ranges, key)) return true;
         return false;
     }
 

@@ -26,9 +26,9 @@ public:
     using Mark = typename SnapshotsOf<P>::type::Mark;
 
     // Reads at sequence `at`, which is already registered as a snapshot, or at the present one.
-    Scan(State<P>& state, Range range, std::optional<Mark> at, MapRows rows = MapRows::shown)
+    Scan(State<P>& state, Range range, std::optional<Mark> at, KeySpace rows = KeySpace::all)
         : state_(&state), range_(std::move(range)), rows_(rows) {
-        if (rows_ == MapRows::hidden) checked_from_ = first_byte(row_marker);
+        if (rows_ == KeySpace::user) checked_from_ = first_byte(row_marker);
         if (range_.to) checked_from_ = range_.to->empty() ? 0 : std::min(checked_from_, first_byte(*range_.to));
         snapshot_ = Registration(state, at);
         at_ = snapshot_.at();
@@ -252,7 +252,7 @@ private:
 
     // This scan has found that all keys before the current one are erased or expired.
     void remember_empty_start() {
-        if (rows_ == MapRows::hidden && first_byte(record_->key) >= first_byte(row_marker)) return; // or are hidden
+        if (rows_ == KeySpace::user && first_byte(record_->key) >= first_byte(row_marker)) return; // or are hidden
         const std::unique_lock lock(state_->writer, std::try_to_lock);
         if (!lock || state_->published.load(std::memory_order_relaxed) != at_) return; // there may be a newer key
         if (state_->view.load(std::memory_order_relaxed) != view_) return; // or one that is not in this view
@@ -290,7 +290,7 @@ private:
 
     // Goes past the rows of maps if `key` is one of them and they are hidden.
     bool skip_rows(Bytes key) {
-        if (rows_ == MapRows::shown || !is_row_key(key)) return false;
+        if (rows_ == KeySpace::all || !is_row_key(key)) return false;
         reverse_ ? merge_.seek_before(row_marker) : merge_.seek(behind_rows);
         skipped_ = explored_ = false; // what was known about the erased keys here ends
         return true;
@@ -419,7 +419,7 @@ private:
     [[no_unique_address]] std::conditional_t<counts_reads<P>, ReadCounter, NoReadCounter> reads_{};
     Mark at_{};
     Range range_;
-    MapRows rows_;
+    KeySpace rows_;
     unsigned checked_from_ = 256; // a key with a smaller first byte is before the end, and no hidden row
     Merge<Source> merge_{{}};
     const Record* record_ = nullptr; // in merge_, until its next step

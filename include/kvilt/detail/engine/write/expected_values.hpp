@@ -15,27 +15,28 @@ struct ExpectedValue {
     std::optional<Bytes> value{};
 };
 
-template <class Node>
-Result<bool> all_present(const Node& node, std::span<const ExpectedValue> expected) {
+template <class Backend>
+Result<bool> all_present(const Backend& backend, std::span<const ExpectedValue> expected) {
     for (const ExpectedValue& one : expected) {
         bool same = false;
-        KVILT_TRY_ASSIGN(
-            present, node.view(one.key, std::nullopt, [&](Bytes value) { same = one.value && *one.value == value; }));
+        KVILT_TRY_ASSIGN(present, backend.view(one.key, std::nullopt,
+                                               [&](Bytes value) { same = one.value && *one.value == value; }));
         if (present ? !same : one.value.has_value()) return false;
     }
     return true;
 }
 
 // Like all_present(), but in a store with TTLs the first key must also have the deadline `first`.
-template <class Node>
-Result<bool> all_present(const Node& node, std::span<const ExpectedValue> expected, [[maybe_unused]] Deadline first) {
-    if constexpr (Node::expires) {
+template <class Backend>
+Result<bool> all_present(const Backend& backend, std::span<const ExpectedValue> expected,
+                         [[maybe_unused]] Deadline first) {
+    if constexpr (Backend::expires) {
         Deadline present = no_deadline;
-        KVILT_TRY(node.view_record(expected.front().key, std::nullopt,
-                                   [&](const Record& record) { present = DeadlineStamp::read(record.cell); }));
+        KVILT_TRY(backend.view_record(expected.front().key, std::nullopt,
+                                      [&](const Record& record) { present = DeadlineStamp::read(record.cell); }));
         if (present != first) return false;
     }
-    return all_present(node, expected);
+    return all_present(backend, expected);
 }
 
 } // namespace kvilt::engine

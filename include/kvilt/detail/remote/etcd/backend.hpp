@@ -18,24 +18,24 @@
 namespace kvilt::remote::etcd {
 
 // Any thread may make any call. It has the calls of an engine whose values may expire.
-class Node {
+class Backend {
 public:
     using PutOptions = ExpiringWriteOptions;
     using TimeLeft = std::chrono::microseconds;
-    using SnapshotMark = etcd::SnapshotMark;
+    using ReadPoint = etcd::ReadPoint;
     using ScanCursor = Scan;
     static constexpr bool expires = true;
 
-    static Result<std::unique_ptr<Node>> open(const Options& options) {
+    static Result<std::unique_ptr<Backend>> open(const Options& options) {
         KVILT_TRY(check_prefix(options.prefix));
         KVILT_TRY_ASSIGN(client, Client::open(options));
-        auto node = std::make_unique<Node>(options, std::move(client));
-        const auto list = [&](auto visit) { return node->keys_.for_each_name(all(), visit); };
-        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*node, list).choose(options.prefix, options.key_layout));
-        node->keys_.set_prefix(std::move(prefix));
-        return node;
+        auto backend = std::make_unique<Backend>(options, std::move(client));
+        const auto list = [&](auto visit) { return backend->keys_.for_each_name(all(), visit); };
+        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*backend, list).choose(options.prefix, options.key_layout));
+        backend->keys_.set_prefix(std::move(prefix));
+        return backend;
     }
-    Node(const Options& options, std::unique_ptr<Client> client) : keys_(options, std::move(client)) {}
+    Backend(const Options& options, std::unique_ptr<Client> client) : keys_(options, std::move(client)) {}
 
     // ---- writing
 
@@ -110,7 +110,7 @@ public:
     // Erases all keys in the range tombstones of which `ranges` consists.
     Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options) { return apply(ranges, options); }
 
-    // Adds a put to a batch that this node will apply. Its time counts from now on.
+    // Adds a put to a batch that this backend will apply. Its time counts from now on.
     Result<void> add_to(Batch& batch, Bytes key, Bytes value, const PutOptions& options) {
         KVILT_TRY_ASSIGN(deadline, deadline_of(options));
         batch.add_row({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, this);
@@ -139,31 +139,34 @@ public:
     // ---- reading
 
     Deadline now() const { return keys_.now(); }
-    TimeLeft time_until(Deadline deadline) const { return conflict::Expiring::time_left(deadline, now()); }
+    TimeLeft time_until(Deadline deadline) const { return conflict::Expiring::ttl(deadline, now()); }
 
     template <class Use>
-    Result<bool> view(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+    Result<bool> view(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
         const kvilt::detail::RunningCallback running(this); // a Snapshot calls this directly
         return keys_.find(key, {}, at, [&](const KeyValue& one) { use(one.value); });
     }
     // The same with the whole record, whose stamp is its deadline.
     template <class Use>
-    Result<bool> view_record(Bytes key, const std::optional<SnapshotMark>& at, Use&& use) const {
+    Result<bool> view_record(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
         return keys_.find(key, {}, at, [&](const KeyValue& one) {
             const DeadlineStamp stamp(etcd::deadline_of(one.lease));
             use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = one.value}});
         });
     }
 
-    static constexpr bool offers(Level level) noexcept { return level != Level::two && level != Level::all; }
+    static constexpr bool offers(ConsistencyLevel level) noexcept {
+        return level != ConsistencyLevel::two && level != ConsistencyLevel::all;
+    }
 
-    // Level::one: one server answers alone, which is faster, and may return an older value.
+    // ConsistencyLevel::one: one server answers alone, which is faster, and may return an older value.
     template <class Use>
-    Result<bool> view_at(Level level, Bytes key, Use&& use) const {
+    Result<bool> view_at(ConsistencyLevel level, Bytes key, Use&& use) const {
         if (!offers(level))
             return failure(Errc::invalid_argument, "get",
-                           "etcd reads from one server, or from most of them: use Level::one or Level::quorum");
-        return keys_.find(key, {.serializable = level == Level::one}, std::nullopt,
+                           "etcd reads from one server, or from most of them: use ConsistencyLevel::one or "
+                           "ConsistencyLevel::quorum");
+        return keys_.find(key, {.serializable = level == ConsistencyLevel::one}, std::nullopt,
                           [&](const KeyValue& one) { use(one.value); });
     }
 
@@ -173,7 +176,7 @@ public:
         return view_many(keys, {}, std::forward<Use>(use));
     }
     template <class Use>
-    Result<void> view_many(std::span<const Bytes> keys, const std::optional<SnapshotMark>& at, Use&& use) const {
+    Result<void> view_many(std::span<const Bytes> keys, const std::optional<ReadPoint>& at, Use&& use) const {
         constexpr std::size_t together_max = 128; // the servers take no more
         for (std::size_t done = 0; done < keys.size(); done += together_max) {
             const auto some = keys.subspan(done, std::min(together_max, keys.size() - done));
@@ -196,12 +199,12 @@ public:
         return {};
     }
 
-    ScanCursor scan(const Range& range, const std::optional<SnapshotMark>& at, MapRows rows = MapRows::shown) const {
+    ScanCursor scan(const Range& range, const std::optional<ReadPoint>& at, KeySpace rows = KeySpace::all) const {
         return ScanCursor(keys_, range, at, rows);
     }
 
     // Returns microseconds, or `forever`; or an empty optional if the key is absent.
-    Result<std::optional<TimeLeft>> time_left(Bytes key) const {
+    Result<std::optional<TimeLeft>> ttl(Bytes key) const {
         std::optional<TimeLeft> left;
         KVILT_TRY(keys_.find(key, {}, std::nullopt,
                              [&](const KeyValue& one) { left = time_until(etcd::deadline_of(one.lease)); }));
@@ -209,19 +212,19 @@ public:
     }
 
     // etcd keeps each revision until it is compacted. If no server answers, reading from the snapshot says so.
-    SnapshotMark take_snapshot() const {
-        SnapshotMark mark{.now = now()};
+    ReadPoint take_snapshot() const {
+        ReadPoint mark{.now = now()};
         if (const auto present = keys_.present())
             mark.revision = present->revision;
         else
             mark.failure = present.error().code;
         return mark;
     }
-    void release_snapshot(const SnapshotMark&) const noexcept {}
+    void release_snapshot(const ReadPoint&) const noexcept {}
 
     // ---- upkeep
 
-    const KeySpace& keys() const noexcept { return keys_; }
+    const PrefixedKeys& keys() const noexcept { return keys_; }
     bool opened_read_only() const noexcept { return false; }
     std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
     Stats stats() const { return keys_.client().stats(); }
@@ -251,7 +254,7 @@ private:
         return {};
     }
 
-    KeySpace keys_;
+    PrefixedKeys keys_;
     std::shared_ptr<void> collections_in_use_{};
 };
 

@@ -37,9 +37,9 @@ struct Position {
 class ChangeFeed {
 public:
     // Shows what comes after `seen`.
-    static Result<ChangeFeed> open(kvilt::detail::NodeRef<Node> node, const Position& seen) {
-        KVILT_TRY(node.check());
-        ChangeFeed feed(std::move(node), seen);
+    static Result<ChangeFeed> open(kvilt::detail::BackendRef<Backend> backend, const Position& seen) {
+        KVILT_TRY(backend.check());
+        ChangeFeed feed(std::move(backend), seen);
         KVILT_TRY(feed.open_stream());
         feed.shown_ = feed.seen_; // with its digest
         return feed;
@@ -103,7 +103,7 @@ public:
     }
 
     /// Returns the position behind the last change, without a digest.
-    static Result<Position> current_position(const KeySpace& keys) {
+    static Result<Position> current_position(const PrefixedKeys& keys) {
         KVILT_TRY_ASSIGN(present, keys.present());
         return Position{present.cluster, present.revision};
     }
@@ -111,9 +111,9 @@ public:
     /// Returns the digest of a store at `revision`. Calls visit(Scan&), which returns a Result<void>, for each pair,
     /// including those that have expired but are not erased yet.
     template <class Visitor>
-    static Result<std::uint64_t> read_content(const KeySpace& keys, Revision revision, Visitor visit) {
+    static Result<std::uint64_t> read_content(const PrefixedKeys& keys, Revision revision, Visitor visit) {
         std::uint64_t digest = 0;
-        Scan rows(keys, all(), SnapshotMark{.revision = revision, .now = 0}, MapRows::shown);
+        Scan rows(keys, all(), ReadPoint{.revision = revision, .now = 0}, KeySpace::all);
         while (rows.next()) {
             if (rows.key().starts_with(marker_prefix)) continue;
             digest += hash_of(rows.stored());
@@ -127,14 +127,14 @@ private:
     static constexpr char version_without_digest = 1;
     static constexpr char version_with_digest = 2;
 
-    ChangeFeed(kvilt::detail::NodeRef<Node> node, const Position& seen)
-        : node_(std::move(node)), keys_(&node_->keys()), seen_(seen), shown_(seen) {
+    ChangeFeed(kvilt::detail::BackendRef<Backend> backend, const Position& seen)
+        : backend_(std::move(backend)), keys_(&backend_->keys()), seen_(seen), shown_(seen) {
         marker_ = marker_prefix;
         coding::append(marker_, keys_->now());
     }
 
     Result<void> check_usable() const {
-        KVILT_TRY(node_.check());
+        KVILT_TRY(backend_.check());
         return keys_->client().check_not_forked();
     }
 
@@ -210,7 +210,7 @@ private:
             create.add_bool(6, true); // sends the previous version of each key, for the digest
         }
         KVILT_TRY_ASSIGN(stream, keys_->client().watch(bytes));
-        stream_ = {node_.lifetime(), [&] { return std::move(stream); }};
+        stream_ = {backend_.lifetime(), [&] { return std::move(stream); }};
         return {};
     }
     // The next call asks another server.
@@ -308,8 +308,8 @@ private:
     static constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
                                          "f"};
 
-    kvilt::detail::NodeRef<Node> node_;
-    const KeySpace* keys_; // valid while node_ is open
+    kvilt::detail::BackendRef<Backend> backend_;
+    const PrefixedKeys* keys_; // valid while backend_ is open
     kvilt::detail::Lease<std::unique_ptr<WatchStream>> stream_{};
     Position seen_;  // the last revision that was received
     Position shown_; // that next() has returned

@@ -39,18 +39,18 @@ void visit_stored(const std::string& prefix, const Range& range, Visitor visit) 
 // Calls visit(StoredRange) for the parts of a range that are to be read, in order: one, or those before and behind the
 // rows of maps.
 template <class Visitor>
-void visit_parts(const std::string& prefix, const Range& range, MapRows rows, Visitor visit) {
+void visit_parts(const std::string& prefix, const Range& range, KeySpace rows, Visitor visit) {
     const auto pass_on = [&](const Range& part) { visit_stored(prefix, part, visit); };
-    if (rows == MapRows::shown) return pass_on(range);
+    if (rows == KeySpace::all) return pass_on(range);
     const std::string marker(row_marker);
     pass_on({range.from, range.to ? std::min(*range.to, marker) : marker});
     pass_on({std::max(range.from, std::string(behind_rows)), range.to});
 }
 
 // Thread-safe.
-class KeySpace {
+class PrefixedKeys {
 public:
-    KeySpace(const Options& options, std::unique_ptr<Client> client)
+    PrefixedKeys(const Options& options, std::unique_ptr<Client> client)
         : prefix_{options.prefix},
           clock_(options.clock == nullptr ? conflict::Expiring::system_clock() : *options.clock),
           client_(std::move(client)) {}
@@ -89,7 +89,7 @@ public:
 
     // Calls use(const KeyValue&) if the key is present and has not expired. Returns whether it did.
     template <class Use>
-    Result<bool> find(Bytes key, RangeOptions options, const std::optional<SnapshotMark>& at, Use&& use) const {
+    Result<bool> find(Bytes key, RangeOptions options, const std::optional<ReadPoint>& at, Use&& use) const {
         KVILT_TRY(check_key(key));
         if (at) {
             KVILT_TRY_ASSIGN(revision, at->revision_to_read());

@@ -15,7 +15,7 @@ namespace kvilt::remote::etcd {
 // For one thread. Destroy it before the node.
 class Scan {
 public:
-    Scan(const KeySpace& keys, const Range& range, const std::optional<SnapshotMark>& at, MapRows rows)
+    Scan(const PrefixedKeys& keys, const Range& range, const std::optional<ReadPoint>& at, KeySpace rows)
         : keys_(&keys), at_(at) {
         visit_parts(keys.prefix(), range, rows, [this](StoredRange part) { ranges_.push_back(std::move(part)); });
         std::reverse(ranges_.begin(), ranges_.end()); // the next one is the last
@@ -135,8 +135,8 @@ private:
         return {};
     }
 
-    const KeySpace* keys_;
-    std::optional<SnapshotMark> at_;
+    const PrefixedKeys* keys_;
+    std::optional<ReadPoint> at_;
     bool reverse_ = false;
     std::size_t page_pairs_ = first_pairs;
     std::size_t pairs_left_ = 0;        // in the range of the last page

@@ -18,7 +18,7 @@ struct TransactionReads {
     std::map<std::string, Revision, std::less<>> keys{}; // when each key that was found had changed
 };
 
-struct SnapshotMark {
+struct ReadPoint {
     Revision revision = 0;
     Deadline now = 0;                   // what has expired then is absent
     std::optional<Errc> failure{};      // why there is no snapshot

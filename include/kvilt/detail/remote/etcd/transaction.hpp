@@ -6,26 +6,26 @@
 
 namespace kvilt::cluster {
 
-template <class Node>
+template <class Backend>
 class OptimisticCommit;
 
 // Reads everything at the revision of the first read. The commit is one transaction of etcd, which compares when the
-// keys that were read have changed. For one thread; destroy it before the node.
+// keys that were read have changed. For one thread; destroy it before the backend.
 template <>
-class OptimisticCommit<remote::etcd::Node> {
-    using Node = remote::etcd::Node;
+class OptimisticCommit<remote::etcd::Backend> {
+    using Backend = remote::etcd::Backend;
 
 public:
-    using SnapshotMark = Node::SnapshotMark;
+    using ReadPoint = Backend::ReadPoint;
 
-    explicit OptimisticCommit(Node& node) : node_(node) {}
+    explicit OptimisticCommit(Backend& backend) : backend_(backend) {}
     OptimisticCommit(const OptimisticCommit&) = delete;
     OptimisticCommit& operator=(const OptimisticCommit&) = delete;
 
-    Node& node() const noexcept { return node_; }
+    Backend& backend() const noexcept { return backend_; }
 
-    const SnapshotMark& snapshot() {
-        if (mark_.reads == nullptr) mark_ = {.now = node_.now(), .reads = &found_};
+    const ReadPoint& snapshot() {
+        if (mark_.reads == nullptr) mark_ = {.now = backend_.now(), .reads = &found_};
         return mark_;
     }
 
@@ -38,8 +38,8 @@ public:
     Result<bool> commit(const Batch& batch, ReadSet& reads, const WriteOptions&, Deadline read_until) {
         using remote::etcd::Target;
         reads.sort();
-        if (read_until <= node_.now()) return false;
-        const auto& keys = node_.keys();
+        if (read_until <= backend_.now()) return false;
+        const auto& keys = backend_.keys();
         return keys.commit_batch(batch, [&](remote::etcd::TransactionRequest& request) {
             const auto compare = [&](const std::string& key, remote::etcd::Revision changed_at) {
                 request.compare([&](remote::etcd::pbf_writer& to) {
@@ -62,8 +62,8 @@ public:
     }
 
 private:
-    Node& node_;
-    SnapshotMark mark_{};
+    Backend& backend_;
+    ReadPoint mark_{};
     remote::etcd::TransactionReads found_{};
 };
 

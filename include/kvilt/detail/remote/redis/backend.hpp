@@ -21,12 +21,12 @@
 namespace kvilt::remote::redis {
 
 // Thread-safe.
-class Node {
+class Backend {
 public:
     using PutOptions = ExpiringWriteOptions;
-    struct SnapshotMark {}; // there are no snapshots
+    struct ReadPoint {}; // there are no snapshots
 
-    static Result<std::unique_ptr<Node>> open(const Options& options) {
+    static Result<std::unique_ptr<Backend>> open(const Options& options) {
         if (options.prefix.find_first_of("{}") != std::string::npos)
             return failure(
                 Errc::invalid_option, "open store",
@@ -34,11 +34,11 @@ public:
                     "\" has a brace, which Redis would take for the beginning of a hash tag: choose another");
         KVILT_TRY(check_prefix(options.prefix));
         KVILT_TRY_ASSIGN(client, Client::open(options));
-        std::unique_ptr<Node> node(new Node(options, std::move(client)));
-        const auto list = [&](auto visit) { return KeyList(*node->client_, options.prefix).for_each(visit); };
-        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*node, list).choose(options.prefix, options.key_layout));
-        node->prefix_ = std::move(prefix);
-        return node;
+        std::unique_ptr<Backend> backend(new Backend(options, std::move(client)));
+        const auto list = [&](auto visit) { return KeyList(*backend->client_, options.prefix).for_each(visit); };
+        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*backend, list).choose(options.prefix, options.key_layout));
+        backend->prefix_ = std::move(prefix);
+        return backend;
     }
 
     // ---- writing
@@ -125,13 +125,13 @@ public:
     // ---- reading
 
     template <class Use>
-    Result<bool> view(Bytes key, std::optional<SnapshotMark>, Use&& use) const {
+    Result<bool> view(Bytes key, std::optional<ReadPoint>, Use&& use) const {
         return view(key, Request::Kind::read, use);
     }
     template <class Use>
-    Result<bool> view_at(Level level, Bytes key, Use&& use) const {
-        if (level == Level::standard) return view(key, Request::Kind::read, use);
-        if (level == Level::one) return view(key, Request::Kind::replica_read, use);
+    Result<bool> view_at(ConsistencyLevel level, Bytes key, Use&& use) const {
+        if (level == ConsistencyLevel::standard) return view(key, Request::Kind::read, use);
+        if (level == ConsistencyLevel::one) return view(key, Request::Kind::replica_read, use);
         return failure(Errc::invalid_argument, "get",
                        std::string("Redis does not offer the level ").append(name_of(level)) +
                            ": use standard, which asks the primary, or one, which asks a replica");
@@ -201,7 +201,7 @@ public:
                 if (reply->type != Reply::Type::nil) use_value(reply->text);
                 return {};
             }
-            KVILT_TRY_ASSIGN(present, time_left(key));
+            KVILT_TRY_ASSIGN(present, ttl(key));
             left = present;
             KVILT_TRY(view(key, std::nullopt, use_value));
             return {};
@@ -217,7 +217,7 @@ public:
         return KeyList(*client_, prefix_.bytes).for_each(visit_own);
     }
 
-    Result<std::optional<std::chrono::microseconds>> time_left(Bytes key) const {
+    Result<std::optional<std::chrono::microseconds>> ttl(Bytes key) const {
         KVILT_TRY(check_connected_here(creator_));
         KVILT_TRY(prefix_.check_owns(key));
         Request request{.reply_type = ReplyType::ttl};
@@ -234,7 +234,7 @@ public:
     Result<void> close() { return {}; } // the destructor ends the connections
 
 private:
-    Node(const Options& options, std::unique_ptr<Client> client)
+    Backend(const Options& options, std::unique_ptr<Client> client)
         : prefix_{options.prefix}, replicas_min_(options.replicas_min), replicas_time_max_(options.replicas_time_max),
           value_bytes_max_(options.value_bytes_max), client_(std::move(client)) {}
 

@@ -13,8 +13,8 @@ namespace kvilt::detail {
 template <class S>
     requires requires(const S& store) { store.via(NodeId{}); }
 auto client_of(const S& store) {
-    NodeAccess::check(store).value();
-    return store.via(NodeAccess::node(store).front());
+    BackendAccess::check(store).value();
+    return store.via(BackendAccess::backend(store).front());
 }
 template <class Ring>
 RingClient<Ring> client_of(const RingClient<Ring>& client) {

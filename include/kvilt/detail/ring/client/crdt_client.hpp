@@ -25,7 +25,7 @@ template <class Ring>
 class CrdtClient {
 public:
     CrdtClient(const RingClient<Ring>& client, std::string prefix)
-        : requests_(NodeAccess::requests(client)), prefix_(std::move(prefix)) {
+        : requests_(BackendAccess::requests(client)), prefix_(std::move(prefix)) {
         static_assert(RingWithCrdts<Ring>,
                       "kvilt: this store has no counters and sets. Choose conflict::Crdt and replication::Quorum.");
     }
@@ -45,7 +45,7 @@ public:
 
     // Calls use(const Cell&) -> Result<void> if the key has a cell.
     template <class Key, class Use>
-    Result<void> read(const Key& key, Level level, Use use) const {
+    Result<void> read(const Key& key, ConsistencyLevel level, Use use) const {
         KVILT_TRY_ASSIGN(bytes, key_of(key));
         Result<void> used;
         KVILT_TRY(requests_.read(bytes, level, [&](const std::optional<Cell>& cell, const auto&) {

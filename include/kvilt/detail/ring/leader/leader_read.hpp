@@ -29,7 +29,7 @@ public:
     using typename Base::Purpose;
     using typename Base::SentRequest;
 
-    LeaderRead(Coordinator& coordinator, ShardId shard, Level level, const char* name)
+    LeaderRead(Coordinator& coordinator, ShardId shard, ConsistencyLevel level, const char* name)
         : Base(coordinator), shard_(shard), level_(level), name_(name) {}
 
     void expire() override {
@@ -58,10 +58,10 @@ private:
             return this->fail(Errc::unavailable, name_,
                               std::to_string(alive) + " of " + std::to_string(R::copies) +
                                   " replicas of the key can be reached, " + std::to_string(needed_) + " are needed");
-        level_ == Level::one ? ask_any() : this->find_leader();
+        level_ == ConsistencyLevel::one ? ask_any() : this->find_leader();
     }
 
-    // ---- Level::one: any replica, whose data may be old
+    // ---- ConsistencyLevel::one: any replica, whose data may be old
 
     void ask_any() {
         NodeId chosen = no_node;
@@ -107,7 +107,7 @@ private:
             stood_by_.emplace_back(sent.node, status);
             return;
         }
-        if (!status.done) return level_ == Level::one ? ask_any() : find_leader_again();
+        if (!status.done) return level_ == ConsistencyLevel::one ? ask_any() : find_leader_again();
         answered_ = true;
         const Position wanted = keep(reply, status);
         summary_.replies = 1;
@@ -124,14 +124,14 @@ private:
 
     void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
         if (this->done() || sent.round != round_ || sent.purpose != Purpose::request) return;
-        if (level_ == Level::one) return ask_any();
+        if (level_ == ConsistencyLevel::one) return ask_any();
         if (code != Errc::unavailable) return this->fail(code, name_, std::string(why));
         ++round_; // there was a fence
         this->poll_voters();
     }
     void on_no_reply(const SentRequest& sent) override {
         if (this->done() || sent.round != round_ || sent.purpose != Purpose::request) return;
-        if (level_ == Level::one) return ask_any();
+        if (level_ == ConsistencyLevel::one) return ask_any();
         this->suspect_leader(asked_leader_);
         find_leader_again();
     }
@@ -151,7 +151,7 @@ private:
     }
 
     ShardId shard_;
-    Level level_;
+    ConsistencyLevel level_;
     const char* name_;
     std::size_t needed_ = 1;
     std::uint64_t round_ = 0;
@@ -170,10 +170,10 @@ public:
     using C = typename Coordinator::Conflict;
 
     // `key` must stay valid until the operation is done.
-    LeaderKeyRead(Coordinator& coordinator, Bytes key, Level level)
+    LeaderKeyRead(Coordinator& coordinator, Bytes key, ConsistencyLevel level)
         : LeaderKeyRead(coordinator, key, level, coordinator.placement().shard_of(key)) {}
     // For callers that know the shard of the key.
-    LeaderKeyRead(Coordinator& coordinator, Bytes key, Level level, ShardId shard)
+    LeaderKeyRead(Coordinator& coordinator, Bytes key, ConsistencyLevel level, ShardId shard)
         : Base(coordinator, shard, level, "read"), key_(key) {}
 
     // Once the operation is done: the cell, or nothing if the key has none.

@@ -215,7 +215,7 @@ private:
                         {ProblemKind::nodes_cut_off, NodeId{a}, NodeId{b},
                          name_of(NodeId{a}) + " and " + name_of(NodeId{b}) +
                              " are cut off from each other: their replicas cannot be compared until you "
-                             "mend() the link"});
+                             "heal() the link"});
     }
 
     Cluster& cluster_;

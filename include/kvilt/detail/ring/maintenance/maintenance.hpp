@@ -20,7 +20,7 @@
 namespace kvilt {
 
 template <class Ring>
-class RingHandle;
+class ClusterAdmin;
 
 } // namespace kvilt
 
@@ -142,7 +142,7 @@ private:
         bool was_half_rebuilt = false;
         {
             const std::lock_guard lock(cluster_.operator_mutex());
-            started = RingHandle<Ring>(kvilt::detail::NodeRef<Cluster<Ring>>::during_call(cluster_))
+            started = ClusterAdmin<Ring>(kvilt::detail::BackendRef<Cluster<Ring>>::during_call(cluster_))
                           .start_unless_stopped(node);
             if (!started) was_half_rebuilt = is_half_rebuilt(node);
         }

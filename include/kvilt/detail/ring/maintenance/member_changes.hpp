@@ -286,8 +286,8 @@ private:
     // Whether each key has so many replicas with all its data as reads and writes need.
     bool can_answer() const {
         const auto& options = cluster_.front_coordinator().replication();
-        const auto read = Ring::Replication::read_plan(Level::standard, options);
-        const auto write = Ring::Replication::write_plan(Level::standard, options);
+        const auto read = Ring::Replication::read_plan(ConsistencyLevel::standard, options);
+        const auto write = Ring::Replication::write_plan(ConsistencyLevel::standard, options);
         const std::size_t needed =
             std::max({read->needed, read->write_back_needed, write->needed, write->versions_needed});
         for (ShardId shard = 0; shard < placement().shards(); ++shard)

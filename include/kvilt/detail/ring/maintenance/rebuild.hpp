@@ -109,7 +109,8 @@ private:
 
     void count_copies(NodeId node, RebuildReport& report) const {
         const auto& placement = cluster_.placement();
-        const auto plan = Ring::Replication::write_plan(Level::standard, cluster_.front_coordinator().replication());
+        const auto plan =
+            Ring::Replication::write_plan(ConsistencyLevel::standard, cluster_.front_coordinator().replication());
         const std::size_t written = plan ? plan->needed : 1;
         for (ShardId shard = 0; shard < placement.shards(); ++shard) {
             if (!placement.holds(shard, node)) continue;

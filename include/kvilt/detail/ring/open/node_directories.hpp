@@ -25,7 +25,7 @@ public:
         : files_(&files), store_(std::move(store)), ring_(ring) {}
 
     const std::string& of(NodeId node) const noexcept { return paths_[node.number]; }
-    engine::NodeOwner owner(NodeId node) const { return {*files_, store_, ring_, of(node)}; }
+    engine::BackendOwner owner(NodeId node) const { return {*files_, store_, ring_, of(node)}; }
     const std::vector<std::string>& all() const noexcept { return paths_; }
     // In the table of members, "./" is the store's directory.
     std::string path_of(NodeId node, const NodeSpec& spec) const {
@@ -106,7 +106,7 @@ public:
         if (!there) return true;
         KVILT_TRY_ASSIGN(names, files_->list(of(node)));
         return std::all_of(names.begin(), names.end(), [](const std::string& name) {
-            return MembersFile::is_its_name(name) || name.starts_with(engine::NodeOwner::file_name) ||
+            return MembersFile::is_its_name(name) || name.starts_with(engine::BackendOwner::file_name) ||
                    name == "LOCK" ||     // which opening leaves in an empty directory
                    name == "lost+found"; // at the root of a disk
         });
@@ -147,7 +147,7 @@ private:
         for (const char* begin :
              {"log-", "table-", "manifest-", "history-", "HISTORY", "CURRENT", "LOCK", "CLOCK", "LINEAGE", "ballast"})
             if (name.starts_with(begin)) return true;
-        return MembersFile::is_its_name(name) || name.starts_with(engine::NodeOwner::file_name);
+        return MembersFile::is_its_name(name) || name.starts_with(engine::BackendOwner::file_name);
     }
 
     FileSystem* files_ = nullptr;

@@ -21,7 +21,7 @@ struct PageRequest {
     std::string from{}; // the first key of the page; in reverse the key after the first one, and empty for the end
     bool reverse = false;
     std::size_t bytes = 64 * 1024;
-    Level level = Level::standard;
+    ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
 // The keys of a page with their values, and where the next page begins, if there is one.

@@ -30,10 +30,10 @@ public:
     static constexpr std::size_t copies = R::copies;
 
     // `key` must stay valid until the operation is done.
-    ReadOperation(Coordinator& coordinator, Bytes key, Level level)
+    ReadOperation(Coordinator& coordinator, Bytes key, ConsistencyLevel level)
         : ReadOperation(coordinator, key, level, coordinator.placement().shard_of(key)) {}
     // For callers that know the shard of the key.
-    ReadOperation(Coordinator& coordinator, Bytes key, Level level, ShardId shard)
+    ReadOperation(Coordinator& coordinator, Bytes key, ConsistencyLevel level, ShardId shard)
         : Operation(coordinator.next_operation()), coordinator_(coordinator), key_(key), shard_(shard),
           replicas_(coordinator, shard, level), placement_version_(coordinator.placement().placement_version()),
           fence_epoch_(coordinator.fence_epoch()), plan_(R::read_plan(level, coordinator.replication())) {}

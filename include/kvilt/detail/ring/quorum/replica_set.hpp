@@ -27,7 +27,7 @@ public:
         for (std::size_t at = 0; at < N; ++at) targets_[at].replica = replicas[at];
     }
     template <class Coordinator>
-    ReplicaSet(const Coordinator& coordinator, ShardId shard, Level)
+    ReplicaSet(const Coordinator& coordinator, ShardId shard, ConsistencyLevel)
         : ReplicaSet(coordinator.placement().replicas(shard)) {}
 
     // Prepares the next phase: no replica has been asked.

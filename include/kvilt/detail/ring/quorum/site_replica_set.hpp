@@ -22,7 +22,7 @@ public:
     using typename Base::Target;
 
     template <class Coordinator>
-    SiteReplicaSet(const Coordinator& coordinator, ShardId shard, Level level)
+    SiteReplicaSet(const Coordinator& coordinator, ShardId shard, ConsistencyLevel level)
         : Base(own_site_first(coordinator, shard)), counted_(R::asks_every_site(level) ? R::copies : at_each_site) {}
 
     std::span<Target> targets() noexcept {

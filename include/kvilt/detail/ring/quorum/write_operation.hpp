@@ -27,7 +27,7 @@ struct WriteRequest {
     Kind kind = Kind::put;
     Bytes value{};
     Bytes context{}; // of the fetch whose values this write replaces
-    Level level = Level::standard;
+    ConsistencyLevel level = ConsistencyLevel::standard;
     bool sync = false;
 };
 

@@ -95,7 +95,7 @@ private:
         std::string key{};
         std::string value{};
         std::string context{};
-        Level level = Level::standard;
+        ConsistencyLevel level = ConsistencyLevel::standard;
         std::size_t place = 0; // index in the history of the key
         SiblingOperation result{};
     };
@@ -148,7 +148,7 @@ private:
         if (via == nullptr) return next(client, at + 1); // no node can take the request
         if constexpr (sites_of<typename Ring::Replication> > 1) {
             const bool asks_all = random.below(100) < options_.every_site_percent;
-            call->level = asks_all ? Level::quorum : Level::standard;
+            call->level = asks_all ? ConsistencyLevel::quorum : ConsistencyLevel::standard;
             operation.site = asks_all ? every_site : static_cast<std::uint32_t>(via->placement().site_of(via->self()));
         }
         ask(*via, call);

@@ -13,7 +13,7 @@ template <class MemTable, class Log, class Table, class Partition, class Replica
 struct RingOf<Store<MemTable, Log, Table, Partition, Replication, Conflict>> {
     static_assert(Replication::copies > 1, "kvilt: a store without copies is no ring to simulate; its crashes are: "
                                            "testing/sim/crash_campaign.hpp.");
-    using type = typename kvilt::detail::BackendOf<MemTable, Log, Table, Partition, Replication, Conflict>::Ring;
+    using type = typename kvilt::detail::ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict>::Ring;
 };
 } // namespace detail
 

@@ -69,7 +69,7 @@ struct RingState {
                 const auto is_there = [&](NodeId other) { return placement.site_of(other) == *options.lost_site; };
                 return is_there(node.self()) && std::all_of(others.begin(), others.end(), is_there);
             }
-        const auto plan = Ring::Replication::write_plan(Level::standard, options.setting.replication);
+        const auto plan = Ring::Replication::write_plan(ConsistencyLevel::standard, options.setting.replication);
         return others.size() + 1 < std::max<std::size_t>(plan->needed, 2);
     }
 
