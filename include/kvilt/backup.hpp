@@ -6,7 +6,7 @@
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/engine/engine.hpp>
-#include <kvilt/detail/engine/image.hpp>
+#include <kvilt/detail/engine/live_files.hpp>
 #include <kvilt/detail/table/verify_checksums.hpp>
 #include <kvilt/env/posix.hpp>
 
@@ -268,7 +268,7 @@ private:
         FileSystem& files = *environment_.files;
         auto images = [&] {
             [[maybe_unused]] const auto held = hold();
-            return engine::take_images(engines);
+            return engine::pin_live_files(engines);
         }();
         KVILT_TRY(
             writer.check_same_store(root == nullptr ? images[0]->identity() : root->manifest->identity(), source));
@@ -280,7 +280,7 @@ private:
             KVILT_TRY(images[shard]->write(writer, place));
             images[shard].reset(); // its files may be removed
         }
-        if (root != nullptr) KVILT_TRY(engine::Image<P>::write_manifest(writer, "", root->manifest->state()));
+        if (root != nullptr) KVILT_TRY(engine::LiveFiles<P>::write_manifest(writer, "", root->manifest->state()));
         KVILT_TRY(nodes.write_members(writer));
         KVILT_TRY(write_text(writer.directory() + engine::BackupSource::name, source.encode()));
         KVILT_TRY(write_text(writer.directory() + BackupList::name, writer.list().encode()));

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <kvilt/detail/env/lifetime.hpp>
-#include <kvilt/detail/ring/maintenance/doubts.hpp>
+#include <kvilt/detail/ring/maintenance/dirty_replicas.hpp>
 #include <kvilt/detail/ring/maintenance/health.hpp>
-#include <kvilt/detail/ring/maintenance/maintenance.hpp>
 #include <kvilt/detail/ring/maintenance/member_changes.hpp>
 #include <kvilt/detail/ring/maintenance/rebuild.hpp>
+#include <kvilt/detail/ring/maintenance/repair_scheduler.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/ring/node_status.hpp>
 
@@ -125,7 +125,7 @@ public:
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
         RepairReport report;
-        cluster::Doubts doubts(*cluster_);
+        cluster::DirtyReplicas dirty(*cluster_);
         const std::uint32_t nodes = static_cast<std::uint32_t>(cluster_->placement().nodes());
         bool any = false;
         for (std::uint32_t node = 0; node < nodes; ++node) {
@@ -141,7 +141,7 @@ public:
         else
             for (std::uint32_t a = 0; a < nodes; ++a)
                 for (std::uint32_t b = a + 1; b < nodes; ++b) KVILT_TRY(exchange(NodeId{a}, NodeId{b}, report));
-        doubts.settle();
+        dirty.settle();
         report.purged_keys = cluster::purge(*cluster_, report.bytes).value_or(0); // if it fails, the tombstones stay
         return report;
     }
@@ -257,7 +257,7 @@ public:
     }
 
 private:
-    friend class cluster::Maintenance<Ring>;
+    friend class cluster::RepairScheduler<Ring>;
     using Pass = typename Cluster::Gate::Pass; // no node joins or leaves meanwhile
 
     // Maintenance must not start what the operator has stopped in the meantime.
@@ -280,11 +280,11 @@ private:
         return {};
     }
 
-    cluster::Maintenance<Ring>& maintenance() {
+    cluster::RepairScheduler<Ring>& maintenance() {
         const std::lock_guard lock(cluster_->operator_mutex());
         auto& present = cluster_->upkeep().maintenance;
-        if (present == nullptr) present = std::make_shared<cluster::Maintenance<Ring>>(*cluster_);
-        return *static_cast<cluster::Maintenance<Ring>*>(present.get());
+        if (present == nullptr) present = std::make_shared<cluster::RepairScheduler<Ring>>(*cluster_);
+        return *static_cast<cluster::RepairScheduler<Ring>*>(present.get());
     }
 
     auto changes() const {

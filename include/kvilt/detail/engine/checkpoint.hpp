@@ -28,7 +28,7 @@ inline Result<void> prepare_checkpoint(const Environment& environment, const std
 template <class P>
 Result<void> checkpoint_tables(State<P>& state, const std::string& directory) {
     const typename Epochs<typename P::Threads>::Pin pin(state.epochs);
-    const View<P>& view = state.current_view();
+    const SuperVersion<P>& view = state.current_view();
     if (state.options.read_only && (view.active->index.count() != 0 || view.active->has_range_tombstones))
         return failure(
             Errc::read_only, "checkpoint",

@@ -4,9 +4,9 @@
 
 #include <kvilt/detail/engine/checkpoint.hpp>
 #include <kvilt/detail/engine/compaction/maintenance_scheduler.hpp>
-#include <kvilt/detail/engine/opening.hpp>
 #include <kvilt/detail/engine/read/reader.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
+#include <kvilt/detail/engine/recovery.hpp>
 #include <kvilt/detail/engine/stats.hpp>
 #include <kvilt/detail/engine/write/expected_values.hpp>
 
@@ -69,8 +69,8 @@ public:
         requires P::on_disk
     {
         if constexpr (expires) Expiry<P>::add_clock(options, environment);
-        KVILT_TRY_ASSIGN(opening, Opening<P>::begin(std::move(options), directory, environment));
-        KVILT_TRY_ASSIGN(state, opening.finish());
+        KVILT_TRY_ASSIGN(recovery, Recovery<P>::begin(std::move(options), directory, environment));
+        KVILT_TRY_ASSIGN(state, recovery.finish());
         return start<Made>(std::move(state));
     }
 
@@ -610,7 +610,7 @@ private:
             state_->epochs.collect();
             state_->free_ready(); // a freed segment must not be listed
             auto& log = *state_->log;
-            state_->ballast.shrink(0, state_->disk, log); // a closed store needs none, nor spare files
+            state_->reserved_space.shrink(0, state_->disk, log); // a closed store needs none, nor spare files
             auto sealed = log.seal();
             if (!sealed) return state_->health.enter_read_only(std::move(sealed).error());
             ManifestEdit edit{.unlisted_from = log.next_number()};

@@ -4,7 +4,7 @@
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/range_tombstones.hpp>
-#include <kvilt/detail/engine/gc/ballast.hpp>
+#include <kvilt/detail/engine/gc/reserved_space.hpp>
 #include <kvilt/detail/engine/health.hpp>
 #include <kvilt/detail/engine/policies.hpp>
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
@@ -35,7 +35,7 @@ struct MemTableInstance {
         : index(options, epochs), birth_epoch(when) {}
 
     typename P::Index index;
-    MemTableInstance* older = nullptr; // the one that was frozen before this was made; see View::older()
+    MemTableInstance* older = nullptr; // the one that was frozen before this was made; see SuperVersion::older()
     std::vector<SegmentNumber> segments{};
     ReclaimEpoch birth_epoch;
     std::size_t log_bytes = 0;
@@ -70,7 +70,7 @@ struct VersionOf<P> {
 // Where a read looks, newest first: the active memtable, the frozen ones, the tables. Immutable, except for the active
 // index.
 template <class P>
-struct View {
+struct SuperVersion {
     MemTableInstance<P>* active = nullptr;
     MemTableInstance<P>* oldest = nullptr; // the active one, or the last of the frozen ones
     std::size_t frozen = 0;                // number of frozen memtables
@@ -140,7 +140,8 @@ struct State {
     State(const State&) = delete;
     State& operator=(const State&) = delete;
     ~State() {
-        const std::unique_ptr<View<P>> last(view.load()); // after the worker has stopped and every reader has left
+        const std::unique_ptr<SuperVersion<P>> last(
+            view.load()); // after the worker has stopped and every reader has left
         while (last != nullptr && last->active != nullptr)
             delete std::exchange(last->active, last->older(last->active));
         delete range_tombstones_.load();
@@ -178,11 +179,11 @@ struct State {
     Atomic<bool> freeing_lags{false};     // so many cleaned segments wait that writers must help to free them
     Atomic<Sequence> published{0};        // readers see every record up to this sequence
     Atomic<bool> may_erase_ranges{false}; // the manifest says that the store may have range tombstones
-    Atomic<View<P>*> view{nullptr};
-    Ballast<Threads> ballast{};            // without tables, or in a ring; for the writer only
-    MemTableInstance<P>* active = nullptr; // for the writer only
-    std::size_t live_bytes = 0;            // of live records with their frames, without tables; for the writer only
-    SegmentNumber stale_until = 0;         // up to here, a version may follow the tombstone that hides it
+    Atomic<SuperVersion<P>*> view{nullptr};
+    ReservedSpace<Threads> reserved_space{}; // without tables, or in a ring; for the writer only
+    MemTableInstance<P>* active = nullptr;   // for the writer only
+    std::size_t live_bytes = 0;              // of live records with their frames, without tables; for the writer only
+    SegmentNumber stale_until = 0;           // up to here, a version may follow the tombstone that hides it
 
     // Makes the store read-only if its files were deleted.
     Result<void> check_present() {
@@ -207,7 +208,7 @@ struct State {
     }
 
     // Where every reader starts. The load is seq_cst, so that it comes after the reader has announced its pin.
-    const View<P>& current_view() const noexcept { return *view.load(std::memory_order_seq_cst); }
+    const SuperVersion<P>& current_view() const noexcept { return *view.load(std::memory_order_seq_cst); }
 
     // Makes durable what was committed before the call in segment `from` and later ones, and marks in the log how far
     // it is synced. The caller does not hold the writer lock.
@@ -223,7 +224,7 @@ struct State {
 
     // Creates the first memtable.
     void publish_first_view() {
-        auto first = std::make_unique<View<P>>();
+        auto first = std::make_unique<SuperVersion<P>>();
         active = first->active = first->oldest = new_memtable();
         if constexpr (P::tables) first->tables = tables->current();
         first->tables_birth_epoch = epochs.now();
@@ -231,9 +232,9 @@ struct State {
     }
 
     // The caller holds the writer lock.
-    void publish_view(std::unique_ptr<View<P>> next) {
+    void publish_view(std::unique_ptr<SuperVersion<P>> next) {
         next->birth_epoch = epochs.now();
-        View<P>* old = view.exchange(next.release(), std::memory_order_seq_cst);
+        SuperVersion<P>* old = view.exchange(next.release(), std::memory_order_seq_cst);
         if (old != nullptr) epochs.retire_delete(old->birth_epoch, old);
     }
 

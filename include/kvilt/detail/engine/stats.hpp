@@ -124,14 +124,14 @@ Stats stats_of(State<P>& state, const std::optional<Error>& last_error) {
     const typename Epochs<typename P::Threads>::Pin pin(state.epochs);
     {
         const std::lock_guard lock(state.writer);
-        const View<P>& view = state.current_view();
+        const SuperVersion<P>& view = state.current_view();
         for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable)) {
             stats.memtable_keys += memtable->index.count();
             stats.memtable_bytes += memtable->index.bytes_used();
         }
         stats.frozen_memtables = view.frozen;
         stats.log_bytes = state.log->memory_bytes();
-        if constexpr (P::durable) stats.log_disk_bytes = state.log->disk_bytes() + state.ballast.bytes();
+        if constexpr (P::durable) stats.log_disk_bytes = state.log->disk_bytes() + state.reserved_space.bytes();
         stats.live_bytes = state.live_bytes;
         stats.snapshot_bytes = state.copies.bytes();
     }

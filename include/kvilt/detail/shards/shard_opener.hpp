@@ -39,9 +39,9 @@ public:
         each.create = !known;
         for (std::size_t shard = 0; shard < nodes.size(); ++shard) KVILT_TRY(owner_of(nodes, shard).check());
         for (const NodeSpec& node : nodes) {
-            auto opening = begin(each, node);
-            if (!opening) return std::unexpected(std::move(opening).error());
-            shards_.push_back(Shard{std::move(*opening), {}, 0, {}});
+            auto recovery = begin(each, node);
+            if (!recovery) return std::unexpected(std::move(recovery).error());
+            shards_.push_back(Shard{std::move(*recovery), {}, 0, {}});
         }
         if constexpr (P::durable) KVILT_TRY(drop_incomplete_batches());
         if (!options_.read_only)
@@ -49,7 +49,7 @@ public:
         // An engine may flush or clean when it starts, so all parts of its batches must be durable by then.
         std::vector<std::unique_ptr<engine::State<P>>> states;
         for (Shard& shard : shards_) {
-            KVILT_TRY_ASSIGN(state, shard.opening.finish());
+            KVILT_TRY_ASSIGN(state, shard.recovery.finish());
             states.push_back(std::move(state));
         }
         std::vector<std::unique_ptr<Engine>> engines;
@@ -67,7 +67,7 @@ private:
         BatchParts descriptor;
     };
     struct Shard {
-        engine::Opening<P> opening;
+        engine::Recovery<P> recovery;
         std::vector<Part> parts;
         Sequence highest;
         LogPosition cut;
@@ -82,12 +82,12 @@ private:
 
     // If the user chose the directory, its manifest records the number of the shard, so that two directories cannot be
     // exchanged.
-    Result<engine::Opening<P>> begin(engine::EngineOptions<P> options, const NodeSpec& node) const {
+    Result<engine::Recovery<P>> begin(engine::EngineOptions<P> options, const NodeSpec& node) const {
         if (node.directory.empty())
-            return engine::Opening<P>::begin(std::move(options), shard_directory(disk_.directory, shards_.size()),
-                                             disk_.environment);
+            return engine::Recovery<P>::begin(std::move(options), shard_directory(disk_.directory, shards_.size()),
+                                              disk_.environment);
         options.formats.emplace_back(engine::node_format, std::to_string(shards_.size()));
-        return engine::Opening<P>::begin(std::move(options), node.directory, disk_.environment);
+        return engine::Recovery<P>::begin(std::move(options), node.directory, disk_.environment);
     }
 
     // Cutting one log may remove a part that another log needs, so this repeats until nothing changes. It never removes
@@ -105,8 +105,8 @@ private:
     }
 
     Result<void> collect(Shard& shard) {
-        shard.highest = shard.opening.flushed();
-        return shard.opening.visit([&](const Frame& frame) -> Result<void> {
+        shard.highest = shard.recovery.flushed();
+        return shard.recovery.visit([&](const Frame& frame) -> Result<void> {
             bool descriptor = frame.kind == FrameKind::part;
             const Sequence before = shard.highest;
             bool readable = true;
@@ -130,7 +130,7 @@ private:
                 [&](std::size_t which, Sequence first) { return shards_[which].highest >= first; });
         });
         if (broken == shard.parts.end()) return false;
-        shard.opening.truncate(broken->position);
+        shard.recovery.truncate(broken->position);
         shard.highest = broken->before;
         shard.parts.erase(broken, shard.parts.end());
         return true;

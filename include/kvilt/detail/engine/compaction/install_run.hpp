@@ -108,7 +108,7 @@ private:
         run_.release_to(edit);
         const std::uint64_t bytes = edit.bytes_written();
         auto prepared = state_.tables->prepare(edit);
-        auto next = std::make_unique<View<P>>(state_.current_view());
+        auto next = std::make_unique<SuperVersion<P>>(state_.current_view());
         state_.prepare_to_free(memtable_->segments, 3);
         std::unique_ptr<MemTableInstance<P>> fresh(state_.new_memtable());
         ManifestEdit change{.sequence = run_.sequence_highest(), .tables = std::move(edit)};

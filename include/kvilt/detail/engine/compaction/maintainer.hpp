@@ -257,7 +257,7 @@ private:
 
     MemTableInstance<P>* oldest_frozen() const {
         const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
-        const View<P>& view = state_.current_view();
+        const SuperVersion<P>& view = state_.current_view();
         return view.frozen == 0 ? nullptr : view.oldest;
     }
 
@@ -272,7 +272,7 @@ private:
     // needs. `flushed` is the memtable that was written to tables, or null.
     Result<void> commit_edit(ManifestEdit edit, MemTableInstance<P>* flushed) {
         auto prepared = state_.tables->prepare(edit.tables);
-        auto next = std::make_unique<View<P>>();
+        auto next = std::make_unique<SuperVersion<P>>();
         state_.prepare_to_free(flushed == nullptr ? std::vector<SegmentNumber>() : flushed->segments, 3);
         const std::vector<Sequence> hiding_nothing = edit.hiding_nothing;
         auto recorded = state_.disk.manifest->append(std::move(edit));
@@ -283,8 +283,8 @@ private:
     }
 
     // Publishes a view with the edited tables and without the flushed memtable.
-    void install(typename Tables::Prepared prepared, std::unique_ptr<View<P>> next, MemTableInstance<P>* flushed,
-                 const std::vector<Sequence>& hiding_nothing) {
+    void install(typename Tables::Prepared prepared, std::unique_ptr<SuperVersion<P>> next,
+                 MemTableInstance<P>* flushed, const std::vector<Sequence>& hiding_nothing) {
         const auto* former = state_.tables->current();
         ReclaimEpoch former_birth_epoch = 0;
         {

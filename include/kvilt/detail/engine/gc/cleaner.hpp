@@ -192,14 +192,14 @@ private:
             KVILT_TRY(sizes_.check_budget());
         if constexpr (P::durable)
             if (last_begun_ == 0 && continue_reopened(body_bytes)) return {};
-        return rotate(body_bytes, grows ? BallastUse::puts : BallastUse::erases);
+        return rotate(body_bytes, grows ? ReservedSpaceUse::puts : ReservedSpaceUse::erases);
     }
 
     // Lets the first write continue the segment that recovery has reopened. Like a new one it needs the whole ballast.
     bool continue_reopened(std::size_t body_bytes) {
         if (state_.log->room() < body_bytes || body_bytes > sizes_.small_bytes_max()) return false;
         const std::size_t whole = sizes_.ballast_bytes();
-        if (!state_.ballast.reserve(whole, state_.disk, *state_.log)) return false;
+        if (!state_.reserved_space.reserve(whole, state_.disk, *state_.log)) return false;
         ballast_bytes_ = whole;
         frame_bytes_max_ = sizes_.small_bytes_max();
         last_begun_ = state_.log->active();
@@ -234,7 +234,7 @@ private:
 public:
     // Begins a segment with room for `body_bytes`. If the segment before it got no frame, the cleaner would never take
     // it, so it is freed here.
-    Result<void> rotate(std::size_t body_bytes, BallastUse use = BallastUse::copies) {
+    Result<void> rotate(std::size_t body_bytes, ReservedSpaceUse use = ReservedSpaceUse::copies) {
         state_.epochs.collect(); // until then, memory that the index has freed counts as used
         state_.free_ready();     // also if the cleaner rotates: writers may then never need to
         const auto used = state_.log->segments();
@@ -257,25 +257,25 @@ private:
     }
 
     // Only what frees space may take space from the ballast.
-    Result<void> begin_beside_ballast(std::size_t body_bytes, BallastUse use) {
-        if (use == BallastUse::puts || ballast_bytes_ == 0) {
+    Result<void> begin_beside_ballast(std::size_t body_bytes, ReservedSpaceUse use) {
+        if (use == ReservedSpaceUse::puts || ballast_bytes_ == 0) {
             const std::size_t whole = sizes_.ballast_bytes();
-            if (auto kept = state_.ballast.reserve(whole, state_.disk, *state_.log))
+            if (auto kept = state_.reserved_space.reserve(whole, state_.disk, *state_.log))
                 ballast_bytes_ = whole;
-            else if (use == BallastUse::puts)
+            else if (use == ReservedSpaceUse::puts)
                 return kept;
         }
-        if (use == BallastUse::puts) {
+        if (use == ReservedSpaceUse::puts) {
             KVILT_TRY(begin_segment(body_bytes, sizes_.segment_bytes()));
             device_full_ = false;
             return {};
         }
-        const std::size_t left = use == BallastUse::erases ? ballast_bytes_ / 4 * 3 : 0;
-        KVILT_TRY(state_.ballast.reserve(left, state_.disk, *state_.log));
+        const std::size_t left = use == ReservedSpaceUse::erases ? ballast_bytes_ / 4 * 3 : 0;
+        KVILT_TRY(state_.reserved_space.reserve(left, state_.disk, *state_.log));
         auto begun = begin_segment(body_bytes, sizes_.segment_bytes());
         if (begun || begun.error() != Errc::full) return begun;
         device_full_ = true;
-        state_.ballast.shrink(left, state_.disk, *state_.log);
+        state_.reserved_space.shrink(left, state_.disk, *state_.log);
         begun = begin_segment(body_bytes, sizes_.segment_bytes());
         if (begun || begun.error() != Errc::full) return begun;
         return begin_segment(body_bytes, sizes_.ballast_bytes() / 8);

@@ -56,7 +56,7 @@ public:
         if constexpr (P::durable) {
             const std::size_t live = state_.live_bytes;
             const std::size_t leaving = state_.retired_bytes.load(std::memory_order_relaxed);
-            const std::size_t bytes = used_bytes() + leaving + state_.ballast.bytes();
+            const std::size_t bytes = used_bytes() + leaving + state_.reserved_space.bytes();
             state_.freeing_lags.store(leaving != 0 && bytes > live + live / 8 * 7 + 3 * slack_bytes(),
                                       std::memory_order_relaxed);
         }

@@ -28,7 +28,7 @@ template <class P>
 class PrefetchLookup<P> {
 public:
     PrefetchLookup(State<P>& state, Bytes key, LookupPurpose purpose) : pin_(state.epochs) {
-        const View<P>& view = state.current_view();
+        const SuperVersion<P>& view = state.current_view();
         if (purpose == LookupPurpose::read && view.active->index.count() == 0)
             search_ = Search(*view.tables, key, state.published.load(std::memory_order_acquire));
         else

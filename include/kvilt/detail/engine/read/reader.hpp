@@ -63,7 +63,7 @@ public:
                     use(n, heads[n]->record());
             return {};
         } else {
-            const View<P>& view = state_.current_view();
+            const SuperVersion<P>& view = state_.current_view();
             for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
                 find_newest_of_each(*memtable, keys, heads);
             using Search = typename VersionOf<P>::type::Search;
@@ -124,7 +124,7 @@ private:
     }
 
     template <class Use>
-    Result<bool> find_in(const Pin& pin, const View<P>& view, Bytes key, Sequence at, Use&& use) const {
+    Result<bool> find_in(const Pin& pin, const SuperVersion<P>& view, Bytes key, Sequence at, Use&& use) const {
         for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable)) {
             const LogRecord* head = memtable->index.find(key);
             const LogRecord* record = head == nullptr ? nullptr : head->visible(at);
@@ -137,7 +137,7 @@ private:
     }
 
     // For a reader of the newest records. A range tombstone is in the view before it is published.
-    [[gnu::always_inline]] bool hides(const View<P>& view, const LogRecord& record) const noexcept {
+    [[gnu::always_inline]] bool hides(const SuperVersion<P>& view, const LogRecord& record) const noexcept {
         if (view.range_tombstones == nullptr) [[likely]]
             return false;
         return view.hides(record, state_.published.load(std::memory_order_acquire));
@@ -160,7 +160,7 @@ private:
 
     // The caller has loaded `view` before, so nothing in its tables is newer than what is published now.
     template <class Use>
-    [[gnu::always_inline]] Result<bool> find_newest_in(const Pin& pin, const View<P>& view, Bytes key,
+    [[gnu::always_inline]] Result<bool> find_newest_in(const Pin& pin, const SuperVersion<P>& view, Bytes key,
                                                        Use&& use) const {
         const LogRecord* record = newest_in(*view.active, key);
         if (record == nullptr && view.frozen != 0) record = newest_frozen(view, key);
@@ -171,7 +171,7 @@ private:
         return true;
     }
 
-    [[gnu::noinline]] const LogRecord* newest_frozen(const View<P>& view, Bytes key) const {
+    [[gnu::noinline]] const LogRecord* newest_frozen(const SuperVersion<P>& view, Bytes key) const {
         const LogRecord* record = nullptr;
         const auto* memtable = view.active;
         while (record == nullptr && (memtable = view.older(memtable)) != nullptr) record = newest_in(*memtable, key);
@@ -179,7 +179,7 @@ private:
     }
 
     template <class Use>
-    Result<bool> find_in_tables(const Pin& pin, const View<P>& view, Bytes key, Sequence at, Use& use) const {
+    Result<bool> find_in_tables(const Pin& pin, const SuperVersion<P>& view, Bytes key, Sequence at, Use& use) const {
         count(pin, view, 1);
         return use_found<FoundOf<P>>(
             view, at, [&](auto& found) { return state_.tables->find(*view.tables, key, at, found); }, use);
@@ -187,7 +187,7 @@ private:
 
     // Whether `find` finds a record in the tables. `found` holds its bytes until `use` returns.
     template <class Found, class Find, class Use>
-    Result<bool> use_found(const View<P>& view, Sequence at, Find find, Use&& use) const {
+    Result<bool> use_found(const SuperVersion<P>& view, Sequence at, Find find, Use&& use) const {
         Found found;
         KVILT_TRY_ASSIGN(hit, find(found));
         if constexpr (requires { found.report_to(state_); }) found.report_to(state_);
@@ -196,7 +196,7 @@ private:
         return hit;
     }
 
-    static void count(const Pin& pin, const View<P>& view, std::uint64_t reads) noexcept {
+    static void count(const Pin& pin, const SuperVersion<P>& view, std::uint64_t reads) noexcept {
         if constexpr (counts_reads<P>)
             if (view.tables->runs() > 1) pin.count(reads);
     }

@@ -413,7 +413,7 @@ private:
 
     State<P>* state_;
     Pin pin_{};
-    const View<P>* view_ = nullptr;
+    const SuperVersion<P>* view_ = nullptr;
     Registration snapshot_;
     RangeTombstonesPtr erased_{};
     [[no_unique_address]] std::conditional_t<counts_reads<P>, ReadCounter, NoReadCounter> reads_{};

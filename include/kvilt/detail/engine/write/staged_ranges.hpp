@@ -55,9 +55,9 @@ public:
     }
 
 private:
-    using Next = std::conditional_t<P::tables, View<P>, RangeTombstonesPtr>;
+    using Next = std::conditional_t<P::tables, SuperVersion<P>, RangeTombstonesPtr>;
 
-    static RangeTombstonesPtr* tombstones_of(View<P>& view) noexcept { return &view.range_tombstones; }
+    static RangeTombstonesPtr* tombstones_of(SuperVersion<P>& view) noexcept { return &view.range_tombstones; }
     static RangeTombstonesPtr* tombstones_of(RangeTombstonesPtr& set) noexcept { return &set; }
 
     RangeTombstonesPtr published() const {
@@ -68,7 +68,7 @@ private:
 
     std::unique_ptr<Next> copy_of_present() const {
         if constexpr (P::tables)
-            return std::make_unique<View<P>>(state_.current_view());
+            return std::make_unique<SuperVersion<P>>(state_.current_view());
         else
             return std::make_unique<RangeTombstonesPtr>();
     }

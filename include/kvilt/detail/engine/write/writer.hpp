@@ -27,7 +27,7 @@ public:
         if constexpr (P::tables && P::durable)
             if (keeps_reserve() && !fill_reserve()) {
                 device_full_.store(true);
-                state_.ballast.adopt(state_.disk);
+                state_.reserved_space.adopt(state_.disk);
             }
     }
 
@@ -176,7 +176,7 @@ public:
         requires P::tables
     {
         if (state_.active->index.count() == 0 && !state_.active->has_range_tombstones) return {};
-        auto next = std::make_unique<View<P>>(state_.current_view());
+        auto next = std::make_unique<SuperVersion<P>>(state_.current_view());
         state_.reserve_to_retire(0, 1);
         KVILT_TRY(state_.log->end_segment());
         next->active = state_.new_memtable(); // the last step that may fail
@@ -219,10 +219,10 @@ public:
         if (state_.log->room() >= body_bytes) return true;
         const std::size_t step = std::max(reserve_bytes_min() / 4, body_bytes + 4_KiB);
         state_.log->limit_segment_bytes(step);
-        for (std::size_t left = state_.ballast.bytes(); !add_segment(body_bytes);) {
+        for (std::size_t left = state_.reserved_space.bytes(); !add_segment(body_bytes);) {
             if (left == 0) return false;
             left -= std::min(left, step); // in steps, because a flush would take whatever is free
-            state_.ballast.shrink(left, state_.disk, *state_.log);
+            state_.reserved_space.shrink(left, state_.disk, *state_.log);
         }
         return true;
     }
@@ -267,7 +267,7 @@ private:
         std::uint64_t bytes = state_.log->disk_bytes();
         bytes += state_.tables->stats(*state_.current_view().tables).bytes;
         const auto share = static_cast<std::size_t>(std::min<std::uint64_t>(std::bit_floor(bytes / 256), 64_MiB));
-        return state_.ballast.reserve(reserve_bytes_min() + share / 64_KiB * 64_KiB, state_.disk, *state_.log);
+        return state_.reserved_space.reserve(reserve_bytes_min() + share / 64_KiB * 64_KiB, state_.disk, *state_.log);
     }
 
     // Begins a segment, which belongs to the active memtable. Memory for its entry is allocated first: a segment that

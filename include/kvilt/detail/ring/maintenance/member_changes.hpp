@@ -107,7 +107,7 @@ public:
         };
         KVILT_TRY(rebuild.run(node, change_directory));
         (void)cluster_.nodes().each([&](NodeId other, Node& member) { // if it fails, the next repair() delivers them
-            return other == node ? Result<void>{} : deliver_hints(member, node, [](const auto&) {}, rebuild.pauses());
+            return other == node ? Result<void>{} : deliver_hints(member, node, [](const auto&) {}, rebuild.throttle());
         });
         return rebuild.report();
     }
@@ -301,7 +301,7 @@ private:
     // it pauses twice as long as the batch has taken, so that requests get most of the machine. But it hurries if a
     // node is dead, because until then keys have a replica less.
     Result<MoveReport> run(MemberChange change, const MoveProgress& progress) {
-        const bool pauses = Ring::Threads::many && change.kind != MemberChange::Kind::remove;
+        const bool throttled = Ring::Threads::many && change.kind != MemberChange::Kind::remove;
         Clock& clock = *cluster_.upkeep().environment.clock;
         MoveReport report{.node = change.node};
         const UnderWay under_way(cluster_);
@@ -317,7 +317,7 @@ private:
             }
             const std::uint64_t taken_us = clock.monotonic_us() - began_us;
             if (progress) progress(report);
-            if (pauses && report.remaining != 0) clock.sleep_us(2 * taken_us);
+            if (throttled && report.remaining != 0) clock.sleep_us(2 * taken_us);
         }
         return report;
     }

@@ -76,7 +76,7 @@ public:
         count_copies(node, report);
         KVILT_TRY(check_accepted(node, report));
         const bool sleeps = Ring::Threads::many && has_spare_copies(node);
-        pauses_.begin(sleeps ? cluster_.upkeep().environment.clock : nullptr, cluster_.upkeep().closing);
+        throttle_.begin(sleeps ? cluster_.upkeep().environment.clock : nullptr, cluster_.upkeep().closing);
         if constexpr (Ring::has_member_table) {
             const typename Cluster<Ring>::Gate::Closed closed(cluster_.nodes().gate());
             KVILT_TRY(catch_up_with_members(cluster_, node));
@@ -99,7 +99,7 @@ public:
     }
 
     // For work that follows the rebuild of this node.
-    Pauses& pauses() noexcept { return pauses_; }
+    Throttle& throttle() noexcept { return throttle_; }
 
 private:
     using Node = Member<Ring>;
@@ -205,7 +205,7 @@ private:
 
     // Copies the cells, and the hints that other nodes had no room for.
     Result<void> copy_to_successor(Node& old, Node& successor, RebuildReport& report) {
-        ReplicaRescue<Ring> cells(old, successor, pauses_);
+        ReplicaRescue<Ring> cells(old, successor, throttle_);
         KVILT_TRY(cells.run());
         report.cells_saved += cells.cells();
         auto& coordinator = successor.coordinator();
@@ -225,7 +225,7 @@ private:
     Result<void> rescue(NodeId node, Node& old, bool was_running, RebuildReport& report) {
         for (std::uint32_t other = 0; other < nodes(); ++other) {
             if (NodeId{other} == node) continue;
-            const auto delivered = deliver_hints(old, NodeId{other}, [](const auto&) {}, pauses_);
+            const auto delivered = deliver_hints(old, NodeId{other}, [](const auto&) {}, throttle_);
             if (delivered) continue;
             if (delivered.error() == Errc::closed) return delivered;
             const bool refused = delivered.error() == Errc::unavailable || delivered.error() == Errc::full;
@@ -233,7 +233,7 @@ private:
                 return delivered; // the hints may be the only copies of acknowledged writes
         }
         if (was_running && send_differences(node, old, report)) return {};
-        ReplicaRescue<Ring> cells(old, lost_, pauses_);
+        ReplicaRescue<Ring> cells(old, lost_, throttle_);
         KVILT_TRY(cells.run());
         report.cells_saved += cells.cells();
         return {};
@@ -258,7 +258,7 @@ private:
             for (std::uint32_t other = 0; other < nodes(); ++other) {
                 if (NodeId{other} == node || !cluster_.node_slot(NodeId{other}).is_running()) continue;
                 auto operation = old.repair_with(NodeId{other});
-                Result<void> sent = run_with_pauses(operation, pauses_);
+                Result<void> sent = run_throttled(operation, throttle_);
                 report.cells_saved += operation.sent();
                 cluster_.node_slot(NodeId{other}).with([&](Node& member) {
                     if (sent) sent = member.metadata().make_durable();
@@ -293,7 +293,7 @@ private:
             for (std::uint32_t other = 0; other < nodes(); ++other) {
                 if (NodeId{other} == node || !cluster_.node_slot(NodeId{other}).is_running()) continue;
                 const auto run = [&](auto operation) -> Result<void> {
-                    Result<void> done = run_with_pauses(operation, pauses_);
+                    Result<void> done = run_throttled(operation, throttle_);
                     report.cells += operation.received();
                     report.bytes += operation.bytes();
                     return done;
@@ -305,7 +305,7 @@ private:
                 if (!unreadable || accepted_ == AcceptedLoss::none) return gathered;
                 Result<void> saved; // reads what it can from the damaged node, which must be rebuilt next
                 cluster_.node_slot(NodeId{other}).with([&](Node& damaged) {
-                    saved = ReplicaRescue<Ring>(damaged, member, pauses_).run();
+                    saved = ReplicaRescue<Ring>(damaged, member, throttle_).run();
                 });
                 KVILT_TRY(saved);
             }
@@ -315,7 +315,7 @@ private:
 
     Cluster<Ring>& cluster_;
     AcceptedLoss accepted_;
-    Pauses pauses_{};
+    Throttle throttle_{};
     std::vector<NodeId> lost_{}; // other nodes that could not be started at the last rebuild
     RebuildReport report_{};
 };

@@ -1,7 +1,7 @@
 // Sends what can still be read of a damaged node to the other replicas.
 #pragma once
 
-#include <kvilt/detail/ring/maintenance/pauses.hpp>
+#include <kvilt/detail/ring/maintenance/throttle.hpp>
 #include <kvilt/detail/ring/member.hpp>
 
 #include <algorithm>
@@ -17,11 +17,11 @@ template <class Ring>
 class ReplicaRescue {
 public:
     // Sends to all other replicas, except those in `lost`, whose disks are gone.
-    ReplicaRescue(Member<Ring>& member, const std::vector<NodeId>& lost, Pauses& pauses)
-        : member_(member), lost_(lost), pauses_(pauses) {}
+    ReplicaRescue(Member<Ring>& member, const std::vector<NodeId>& lost, Throttle& throttle)
+        : member_(member), lost_(lost), throttle_(throttle) {}
     // Sends to one node that others cannot reach yet. It may be the successor of `member`, with the same number.
-    ReplicaRescue(Member<Ring>& member, Member<Ring>& to, Pauses& pauses)
-        : member_(member), to_(&to), pauses_(pauses) {}
+    ReplicaRescue(Member<Ring>& member, Member<Ring>& to, Throttle& throttle)
+        : member_(member), to_(&to), throttle_(throttle) {}
 
     // Errc::unavailable if another replica does not accept the data; full if it has no room for them; closed.
     Result<void> run() {
@@ -52,7 +52,7 @@ private:
             if (cells.size() < bytes_at_once) return true;
             told = send_cells(shard, cells);
             cells.clear();
-            if (told) told = pauses_.take();
+            if (told) told = throttle_.take();
             return told.has_value();
         });
         KVILT_TRY(told);
@@ -101,7 +101,7 @@ private:
     Member<Ring>& member_;
     Member<Ring>* to_ = nullptr;
     std::vector<NodeId> lost_{};
-    Pauses& pauses_;
+    Throttle& throttle_;
     std::uint64_t cells_ = 0;
 };
 

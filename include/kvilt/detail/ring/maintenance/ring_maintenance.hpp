@@ -3,7 +3,7 @@
 
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/ring/maintenance/pauses.hpp>
+#include <kvilt/detail/ring/maintenance/throttle.hpp>
 #include <kvilt/detail/ring/node/long_stamps.hpp>
 #include <kvilt/detail/ring/node/node_members.hpp>
 #include <kvilt/detail/ring/placement/member_plan.hpp>
@@ -36,17 +36,17 @@ namespace kvilt::cluster {
 // Delivers the hints that `from` stores for `to`. Calls see(const DeliverHints&) after each attempt. It tries twice,
 // because the node may learn of a fence only by a refusal.
 template <class Member, class See>
-Result<void> deliver_hints(Member& from, NodeId to, See see, Pauses& pauses) {
+Result<void> deliver_hints(Member& from, NodeId to, See see, Throttle& throttle) {
     for (int attempt = 0;; ++attempt) {
         auto operation = from.deliver_hints_to(to);
-        const Result<void> result = run_with_pauses(operation, pauses);
+        const Result<void> result = run_throttled(operation, throttle);
         see(operation);
         if (result || attempt == 1 || result.error() != Errc::unavailable) return result;
     }
 }
 template <class Member, class See>
 Result<void> deliver_hints(Member& from, NodeId to, See see) {
-    Pauses none;
+    Throttle none;
     return deliver_hints(from, to, see, none);
 }
 

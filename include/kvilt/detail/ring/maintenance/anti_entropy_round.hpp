@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/ring/cluster.hpp>
-#include <kvilt/detail/ring/maintenance/doubts.hpp>
+#include <kvilt/detail/ring/maintenance/dirty_replicas.hpp>
 
 #include <cstdint>
 #include <memory>
@@ -21,11 +21,11 @@ struct ComparedPart {
 // A piece is one shard on two nodes, or less if much differs. In a ring with leaders it is all followers of one node.
 // If nodes start or stop meanwhile, the round goes on with the others.
 template <class Ring>
-class ComparisonRound {
+class AntiEntropyRound {
 public:
     // `all_nodes`: also those that are not in doubt.
-    ComparisonRound(Cluster<Ring>& cluster, bool all_nodes)
-        : cluster_(cluster), doubts_(cluster), all_nodes_(all_nodes || doubts_.any_refusals()) {}
+    AntiEntropyRound(Cluster<Ring>& cluster, bool all_nodes)
+        : cluster_(cluster), dirty_(cluster), all_nodes_(all_nodes || dirty_.any_refusals()) {}
 
     bool all_nodes() const noexcept { return all_nodes_; }
     bool failed() const noexcept { return failed_; }
@@ -33,7 +33,7 @@ public:
     // Whether there is a reason for it.
     bool needed() const {
         for (std::uint32_t node = 0; node < cluster_.placement().nodes(); ++node)
-            if (doubts_.any(NodeId{node})) return true;
+            if (dirty_.any(NodeId{node})) return true;
         return all_nodes_;
     }
 
@@ -41,14 +41,14 @@ public:
     bool step(std::uint64_t bytes, ComparedPart& done) {
         const std::lock_guard lock(cluster_.operator_mutex());
         const bool more = step_locked(bytes, done);
-        if (!more && !failed_) doubts_.settle();
+        if (!more && !failed_) dirty_.settle();
         return more;
     }
 
 private:
     using Node = Member<Ring>;
 
-    bool is_wanted(NodeId node) const { return all_nodes_ || doubts_.any(node); }
+    bool is_wanted(NodeId node) const { return all_nodes_ || dirty_.any(node); }
 
     bool step_locked(std::uint64_t bytes, ComparedPart& done) {
         const auto& placement = cluster_.placement();
@@ -114,7 +114,7 @@ private:
     using Repair = typename Ring::Repair;
 
     Cluster<Ring>& cluster_;
-    Doubts<Cluster<Ring>> doubts_;
+    DirtyReplicas<Cluster<Ring>> dirty_;
     bool all_nodes_;
     bool failed_ = false;
     ShardId shard_ = 0;

@@ -3,10 +3,10 @@
 #pragma once
 
 #include <kvilt/detail/env/lifetime.hpp>
-#include <kvilt/detail/ring/maintenance/comparison_round.hpp>
-#include <kvilt/detail/ring/maintenance/file_check.hpp>
+#include <kvilt/detail/ring/maintenance/anti_entropy_round.hpp>
 #include <kvilt/detail/ring/maintenance/member_changes.hpp>
 #include <kvilt/detail/ring/maintenance/rebuild.hpp>
+#include <kvilt/detail/ring/maintenance/scrubber.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/ring/maintain_options.hpp>
 
@@ -29,12 +29,12 @@ namespace kvilt::cluster {
 // Remembers where it was, so that it goes on there. It holds the operator's lock only for one piece of work.
 // Thread-safe under threads::Many.
 template <class Ring>
-class Maintenance {
+class RepairScheduler {
 public:
     using P = typename Ring::P;
 
-    explicit Maintenance(Cluster<Ring>& cluster) : cluster_(cluster) {}
-    ~Maintenance() {
+    explicit RepairScheduler(Cluster<Ring>& cluster) : cluster_(cluster) {}
+    ~RepairScheduler() {
         stopping_.store(true);
         worker_.reset();
     }
@@ -368,14 +368,14 @@ private:
     std::uint32_t senders_ = 0;         // how many nodes were visited in this call
     std::uint64_t members_version_ = 0; // with which the round has begun
     std::uint64_t next_move_us_ = 0;    // not earlier, after a failure
-    std::optional<ComparisonRound<Ring>> round_{};
+    std::optional<AntiEntropyRound<Ring>> round_{};
     std::uint64_t next_round_us_ = 0; // not earlier, after a failure
     std::uint64_t next_full_round_us_ = 0;
     unsigned failed_rounds_ = 0;       // since the last success
     ShardId purge_from_ = ~ShardId{0}; // all shards from here on are purged next
     std::uint32_t checked_ = 0;        // the node whose files are checked
     std::uint64_t checked_run_ = 0;
-    std::optional<FileCheck<P>> check_{};
+    std::optional<Scrubber<P>> check_{};
     std::unique_ptr<Worker> worker_{}; // the last member: it uses the others
 };
 

@@ -10,7 +10,7 @@ namespace kvilt::cluster {
 // Checks the manifest and the log first, and then each table, also those that are written meanwhile. A store without
 // tables has all its data in the log, which is checked at once.
 template <class P>
-class FileCheck {
+class Scrubber {
 public:
     // Checks the next file. Returns false if there is none. Errc::corruption.
     Result<bool> step(engine::Engine<P>& engine) {

@@ -19,10 +19,10 @@ namespace kvilt::engine {
 // Keeps the tables and the log segments of the moment, while the engine goes on. The engine must outlive it.
 template <class P>
     requires P::on_disk
-class Image {
+class LiveFiles {
 public:
     // The caller holds the maintainer lock and the writer lock.
-    explicit Image(State<P>& state) : state_(&state), manifest_(state.disk.manifest->state()) {
+    explicit LiveFiles(State<P>& state) : state_(&state), manifest_(state.disk.manifest->state()) {
         const LogState stored = std::exchange(manifest_.log, {});
         if constexpr (P::durable) {
             segments_in_use_.emplace(state);
@@ -168,13 +168,13 @@ private:
 
 // All engines of a store as of one moment, in the order of the shards.
 template <class P>
-std::vector<std::unique_ptr<Image<P>>> take_images(const std::vector<State<P>*>& engines) {
+std::vector<std::unique_ptr<LiveFiles<P>>> pin_live_files(const std::vector<State<P>*>& engines) {
     std::vector<std::unique_lock<decltype(State<P>::maintainer)>> maintainers;
     for (State<P>* const engine : engines) maintainers.emplace_back(engine->maintainer);
     std::vector<std::unique_lock<typename State<P>::Mutex>> writers;
     for (State<P>* const engine : engines) writers.emplace_back(engine->writer);
-    std::vector<std::unique_ptr<Image<P>>> images;
-    for (State<P>* const engine : engines) images.push_back(std::make_unique<Image<P>>(*engine));
+    std::vector<std::unique_ptr<LiveFiles<P>>> images;
+    for (State<P>* const engine : engines) images.push_back(std::make_unique<LiveFiles<P>>(*engine));
     return images;
 }
 

@@ -11,11 +11,11 @@ namespace kvilt::cluster {
 
 // After each piece of work the thread sleeps as long as it has worked. Not copyable, because a copy would sleep
 // for the same work again.
-class Pauses {
+class Throttle {
 public:
-    Pauses() = default; // never sleeps
-    Pauses(const Pauses&) = delete;
-    Pauses& operator=(const Pauses&) = delete;
+    Throttle() = default; // never sleeps
+    Throttle(const Throttle&) = delete;
+    Throttle& operator=(const Throttle&) = delete;
 
     // Work begins now. It does not sleep without a clock. `closing` ends it.
     void begin(Clock* clock, const std::atomic<bool>& closing) {
@@ -46,11 +46,11 @@ private:
 
 // Runs an operation a part at a time, with pauses.
 template <class Operation>
-Result<void> run_with_pauses(Operation& operation, Pauses& pauses) {
+Result<void> run_throttled(Operation& operation, Throttle& throttle) {
     constexpr std::uint64_t bytes_at_once = 256 * 1024; // of messages
-    while (!operation.run_part(bytes_at_once)) KVILT_TRY(pauses.take());
+    while (!operation.run_part(bytes_at_once)) KVILT_TRY(throttle.take());
     KVILT_TRY(operation.result());
-    return pauses.take();
+    return throttle.take();
 }
 
 } // namespace kvilt::cluster

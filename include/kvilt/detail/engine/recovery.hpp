@@ -29,16 +29,16 @@ Result<std::unique_ptr<State<P>>> open_in_memory(EngineOptions<P> options) {
 // Nothing on disk changes before finish(), except that a new store gets its directory and first manifest.
 template <class P>
     requires P::on_disk
-class Opening {
+class Recovery {
 public:
     // Does the first step.
-    static Result<Opening> begin(EngineOptions<P> options, const std::string& directory,
-                                 const Environment& environment) {
+    static Result<Recovery> begin(EngineOptions<P> options, const std::string& directory,
+                                  const Environment& environment) {
         KVILT_TRY(apply_budget<P>(options));
-        Opening opening(std::move(options), directory, environment);
-        KVILT_TRY(opening.lock_and_read());
-        KVILT_TRY(opening.open_log());
-        return opening;
+        Recovery recovery(std::move(options), directory, environment);
+        KVILT_TRY(recovery.lock_and_read());
+        KVILT_TRY(recovery.open_log());
+        return recovery;
     }
 
     const LogScan& scan() const noexcept { return scan_; }
@@ -76,7 +76,7 @@ public:
     }
 
 private:
-    Opening(EngineOptions<P> options, std::string directory, const Environment& environment)
+    Recovery(EngineOptions<P> options, std::string directory, const Environment& environment)
         : state_(std::make_unique<State<P>>(std::move(options))) {
         state_->disk.environment = environment;
         state_->disk.directory = std::move(directory);

@@ -16,7 +16,7 @@ namespace kvilt::engine {
 
 // Who needs space for a segment. A put must leave the whole ballast in place. An erase may use a quarter of it, for its
 // tombstone. The cleaner may use all: it must copy a segment before it can free it.
-enum class BallastUse : std::uint8_t { puts, erases, copies };
+enum class ReservedSpaceUse : std::uint8_t { puts, erases, copies };
 
 // While one exists, the engines of a ring accept metadata even if their devices are full or their files damaged.
 class ReserveAccess {
@@ -33,7 +33,7 @@ private:
 // The file `ballast`, which only occupies space. After a crash it may be there; the next store then takes it over. The
 // caller holds the writer lock, except for bytes().
 template <ThreadsTag Threads>
-class Ballast {
+class ReservedSpace {
 public:
     std::size_t bytes() const noexcept { return bytes_.load(std::memory_order_relaxed); }
 

@@ -11,9 +11,9 @@ namespace kvilt::cluster {
 
 // A node that is down need not be compared now: it is in doubt itself when it starts.
 template <class Cluster>
-class Doubts {
+class DirtyReplicas {
 public:
-    explicit Doubts(Cluster& cluster) : cluster_(cluster) {
+    explicit DirtyReplicas(Cluster& cluster) : cluster_(cluster) {
         for (std::uint32_t node = 0; node < cluster.placement().nodes(); ++node) {
             Known& known = known_.emplace_back(Known{.doubts = cluster.node_slot(NodeId{node}).record().doubts});
             cluster.node_slot(NodeId{node}).with([&](auto& member) {
