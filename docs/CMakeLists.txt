@@ -6,7 +6,8 @@ if(NOT Doxygen_FOUND OR NOT Python3_Interpreter_FOUND)
 endif()
 
 set(sources
-    any_store.hpp ring/autoscaler.hpp backup.hpp bulk_load.hpp changes.hpp copy.hpp ring/crdt.hpp dual_store.hpp etcd.hpp
+    any_store.hpp ring/autoscaler.hpp backup.hpp bulk_load.hpp changes.hpp copy.hpp ring/crdt.hpp dual_store.hpp
+    etcd.hpp
     kvilt.hpp map.hpp monitoring.hpp presets.hpp redis.hpp ring.hpp ring/presets.hpp store.hpp table.hpp
     expiry.hpp salvage.hpp salvage/report.hpp transaction.hpp
     detail/ring/quorum/write_operation.hpp detail/ring/maintenance/rebuild.hpp ring/request_options.hpp
@@ -18,10 +19,12 @@ set(sources
     conflict/concept.hpp conflict/crdt.hpp conflict/last_write_wins.hpp conflict/overwrite.hpp conflict/vector_clock.hpp
     conflict/version.hpp
     core/batch.hpp core/bytes.hpp core/codec.hpp core/commit.hpp core/error.hpp core/histogram.hpp
-    core/hybrid_clock.hpp core/consistency_level.hpp core/node_id.hpp core/policy.hpp core/range.hpp core/result.hpp core/threads.hpp
+    core/hybrid_clock.hpp core/consistency_level.hpp core/node_id.hpp core/policy.hpp core/range.hpp core/result.hpp
+    core/threads.hpp
     core/write_options.hpp
     monitoring/event.hpp monitoring/metrics.hpp detail/engine/stats.hpp
-    env/clock.hpp testing/memory_world/crash_choice.hpp env/environment.hpp env/executor.hpp testing/memory_world/fault.hpp env/file_system.hpp
+    env/clock.hpp testing/memory_world/crash_choice.hpp env/environment.hpp env/executor.hpp
+    testing/memory_world/fault.hpp env/file_system.hpp
     env/manual_clock.hpp env/manual_executor.hpp testing/memory_world.hpp env/random.hpp
     ring/counters.hpp ring/client.hpp front/scan_range.hpp ring/session.hpp ring/sets.hpp front/snapshot.hpp
     log/buffered.hpp log/concept.hpp log/mapped.hpp log/none.hpp log/options.hpp log/written.hpp

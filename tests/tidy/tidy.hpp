@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <initializer_list>
+#include <map>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -17,6 +19,7 @@ using Violations = std::vector<std::string>; // "path:line: what is wrong", or "
 
 inline constexpr std::size_t function_lines_max = 60;
 inline constexpr std::size_t columns_max = 120;
+inline constexpr std::size_t folder_headers_max = 25;
 
 inline std::vector<Text> lines_of(Text text) {
     std::vector<Text> lines;
@@ -46,55 +49,58 @@ inline Text included_by(Text line) {
 
 // ---- Layers. Paths are relative to include/kvilt/.
 
-inline bool is_slot(Text folder) {
-    return one_of(folder, {"memtable", "log", "table", "partition", "replication", "conflict"});
+// The table of docs/style.md, lowest layer first. A folder may include itself and the rows above its own.
+inline constexpr Text layers[] = {
+    "core",           "env codec",     "backend",     "memtable log table partition replication conflict",
+    "compose engine", "shards expiry", "txn feed",    "monitoring",
+    "front",          "database",      "collections", "ring remote transfer salvage",
+    "backup",
+};
+
+// The row of `table` that lists `folder`, or the number of rows if none does.
+inline std::size_t row_of(std::span<const Text> table, Text folder) {
+    const auto padded = [](Text words) { return std::string(" ").append(words).append(" "); };
+    std::size_t row = 0;
+    while (row < table.size() && !padded(table[row]).contains(padded(folder))) ++row;
+    return row;
 }
 
-inline Text folder_of(Text header) {
+inline bool is_private(Text header) { return header.starts_with("detail/"); }
+
+// Returns "log" for log/mapped.hpp and detail/log/segment_log.hpp, and nothing for a top-level header.
+inline Text area_of(Text header) {
+    if (is_private(header)) header.remove_prefix(Text("detail/").size());
     const std::size_t slash = header.find('/');
     return slash == Text::npos ? Text{} : header.substr(0, slash);
 }
 
-inline bool is_concept_header(Text header) { return is_slot(folder_of(header)) && header.ends_with("/concept.hpp"); }
+inline bool is_slot(Text area) { return row_of(layers, area) == row_of(layers, "memtable"); }
 
-// The folder within cluster/ that a header is in; empty for the headers of cluster/ itself.
-inline Text cluster_folder_of(Text header) { return folder_of(header.substr(Text("cluster/").size())); }
+// Top-level headers and the test kit sit above all layers.
+inline bool is_above_layers(Text header) { return one_of(area_of(header), {"", "testing"}) && !is_private(header); }
 
-// Whether a header of cluster/ may include another one, by the second table of layers in docs/style.md.
-inline bool may_include_in_cluster(Text header, Text other) {
-    const Text from = cluster_folder_of(header);
-    const Text to = cluster_folder_of(other);
-    if (from == to) return true;
-    if (from.empty() || from == "shards" || one_of(to, {"shards", "gossip"})) return false;
-    if (to.empty() || from == "ring") return true;
-    if (from == "repair") return to == "node";
-    return from == "leader" && one_of(to, {"node", "quorum"});
+// Generic code sees a slot only through its concept. These headers compose stores or read files, so they name policies.
+inline bool may_name_policies(Text header) {
+    return header.starts_with("ring/") || one_of(area_of(header), {"remote", "salvage"});
 }
 
-// Whether `header` may include `other`, by the table of layers in docs/style.md.
 inline bool may_include(Text header, Text other) {
-    const Text from = folder_of(header);
-    const Text to = folder_of(other);
-    if (from.empty() || one_of(from, {"sim", "laws", "salvage"})) return true;
-    if (from == "cluster" && to == "cluster") return may_include_in_cluster(header, other);
-    if (to == "core" || to == from) return true;
-    if (from == "core" || from == "typed") return false;
-    if (to == "env") return true;
-    if (from == "env" || is_slot(from)) return false;
-    if (from == "compose" || from == "engine") return is_concept_header(other);
-    if (from == "cluster") return is_concept_header(other) || to == "engine";
-    if (from == "front") return is_concept_header(other) || to == "cluster";
-    if (from == "collections") return to == "front" || to == "typed";
-    if (from == "remote") return to == "front" || to == "compose" || is_slot(to);
-    return false;
+    const Text from = area_of(header);
+    const Text to = area_of(other);
+    if (is_above_layers(header) || from == to) return true;
+    if (is_above_layers(other)) return !is_private(header) && other == std::string(from).append(".hpp");
+    if (is_slot(to) && !other.ends_with("/concept.hpp") && !may_name_policies(header)) return false;
+    return row_of(layers, to) < row_of(layers, from);
 }
 
 inline bool may_include_boost(Text header) {
-    return !one_of(folder_of(header), {"core", "env"}) && !is_slot(folder_of(header));
+    return !one_of(area_of(header), {"core", "env", "backend"}) && !is_slot(area_of(header));
 }
 
 inline Violations check_includes(Text header, Text text) {
     Violations violations;
+    if (!is_above_layers(header) && row_of(layers, area_of(header)) == std::size(layers))
+        violations.push_back(at(header, 1, "its folder is in no layer: add it to docs/style.md and tests/tidy/"));
     const std::vector<Text> lines = lines_of(text);
     for (std::size_t i = 0; i < lines.size(); ++i) {
         const Text other = included_by(lines[i]);
@@ -106,7 +112,7 @@ inline Violations check_includes(Text header, Text text) {
         if (one_of(other, {"iostream", "regex", "filesystem"}))
             add_violation("which makes every user's files slower to compile");
         if (other.starts_with("boost/") && !may_include_boost(header))
-            add_violation("but Boost.Hana is for compose/ and typed/");
+            add_violation("but policies and the layers below them do not depend on Boost");
         if (other.starts_with("kvilt/") && !may_include(header, other.substr(6)))
             add_violation("but a header includes only lower layers, see docs/style.md");
     }
@@ -114,6 +120,18 @@ inline Violations check_includes(Text header, Text text) {
 }
 
 // ---- Sizes.
+
+// Subfolders count separately, and an .ipp file counts as part of its header.
+inline Violations check_folder_sizes(const std::vector<std::string>& paths) {
+    std::map<std::string, std::size_t> headers;
+    for (const std::string& path : paths)
+        if (path.ends_with(".hpp")) ++headers[path.substr(0, path.rfind('/') + 1)];
+    Violations violations;
+    for (const auto& [folder, count] : headers)
+        if (count > folder_headers_max)
+            violations.push_back(folder + ": has " + std::to_string(count) + " headers: group some in a subfolder");
+    return violations;
+}
 
 // Returns names such as "log::Mapped" from the rows of a table that read "| [log](page) | `None`, `Mapped` | ... |".
 inline std::vector<std::string> policies_listed(Text page) {

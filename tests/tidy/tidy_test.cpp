@@ -20,8 +20,9 @@ struct File {
     std::string text;
 
     bool is_header() const { return path.starts_with("include/"); }
+    bool is_cpp() const { return path.ends_with(".hpp") || path.ends_with(".ipp") || path.ends_with(".cpp"); }
     bool is_code() const {
-        for (const char* ending : {".hpp", ".cpp", ".def", ".py", ".cmake", "CMakeLists.txt", ".ci/run"})
+        for (const char* ending : {".hpp", ".ipp", ".cpp", ".def", ".py", ".cmake", "CMakeLists.txt", ".ci/run"})
             if (path.ends_with(ending)) return true;
         return false;
     }
@@ -103,35 +104,55 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(including("core/batch.hpp", "core/bytes.hpp") == 0);
         CHECK(including("core/batch.hpp", "env/clock.hpp") == 1);
         CHECK(including("env/posix.hpp", "core/bytes.hpp") == 0);
-        CHECK(including("env/posix.hpp", "log/concept.hpp") == 1);
-        CHECK(including("log/mapped.hpp", "log/concept.hpp") == 0);
-        CHECK(including("log/mapped.hpp", "env/clock.hpp") == 0);
-        CHECK(including("log/mapped.hpp", "table/concept.hpp") == 1);
+        CHECK(including("env/posix.hpp", "detail/backend/backend.hpp") == 1);
+        CHECK(including("detail/backend/backend.hpp", "env/clock.hpp") == 0);
+        CHECK(including("detail/backend/backend.hpp", "log/concept.hpp") == 1);
         CHECK(including("log/mapped.hpp", "detail/engine/engine.hpp") == 1);
-        CHECK(including("detail/compose/rules.hpp", "table/concept.hpp") == 0);
-        CHECK(including("detail/compose/rules.hpp", "table/lsm.hpp") == 1);
+        CHECK(including("detail/engine/engine.hpp", "detail/ring/cluster.hpp") == 1);
+        CHECK(including("detail/engine/engine.ipp", "detail/ring/cluster.hpp") == 1);
+        CHECK(including("detail/ring/cluster.hpp", "detail/engine/engine.hpp") == 0);
+        CHECK(including("collections/map.hpp", "front/snapshot.hpp") == 0);
+        CHECK(including("front/snapshot.hpp", "collections/map.hpp") == 1);
+    }
+
+    TEST_CASE("a folder and its private half are one layer, and other folders of that layer are off limits") {
+        CHECK(including("log/mapped.hpp", "detail/log/segment_log.hpp") == 0);
+        CHECK(including("detail/log/segment_log.hpp", "log/concept.hpp") == 0);
+        CHECK(including("log/mapped.hpp", "table/concept.hpp") == 1);
+        CHECK(including("codec/key_codec.hpp", "env/clock.hpp") == 1);
+        CHECK(including("remote/store.hpp", "detail/ring/cluster.hpp") == 1);
+    }
+
+    TEST_CASE("generic code includes the concept of a slot, but no policy") {
         CHECK(including("detail/engine/engine.hpp", "memtable/concept.hpp") == 0);
         CHECK(including("detail/engine/engine.hpp", "memtable/art.hpp") == 1);
-        CHECK(including("detail/engine/engine.hpp", "detail/ring/cluster.hpp") == 1);
-        CHECK(including("detail/ring/cluster.hpp", "detail/engine/engine.hpp") == 0);
+        CHECK(including("detail/engine/engine.hpp", "detail/memtable/art_node.hpp") == 1);
         CHECK(including("detail/ring/cluster.hpp", "partition/ring.hpp") == 1);
-        CHECK(including("detail/ring/cluster.hpp", "detail/ring/gossip/swim.hpp") == 1);
-        CHECK(including("detail/ring/gossip/swim.hpp", "detail/ring/protocol/failure_detector.hpp") == 0);
-        CHECK(including("ring/client.hpp", "detail/ring/cluster.hpp") == 0);
-        CHECK(including("ring/client.hpp", "detail/engine/engine.hpp") == 1);
-        CHECK(including("collections/map.hpp", "front/snapshot.hpp") == 0);
-        CHECK(including("collections/map.hpp", "codec/key_codec.hpp") == 0);
-        CHECK(including("collections/map.hpp", "detail/shards/router.hpp") == 1);
-        CHECK(including("front/snapshot.hpp", "collections/map.hpp") == 1);
-        CHECK(including("typed/codec.hpp", "core/codec.hpp") == 0);
-        CHECK(including("typed/codec.hpp", "env/clock.hpp") == 1);
-        CHECK(including("remote/store.hpp", "front/snapshot.hpp") == 0);
-        CHECK(including("remote/store.hpp", "detail/engine/engine.hpp") == 1);
-        CHECK(including("front/snapshot.hpp", "remote/store.hpp") == 1);
-        CHECK(including("store.hpp", "detail/ring/cluster.hpp") == 0);
-        CHECK(including("sim/world.hpp", "store.hpp") == 0);
+        CHECK(including("ring/presets.hpp", "partition/ring.hpp") == 0);
+    }
+
+    TEST_CASE("top-level headers and the test kit are above all layers") {
+        CHECK(including("database.hpp", "detail/ring/cluster.hpp") == 0);
+        CHECK(including("testing/sim/workload.hpp", "store.hpp") == 0);
         CHECK(including("detail/engine/engine.hpp", "store.hpp") == 1);
-        CHECK(including("detail/engine/engine.hpp", "sim/world.hpp") == 1);
+        CHECK(including("detail/engine/engine.hpp", "testing/memory_world.hpp") == 1);
+        CHECK(including("ring/session.hpp", "ring.hpp") == 0);
+        CHECK(including("ring/session.hpp", "store.hpp") == 1);
+        CHECK(including("detail/ring/cluster.hpp", "ring.hpp") == 1);
+    }
+
+    TEST_CASE("a folder that is in no layer is found") {
+        CHECK(tidy::check_includes("detail/engine/read/a.hpp", "").empty());
+        CHECK(tidy::check_includes("detail/gadgets/a.hpp", "").size() == 1);
+        CHECK(tidy::check_includes("detail/a.hpp", "").size() == 1);
+    }
+
+    TEST_CASE("a folder with more than 25 headers is found") {
+        std::vector<std::string> paths = {"a/0.ipp", "a/b/0.hpp"};
+        for (int n = 0; n < 25; ++n) paths.push_back("a/" + std::to_string(n) + ".hpp");
+        CHECK(tidy::check_folder_sizes(paths).empty());
+        paths.push_back("a/25.hpp");
+        CHECK(tidy::check_folder_sizes(paths) == tidy::Violations{"a/: has 26 headers: group some in a subfolder"});
     }
 
     TEST_CASE("a slow, quoted or misplaced foreign include is found") {
@@ -140,7 +161,7 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_includes("core/a.hpp", "#include <iostream>\n#include <filesystem>\n").size() == 2);
         CHECK(tidy::check_includes("core/a.hpp", "#include \"bytes.hpp\"\n").size() == 1);
         CHECK(tidy::check_includes("core/a.hpp", "#include <boost/hana.hpp>\n").size() == 1);
-        CHECK(tidy::check_includes("typed/a.hpp", "#include <boost/hana.hpp>\n").empty());
+        CHECK(tidy::check_includes("codec/a.hpp", "#include <boost/hana.hpp>\n").empty());
     }
 
     TEST_CASE("a function over 60 lines is found") {
@@ -238,6 +259,12 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
+    TEST_CASE("no folder has more than 25 headers") {
+        std::vector<std::string> paths;
+        for (const File& file : files()) paths.push_back(file.path);
+        for (const std::string& violation : tidy::check_folder_sizes(paths)) FAIL_CHECK(violation);
+    }
+
     TEST_CASE("headers begin with their purpose") {
         expect_none([](const File& file, std::size_t& checked) {
             if (!file.is_header() || !file.path.ends_with(".hpp")) return tidy::Violations{};
@@ -249,7 +276,7 @@ TEST_SUITE("the repository follows the rules") {
     TEST_CASE("functions have at most 60 lines") {
         expect_none([](const File& file, std::size_t& checked) {
             const bool ours = file.is_header() || file.path.starts_with("examples/") || file.path.starts_with("bench/");
-            if (!ours || !(file.path.ends_with(".hpp") || file.path.ends_with(".cpp"))) return tidy::Violations{};
+            if (!ours || !file.is_cpp()) return tidy::Violations{};
             ++checked;
             return tidy::check_functions(file.path, file.text);
         });
@@ -257,7 +284,7 @@ TEST_SUITE("the repository follows the rules") {
 
     TEST_CASE("no call moves an argument and uses it in another one, and no loop goes over a part of a temporary") {
         expect_none([](const File& file, std::size_t& checked) {
-            if (!file.path.ends_with(".hpp") && !file.path.ends_with(".cpp")) return tidy::Violations{};
+            if (!file.is_cpp()) return tidy::Violations{};
             ++checked;
             tidy::Violations violations = tidy::check_moves(file.path, file.text);
             for (std::string& violation : tidy::check_loops(file.path, file.text))
