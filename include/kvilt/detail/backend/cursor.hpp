@@ -1,0 +1,115 @@
+// The Cursor concept, and the state machine that the cursors of all backends share.
+#pragma once
+
+#include <kvilt/core/bytes.hpp>
+#include <kvilt/core/range.hpp>
+#include <kvilt/core/result.hpp>
+
+#include <concepts>
+#include <optional>
+#include <string>
+
+namespace kvilt::detail {
+
+// Iterates over the entries of a key range [from, to) in either direction, at one read point. A cursor is either on an
+// entry or in a gap between entries. testing/laws/cursor.hpp checks these rules:
+//
+// 1. next() moves to the nearest entry with a greater key, and prev() to the nearest with a smaller key. Directions may
+//    be mixed freely. Both return false if there is no such entry, or on an error, which status() then reports.
+// 2. On a new cursor, next() moves to the first entry and prev() to the last.
+// 3. seek(key) moves to the gap just before `key`, and reads nothing. After it, next() moves to the first entry >= key
+//    and prev() to the last entry < key. A key outside the range is clamped to it. `key` may alias key() or value().
+// 4. A step past either end leaves the cursor in the gap at that end. Further steps in that direction return false, and
+//    a step in the opposite direction moves to the entry at that end.
+// 5. key() and value() require that the last move was a step that returned true. They are valid until the next move.
+// 6. Errors are permanent: every later step returns false, even after seek().
+// 7. Neither a seek nor a change of direction changes the read point.
+//
+// A cursor is for one thread at a time. If a call throws, the cursor may only be destroyed.
+template <class C>
+concept Cursor = std::move_constructible<C> && requires(C& cursor, const C& positioned, Bytes key) {
+    { cursor.seek(key) } -> std::same_as<void>;
+    { cursor.next() } -> std::same_as<bool>;
+    { cursor.prev() } -> std::same_as<bool>;
+    { positioned.key() } -> std::same_as<Bytes>;
+    { positioned.value() } -> std::same_as<Bytes>;
+    { positioned.status() } -> std::convertible_to<Result<void>>;
+};
+
+enum class Direction : bool { forward, backward };
+
+constexpr Direction opposite(Direction direction) noexcept {
+    return direction == Direction::forward ? Direction::backward : Direction::forward;
+}
+
+// Calls next() or prev().
+template <class C>
+[[gnu::always_inline]] inline bool step(C& cursor, Direction direction) {
+    if (direction == Direction::forward) [[likely]]
+        return cursor.next();
+    return cursor.prev();
+}
+
+// The part of `range` that lies in `direction` from the gap just before the key `gap`; all of it without a gap.
+inline Range remainder(Range range, Direction direction, std::optional<Bytes> gap) {
+    if (gap && direction == Direction::forward && *gap > range.from) range.from = *gap;
+    if (gap && direction == Direction::backward && range.before_end(*gap)) range.to = *gap;
+    return range;
+}
+
+// Implements seek(), next() and prev() for a class that can only make passes in one direction at a time. Each seek or
+// change of direction ends the current pass and starts a new one. `Derived` has key() and status(), and:
+//
+//   bool start(Direction, std::optional<Bytes> gap)
+//       Starts a pass and moves to its first entry. The pass covers remainder(range, direction, gap). `gap` is empty
+//       only if the cursor is new, or if the previous pass ran off the end at which this one starts.
+//   bool advance(Direction)
+//       Moves to the next entry of the current pass. Only called while the cursor is on an entry.
+//
+// Both return false at the end of the pass and on an error. Neither is called after an error.
+template <class Derived>
+class CursorBase {
+public:
+    void seek(Bytes key) {
+        gap_.assign(key.data(), key.size());
+        state_ = State::in_gap;
+    }
+    [[gnu::always_inline]] bool next() { return move(Direction::forward); }
+    [[gnu::always_inline]] bool prev() { return move(Direction::backward); }
+
+private:
+    enum class State : unsigned char { moving_forward, moving_backward, after_last, before_first, in_gap, unused };
+
+    static constexpr State moving(Direction direction) noexcept {
+        return direction == Direction::forward ? State::moving_forward : State::moving_backward;
+    }
+    static constexpr State ended(Direction direction) noexcept {
+        return direction == Direction::forward ? State::after_last : State::before_first;
+    }
+
+    [[gnu::always_inline]] bool move(Direction direction) {
+        if (state_ != moving(direction)) [[unlikely]]
+            return start_pass(direction);
+        if (static_cast<Derived&>(*this).advance(direction)) [[likely]]
+            return true;
+        state_ = ended(direction);
+        return false;
+    }
+
+    [[gnu::noinline]] bool start_pass(Direction direction) {
+        Derived& self = static_cast<Derived&>(*this);
+        if (state_ == ended(direction) || !self.status()) return false;
+        if (state_ == moving(opposite(direction))) {
+            seek(self.key());
+            if (direction == Direction::forward) gap_.push_back('\0'); // the smallest key above the current one
+        }
+        const bool found = self.start(direction, state_ == State::in_gap ? std::optional<Bytes>(gap_) : std::nullopt);
+        state_ = found ? moving(direction) : ended(direction);
+        return found;
+    }
+
+    std::string gap_{};
+    State state_ = State::unused;
+};
+
+} // namespace kvilt::detail
