@@ -91,7 +91,7 @@ endif()
 
 # ---- The library.
 
-file(GLOB_RECURSE headers CONFIGURE_DEPENDS include/kvilt/*.hpp include/kvilt/*.def)
+file(GLOB_RECURSE headers CONFIGURE_DEPENDS include/kvilt/*.[hi]pp include/kvilt/*.def include/kvilt/src/*)
 
 add_library(kvilt INTERFACE)
 add_library(kvilt::kvilt ALIAS kvilt)
@@ -100,6 +100,8 @@ target_sources(kvilt INTERFACE FILE_SET HEADERS BASE_DIRS include FILES ${header
 target_include_directories(kvilt INTERFACE $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
 target_compile_features(kvilt INTERFACE cxx_std_23)
 target_link_libraries(kvilt INTERFACE Boost::headers kvilt::xxhash Threads::Threads)
+
+include(include/kvilt/src/compiled.cmake)
 
 foreach(component IN LISTS kvilt_components)
     kvilt_find(${component} ${kvilt_${component}_files})
@@ -122,6 +124,9 @@ if(NOT TARGET kvilt::xxhash)
     return()
 endif()
 include(${CMAKE_CURRENT_LIST_DIR}/kviltTargets.cmake)
+get_target_property(kvilt_include_dirs kvilt::kvilt INTERFACE_INCLUDE_DIRECTORIES)
+list(GET kvilt_include_dirs 0 kvilt_INCLUDE_DIR)
+include(${kvilt_INCLUDE_DIR}/kvilt/src/compiled.cmake)
 
 foreach(component IN LISTS kvilt_FIND_COMPONENTS)
     if(component IN_LIST kvilt_components)
@@ -182,6 +187,7 @@ if(KVILT_BUILD_TESTS OR KVILT_BUILD_EXAMPLES OR KVILT_BUILD_BENCH)
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND memory_mib GREATER_EQUAL 16000)
         target_compile_options(kvilt_warnings INTERFACE --param=ggc-min-heapsize=3000000)
     endif()
+    target_link_libraries(kvilt_compiled PRIVATE kvilt_warnings)
     enable_testing()
 endif()
 if(KVILT_BUILD_TESTS)

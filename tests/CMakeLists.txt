@@ -315,7 +315,7 @@ endif()
 find_program(KVILT_CLANG_FORMAT clang-format-19)
 mark_as_advanced(KVILT_CLANG_FORMAT)
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS
-    ${CMAKE_SOURCE_DIR}/include/*.hpp ${CMAKE_SOURCE_DIR}/tests/*.[ch]pp
+    ${CMAKE_SOURCE_DIR}/include/*.[chi]pp ${CMAKE_SOURCE_DIR}/tests/*.[ch]pp
     ${CMAKE_SOURCE_DIR}/examples/*.[ch]pp ${CMAKE_SOURCE_DIR}/bench/*.[ch]pp)
 if(KVILT_CLANG_FORMAT)
     add_test(NAME format COMMAND ${KVILT_CLANG_FORMAT} --dry-run -Werror --ferror-limit=1 ${sources})

@@ -76,8 +76,10 @@ inline Text area_of(Text header) {
 
 inline bool is_slot(Text area) { return row_of(layers, area) == row_of(layers, "memtable"); }
 
-// Top-level headers and the test kit sit above all layers.
-inline bool is_above_layers(Text header) { return one_of(area_of(header), {"", "testing"}) && !is_private(header); }
+// Top-level headers, the sources of kvilt::compiled and the test kit sit above all layers.
+inline bool is_above_layers(Text header) {
+    return one_of(area_of(header), {"", "src", "testing"}) && !is_private(header);
+}
 
 // Generic code sees a slot only through its concept. These headers compose stores or read files, so they name policies.
 inline bool may_name_policies(Text header) {

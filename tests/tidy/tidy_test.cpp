@@ -2,6 +2,7 @@
 #include <doctest/doctest.h>
 
 #include "moves.hpp"
+#include "separate_compilation.hpp"
 #include "tidy.hpp"
 #include <filesystem>
 #include <fstream>
@@ -212,6 +213,21 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_purpose("x", "// What this header is for.\n#ifndef X\n").size() == 1);
     }
 
+    TEST_CASE("an .ipp file that would break one of the two forms of the library is found") {
+        const std::string include = "#include <kvilt/a.ipp>\n";
+        const std::string header = "#ifndef KVILT_SEPARATE_COMPILATION\n" + include + "#endif\n";
+        const auto violations = [](const char* text, const std::string& hpp, const std::string& sources) {
+            return tidy::check_ipp("a.ipp", text, hpp, sources).size();
+        };
+        CHECK(violations("KVILT_DECL int f() { static constexpr int n = 1; return n; }", header, include) == 0);
+        CHECK(violations("", include, include) == 1);
+        CHECK(violations("", header, "") == 1);
+        CHECK(violations("", header, include + include) == 1);
+        CHECK(violations("KVILT_DECL int f() { static int n = 0; return ++n; }", header, include) == 1);
+        CHECK(violations("KVILT_DECL int f() { thread_local int n = 0; return ++n; }", header, include) == 1);
+        CHECK(violations("namespace {\n}", header, include) == 1);
+    }
+
     TEST_CASE("a path of one machine is found") {
         CHECK(tidy::check_paths("x", "a/b").empty());
         CHECK(tidy::check_paths("x", "\n see /ro"
@@ -267,9 +283,21 @@ TEST_SUITE("the repository follows the rules") {
 
     TEST_CASE("headers begin with their purpose") {
         expect_none([](const File& file, std::size_t& checked) {
-            if (!file.is_header() || !file.path.ends_with(".hpp")) return tidy::Violations{};
+            if (!file.is_header() || !file.is_cpp() || file.path.ends_with(".cpp")) return tidy::Violations{};
             ++checked;
             return tidy::check_purpose(file.path, file.text);
+        });
+    }
+
+    TEST_CASE("each .ipp file is part of its header and of kvilt::compiled") {
+        std::string sources;
+        for (const File& file : files())
+            if (file.path.starts_with("include/kvilt/src/")) sources += file.text;
+        expect_none([&sources](const File& file, std::size_t& checked) {
+            if (!file.path.ends_with(".ipp")) return tidy::Violations{};
+            ++checked;
+            const std::string header = read_file((root / file.path).replace_extension(".hpp"));
+            return tidy::check_ipp(file.below_kvilt(), file.text, header, sources);
         });
     }
 

@@ -1,6 +1,8 @@
 // Errors as values. Each prints as one sentence that says what was wrong and how to fix it.
 #pragma once
 
+#include <kvilt/detail/core/platform.hpp>
+
 #include <cstdint>
 #include <cstring>
 #include <string>

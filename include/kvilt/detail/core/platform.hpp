@@ -16,3 +16,12 @@
 #if !defined(__cpp_lib_expected)
 #error "kvilt needs std::expected: compile with g++ 12 or clang 19, or with clang 16 and libc++"
 #endif
+
+// Marks the declaration (in x.hpp) and the definition (in x.ipp) of a cold function that is not a template. By default
+// x.hpp includes x.ipp. With KVILT_SEPARATE_COMPILATION it does not, and the program links the objects of kvilt/src/.
+// The macro must never change a type, so that files compiled with and without it can share a program.
+#ifdef KVILT_SEPARATE_COMPILATION
+#define KVILT_DECL
+#else
+#define KVILT_DECL inline
+#endif
