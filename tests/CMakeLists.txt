@@ -1,12 +1,12 @@
 # Every test is found by its place:
 #   quick/*_test.cpp            every policy and preset, briefly: the core of the quick suite
-#   unit/<room>/*_test.cpp      one executable and one test a room
+#   unit/<area>/**/*_test.cpp   mirrors include/kvilt/; one executable and one test per area, but see `unit_groups`
 #   golden/                     stores of each format version, and an independent reader of them
-#   compositions/*_test.cpp     one executable for each first word of their names, one test each
-#   simulation/*_test.cpp       the same
-#   remote/*_test.cpp           the same, with real servers; what needs a component is left out where that is missing
+#   compositions/**/*_test.cpp  one executable for each first word of their names, one test each
+#   simulation/**/*_test.cpp    the same
+#   remote/**/*_test.cpp        the same, with real servers; what needs a component is left out where that is missing
 #   fuzz/*_fuzz.cpp             libFuzzer targets; the test replays the corpus of each
-#   refusals/*.cpp              must not compile, and must say why
+#   refusals/**/*.cpp           must not compile, and must say why
 #   tidy/                       the rules of the house, on the source text
 #   objects/                    what a composition compiles to
 #   instructions/               what a call takes
@@ -21,7 +21,7 @@ target_link_libraries(kvilt_test_main PUBLIC doctest::doctest)
 
 # Compiling takes longer than most tests do. Those that run long are compiled with these.
 set(KVILT_LONG_TEST_OPTIONS "" CACHE STRING "Compile options of the tests that run long")
-set(KVILT_LONG_TESTS "^unit_(memtable|sim)$|^compositions_(budget|large|space)$|^simulation_(ring|stores)$"
+set(KVILT_LONG_TESTS "^unit_(memtable|testing)$|^compositions_(budget|large|space)$|^simulation_(ring|stores)$"
     CACHE STRING "Test executables that run long")
 target_compile_options(kvilt_test_main PRIVATE ${KVILT_LONG_TEST_OPTIONS})
 
@@ -65,26 +65,47 @@ add_custom_target(behaviour_tests)
 # The sanitizers get only the tests in which they can find more than the asserts do.
 set(KVILT_ONLY_TESTS "" CACHE STRING "If given, only test files are compiled whose paths match this")
 
-# kvilt_test_files(<variable> <glob>): the test files to compile.
+# kvilt_test_files(<variable> <glob>): the test files to compile, including those in subfolders. They are sorted by file
+# name, so moving a file to another folder does not change the files that it is compiled with.
 function(kvilt_test_files variable glob)
-    file(GLOB sources CONFIGURE_DEPENDS ${glob})
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${glob})
+    list(SORT sources COMPARE FILE_BASENAME)
     if(KVILT_ONLY_TESTS)
         list(FILTER sources INCLUDE REGEX "/tests/${KVILT_ONLY_TESTS}")
     endif()
     set(${variable} ${sources} PARENT_SCOPE)
 endfunction()
 
-file(GLOB rooms CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/unit unit/*)
-foreach(room IN LISTS rooms)
-    kvilt_test_files(sources unit/${room}/*_test.cpp)
-    if(sources)
-        set(label unit)
-        if(room STREQUAL "allocations")
-            set(label allocations)
+# Folders under unit/ whose tests instantiate the same stores share an executable, so that those stores are compiled
+# once. Each row reads <executable>=<folders>. Every other folder has an executable of its own name.
+set(unit_groups
+    "store=backend|backup|database|engine|expiry|feed|front|monitoring|salvage|shards|transfer"
+    "collections=txn"
+    "env=testing/memory_world")
+
+kvilt_test_files(sources unit/*_test.cpp)
+set(executables)
+foreach(source IN LISTS sources)
+    cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/unit OUTPUT_VARIABLE path)
+    string(REGEX REPLACE "/.*" "" name ${path})
+    foreach(group IN LISTS unit_groups)
+        string(REPLACE "=" ";" group "${group}")
+        list(GET group 1 folders)
+        if(path MATCHES "^(${folders})/")
+            list(GET group 0 name)
         endif()
-        kvilt_test_executable(unit_${room} ${sources})
-        kvilt_test(unit_${room} ${label} 1200 unit_${room})
+    endforeach()
+    list(APPEND executables unit_${name})
+    list(APPEND files_unit_${name} ${source})
+endforeach()
+list(REMOVE_DUPLICATES executables)
+foreach(executable IN LISTS executables)
+    set(label unit)
+    if(executable STREQUAL "unit_allocations")
+        set(label allocations)
     endif()
+    kvilt_test_executable(${executable} ${files_${executable}})
+    kvilt_test(${executable} ${label} 1200 ${executable})
 endforeach()
 if(TARGET unit_tool)
     target_sources(unit_tool PRIVATE ${CMAKE_SOURCE_DIR}/examples/tool/frozen_files.cpp)
@@ -202,7 +223,7 @@ function(kvilt_refusal name compiler source)
 endfunction()
 
 # Each source takes a second, once all that they include has been compiled ahead.
-file(GLOB sources CONFIGURE_DEPENDS refusals/*.cpp)
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS refusals/*.cpp)
 kvilt_remove_without_engine(sources)
 set(includes)
 foreach(source IN LISTS sources)

@@ -1,5 +1,5 @@
 # gnuplot docs/plots/anti_entropy.gnuplot
-# Figures: unit_cluster -tc="one round of anti-entropy*"
+# Figures: unit_ring -tc="one round of anti-entropy*"
 set terminal svg size 640,400 font "sans,12"
 set output "docs/plots/anti_entropy.svg"
 set logscale xy

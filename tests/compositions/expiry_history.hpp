@@ -7,7 +7,7 @@
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
-#include "history_generator.hpp"
+#include "history/history_generator.hpp"
 #include <map>
 #include <memory>
 #include <optional>

@@ -4,7 +4,7 @@
 #include <kvilt/ring/multi_leader.hpp>
 #include <kvilt/ring/presets.hpp>
 
-#include "../simulation/ring_campaign.hpp"
+#include "../simulation/ring/ring_campaign.hpp"
 #include "model.hpp"
 
 using namespace kvilt;

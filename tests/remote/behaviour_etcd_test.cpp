@@ -1,7 +1,7 @@
 #include <kvilt/etcd.hpp>
 
 #include "behaviour_collections.hpp"
-#include "etcd_servers.hpp"
+#include "etcd/etcd_servers.hpp"
 
 using namespace kvilt;
 using namespace behaviour;

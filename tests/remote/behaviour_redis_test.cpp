@@ -1,7 +1,7 @@
 #include <kvilt/redis.hpp>
 
 #include "behaviour_collections.hpp"
-#include "redis_servers.hpp"
+#include "redis/redis_servers.hpp"
 
 using namespace kvilt;
 using namespace behaviour;

@@ -9,7 +9,7 @@
 #include <doctest/doctest.h>
 
 #include "../from_environment.hpp"
-#include "etcd_servers.hpp"
+#include "etcd/etcd_servers.hpp"
 #include "fault_clients.hpp"
 #include "fault_planted.hpp"
 #include "server_faults.hpp"

@@ -8,7 +8,7 @@
 #include "failover_checker.hpp"
 #include "fault_clients.hpp"
 #include "fault_planted.hpp"
-#include "redis_servers.hpp"
+#include "redis/redis_servers.hpp"
 #include "server_faults.hpp"
 
 using namespace kvilt;

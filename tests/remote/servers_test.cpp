@@ -1,7 +1,7 @@
 #include <doctest/doctest.h>
 
-#include "etcd_servers.hpp"
-#include "redis_servers.hpp"
+#include "etcd/etcd_servers.hpp"
+#include "redis/redis_servers.hpp"
 
 using namespace kvilt;
 

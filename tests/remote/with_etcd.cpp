@@ -1,5 +1,5 @@
 // Runs a program with the address of an etcd server as its argument: with_etcd PROGRAM. The server ends with it.
-#include "etcd_servers.hpp"
+#include "etcd/etcd_servers.hpp"
 
 int main(int, char** arguments) {
     if (!kvilt::EtcdServers::installed()) return 0;

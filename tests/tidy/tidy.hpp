@@ -19,7 +19,7 @@ using Violations = std::vector<std::string>; // "path:line: what is wrong", or "
 
 inline constexpr std::size_t function_lines_max = 60;
 inline constexpr std::size_t columns_max = 120;
-inline constexpr std::size_t folder_headers_max = 25;
+inline constexpr std::size_t folder_sources_max = 25;
 
 inline std::vector<Text> lines_of(Text text) {
     std::vector<Text> lines;
@@ -123,15 +123,15 @@ inline Violations check_includes(Text header, Text text) {
 
 // ---- Sizes.
 
-// Subfolders count separately, and an .ipp file counts as part of its header.
+// Counts headers and source files. Subfolders count separately, and an .ipp file counts as part of its header.
 inline Violations check_folder_sizes(const std::vector<std::string>& paths) {
-    std::map<std::string, std::size_t> headers;
+    std::map<std::string, std::size_t> sources;
     for (const std::string& path : paths)
-        if (path.ends_with(".hpp")) ++headers[path.substr(0, path.rfind('/') + 1)];
+        if (path.ends_with(".hpp") || path.ends_with(".cpp")) ++sources[path.substr(0, path.rfind('/') + 1)];
     Violations violations;
-    for (const auto& [folder, count] : headers)
-        if (count > folder_headers_max)
-            violations.push_back(folder + ": has " + std::to_string(count) + " headers: group some in a subfolder");
+    for (const auto& [folder, count] : sources)
+        if (count > folder_sources_max)
+            violations.push_back(folder + ": has " + std::to_string(count) + " files: group some in a subfolder");
     return violations;
 }
 

@@ -148,12 +148,12 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_includes("detail/a.hpp", "").size() == 1);
     }
 
-    TEST_CASE("a folder with more than 25 headers is found") {
+    TEST_CASE("a folder with more than 25 headers or test files is found") {
         std::vector<std::string> paths = {"a/0.ipp", "a/b/0.hpp"};
         for (int n = 0; n < 25; ++n) paths.push_back("a/" + std::to_string(n) + ".hpp");
         CHECK(tidy::check_folder_sizes(paths).empty());
-        paths.push_back("a/25.hpp");
-        CHECK(tidy::check_folder_sizes(paths) == tidy::Violations{"a/: has 26 headers: group some in a subfolder"});
+        paths.push_back("a/25_test.cpp");
+        CHECK(tidy::check_folder_sizes(paths) == tidy::Violations{"a/: has 26 files: group some in a subfolder"});
     }
 
     TEST_CASE("a slow, quoted or misplaced foreign include is found") {
@@ -275,9 +275,10 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("no folder has more than 25 headers") {
+    TEST_CASE("no folder has more than 25 headers or test files") {
         std::vector<std::string> paths;
-        for (const File& file : files()) paths.push_back(file.path);
+        for (const File& file : files())
+            if (file.is_header() || file.path.starts_with("tests/")) paths.push_back(file.path);
         for (const std::string& violation : tidy::check_folder_sizes(paths)) FAIL_CHECK(violation);
     }
 

@@ -5,8 +5,8 @@
 
 #include <doctest/doctest.h>
 
-#include "campaign.hpp"
-#include "history_generator.hpp"
+#include "../campaign.hpp"
+#include "../history/history_generator.hpp"
 #include <algorithm>
 #include <map>
 #include <memory>

@@ -7,8 +7,8 @@
 #include <kvilt/testing/sim/random.hpp>
 #include <kvilt/transaction.hpp>
 
-#include "../from_environment.hpp"
-#include "campaign.hpp"
+#include "../../from_environment.hpp"
+#include "../campaign.hpp"
 #include <atomic>
 #include <map>
 #include <memory>

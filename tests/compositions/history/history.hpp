@@ -9,8 +9,8 @@
 
 #include <doctest/doctest.h>
 
-#include "../unit/env/temporary_directory.hpp"
-#include "campaign.hpp"
+#include "../../unit/env/temporary_directory.hpp"
+#include "../campaign.hpp"
 #include "history_runner.hpp"
 
 namespace history {

@@ -1,8 +1,8 @@
 // Runs a random history on a store and on a std::map, and compares every answer.
 #pragma once
 
+#include "../store_adapter.hpp"
 #include "history_generator.hpp"
-#include "store_adapter.hpp"
 #include <chrono>
 #include <map>
 #include <stdexcept>

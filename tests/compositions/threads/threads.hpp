@@ -8,8 +8,8 @@
 
 #include <doctest/doctest.h>
 
-#include "../unit/env/temporary_directory.hpp"
-#include "campaign.hpp"
+#include "../../unit/env/temporary_directory.hpp"
+#include "../campaign.hpp"
 #include <array>
 #include <atomic>
 #include <map>

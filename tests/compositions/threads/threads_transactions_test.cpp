@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-#include "transactions_of_threads.hpp"
+#include "../collections/transactions_of_threads.hpp"
 
 using namespace transactions;
 

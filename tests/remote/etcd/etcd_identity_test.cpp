@@ -4,8 +4,8 @@
 
 #include <doctest/doctest.h>
 
+#include "../prefix_checks.hpp"
 #include "etcd_servers.hpp"
-#include "prefix_checks.hpp"
 #include <cerrno>
 #include <string>
 #include <vector>

@@ -7,7 +7,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../unit/env/temporary_directory.hpp"
+#include "../../unit/env/temporary_directory.hpp"
 #include "etcd_servers.hpp"
 #include <atomic>
 #include <map>

@@ -1,8 +1,8 @@
 // An etcd cluster on loopback, for tests.
 #pragma once
 
-#include "server_process.hpp"
-#include "server_request.hpp"
+#include "../server_process.hpp"
+#include "../server_request.hpp"
 #include <optional>
 #include <string>
 #include <vector>

@@ -5,7 +5,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../compositions/transactions_of_threads.hpp"
+#include "../../compositions/collections/transactions_of_threads.hpp"
 #include "etcd_servers.hpp"
 #include <string>
 #include <thread>

@@ -4,8 +4,8 @@
 
 #include <doctest/doctest.h>
 
-#include "../from_environment.hpp"
-#include "../upgrade_stories.hpp"
+#include "../../from_environment.hpp"
+#include "../../upgrade_stories.hpp"
 #include "etcd_servers.hpp"
 
 using namespace kvilt;

@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "prefix_checks.hpp"
+#include "../prefix_checks.hpp"
 #include "redis_servers.hpp"
 #include <cerrno>
 #include <string>

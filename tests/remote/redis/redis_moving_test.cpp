@@ -8,8 +8,8 @@
 
 #include <doctest/doctest.h>
 
-#include "../from_environment.hpp"
-#include "../unit/env/temporary_directory.hpp"
+#include "../../from_environment.hpp"
+#include "../../unit/env/temporary_directory.hpp"
 #include "redis_servers.hpp"
 #include <atomic>
 #include <thread>

@@ -4,8 +4,8 @@
 
 #include <doctest/doctest.h>
 
-#include "../from_environment.hpp"
-#include "server_process.hpp"
+#include "../../from_environment.hpp"
+#include "../server_process.hpp"
 #include <atomic>
 #include <functional>
 #include <map>

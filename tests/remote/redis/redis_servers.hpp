@@ -1,8 +1,8 @@
 // A Redis Cluster on loopback, or a single Redis server, for tests.
 #pragma once
 
-#include "server_process.hpp"
-#include "server_request.hpp"
+#include "../server_process.hpp"
+#include "../server_request.hpp"
 #include <iterator>
 #include <map>
 #include <optional>

@@ -5,7 +5,7 @@
 
 #include <doctest/doctest.h>
 
-#include "crash_during.hpp"
+#include "../crash_during.hpp"
 #include <map>
 
 using namespace kvilt;

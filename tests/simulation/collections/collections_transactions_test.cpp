@@ -7,8 +7,8 @@
 
 #include <doctest/doctest.h>
 
-#include "../from_environment.hpp"
-#include "crash_during.hpp"
+#include "../../from_environment.hpp"
+#include "../crash_during.hpp"
 #include <map>
 
 using namespace kvilt;

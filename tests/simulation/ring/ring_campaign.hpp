@@ -13,7 +13,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../from_environment.hpp"
+#include "../../from_environment.hpp"
 #include <chrono>
 #include <string>
 #include <utility>

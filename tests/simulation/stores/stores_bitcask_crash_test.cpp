@@ -1,7 +1,7 @@
 // Stores without tables: the log is cleaned while power is lost and processes die.
 #include <kvilt/kvilt.hpp>
 
-#include "campaign.hpp"
+#include "../campaign.hpp"
 
 using namespace kvilt;
 

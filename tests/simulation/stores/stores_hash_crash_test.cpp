@@ -1,7 +1,7 @@
 // An unordered memtable with tables and a buffered log; tables without a log; a background worker.
 #include <kvilt/kvilt.hpp>
 
-#include "campaign.hpp"
+#include "../campaign.hpp"
 
 using namespace kvilt;
 

@@ -1,7 +1,7 @@
 // A buffered log, and tables without a log, while calls to the environment fail.
 #include <kvilt/kvilt.hpp>
 
-#include "campaign.hpp"
+#include "../campaign.hpp"
 
 using namespace kvilt;
 

@@ -1,7 +1,7 @@
 // Ordered stores with tables: a power loss or the death of the process at every call and commit.
 #include <kvilt/kvilt.hpp>
 
-#include "campaign.hpp"
+#include "../campaign.hpp"
 
 using namespace kvilt;
 

@@ -1,7 +1,7 @@
 // Stores with tables while calls to the environment fail.
 #include <kvilt/kvilt.hpp>
 
-#include "campaign.hpp"
+#include "../campaign.hpp"
 
 using namespace kvilt;
 

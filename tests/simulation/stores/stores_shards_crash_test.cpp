@@ -1,7 +1,7 @@
 // Shards: each keeps a prefix of its own commits, and a batch over several shards survives in all of them or in none.
 #include <kvilt/kvilt.hpp>
 
-#include "campaign.hpp"
+#include "../campaign.hpp"
 
 using namespace kvilt;
 

@@ -1,7 +1,7 @@
 // Shards while calls to the environment fail.
 #include <kvilt/kvilt.hpp>
 
-#include "campaign.hpp"
+#include "../campaign.hpp"
 
 using namespace kvilt;
 

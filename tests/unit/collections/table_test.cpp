@@ -7,7 +7,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../../compositions/history_generator.hpp"
+#include "../../compositions/history/history_generator.hpp"
 #include <algorithm>
 #include <set>
 

@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "seed.hpp"
+#include "../conflict/seed.hpp"
 #include <algorithm>
 #include <limits>
 #include <thread>

@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../../remote/redis_servers.hpp"
+#include "../../remote/redis/redis_servers.hpp"
 #include "../seed.hpp"
 
 using namespace kvilt;

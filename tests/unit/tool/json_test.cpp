@@ -7,7 +7,7 @@
 
 #include "../../../examples/tool/from_json.hpp"
 #include "../../../examples/tool/to_json.hpp"
-#include "../typed/samples.hpp"
+#include "../codec/samples.hpp"
 #include <chrono>
 #include <cstdio>
 

@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../../from_environment.hpp"
+#include "../../../from_environment.hpp"
 
 using namespace kvilt;
 using namespace kvilt::cluster;

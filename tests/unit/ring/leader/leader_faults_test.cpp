@@ -2,8 +2,8 @@
 #include <kvilt/testing/checkers/linearizability.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
-#include "../../from_environment.hpp"
-#include "ring.hpp"
+#include "../../../from_environment.hpp"
+#include "../ring.hpp"
 #include <algorithm>
 #include <utility>
 

@@ -1,5 +1,5 @@
 // The guarantees of a ring with leaders while leaders stop, crash and are isolated.
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <algorithm>
 #include <atomic>
 #include <future>

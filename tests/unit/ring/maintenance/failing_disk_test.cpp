@@ -1,7 +1,7 @@
 // Disks that fail, and are replaced, while the ring runs.
 #include <kvilt/partition/slots.hpp>
 
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <array>
 #include <optional>
 #include <span>

@@ -1,5 +1,5 @@
 // health() names each problem of a ring, and nothing that is no problem.
-#include "ring.hpp"
+#include "../ring.hpp"
 
 using namespace kvilt;
 using namespace ring;

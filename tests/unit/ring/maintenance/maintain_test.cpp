@@ -1,7 +1,7 @@
 // maintain() alone keeps a ring healthy: nobody calls start(), rebuild(), repair() or scrub() here.
 #include <kvilt/env/seeded_random.hpp>
 
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <cstdlib>
 #include <map>
 #include <memory>

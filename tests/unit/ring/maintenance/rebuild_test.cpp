@@ -1,6 +1,6 @@
 // Loss of several disks at the same time: all data with a remaining replica are restored, and the operator learns about
 // the rest.
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <algorithm>
 
 using namespace kvilt;

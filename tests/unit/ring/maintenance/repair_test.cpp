@@ -2,7 +2,7 @@
 #include <kvilt/testing/sim/ring/ring_of.hpp>
 #include <kvilt/testing/sim/ring/ring_simulation.hpp>
 
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <algorithm>
 #include <vector>
 

@@ -1,5 +1,5 @@
 // Directories of nodes that are lost, exchanged, or older than the ring. A node must never be mistaken for another.
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <map>
 #include <optional>
 

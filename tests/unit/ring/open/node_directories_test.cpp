@@ -1,8 +1,8 @@
 // Nodes stay in the directory in which the ring was opened, also when they are stopped and started later.
 #include <kvilt/partition/slots.hpp>
 
-#include "../env/temporary_directory.hpp"
-#include "ring.hpp"
+#include "../../env/temporary_directory.hpp"
+#include "../ring.hpp"
 #include <filesystem>
 #include <fstream>
 #include <unistd.h>

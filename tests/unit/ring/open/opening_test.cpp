@@ -1,7 +1,7 @@
 // What owners of a ring do by mistake when they open it: nothing is lost, and the error says how to go on.
 #include <kvilt/partition/slots.hpp>
 
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <map>
 #include <optional>
 #include <utility>

@@ -13,7 +13,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../seed.hpp"
+#include "../../seed.hpp"
 #include <algorithm>
 #include <deque>
 #include <functional>

@@ -3,9 +3,9 @@
 #include <kvilt/testing/sim/crash_campaign.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
-#include "../../from_environment.hpp"
-#include "../seed.hpp"
-#include "model.hpp"
+#include "../../../from_environment.hpp"
+#include "../../seed.hpp"
+#include "../model.hpp"
 #include <algorithm>
 #include <optional>
 #include <set>

@@ -1,7 +1,7 @@
 // Changes of a ring's members that fail half-way, because a disk fails.
 #include <kvilt/partition/slots.hpp>
 
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <optional>
 
 using namespace kvilt;

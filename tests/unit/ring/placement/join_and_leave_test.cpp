@@ -3,8 +3,8 @@
 #include <kvilt/partition/slots.hpp>
 #include <kvilt/testing/sim/crash_campaign.hpp>
 
-#include "../../from_environment.hpp"
-#include "model.hpp"
+#include "../../../from_environment.hpp"
+#include "../model.hpp"
 #include <atomic>
 #include <thread>
 #include <vector>

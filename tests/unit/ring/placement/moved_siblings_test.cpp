@@ -2,8 +2,8 @@
 #include <kvilt/partition/slots.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
-#include "../seed.hpp"
-#include "ring.hpp"
+#include "../../seed.hpp"
+#include "../ring.hpp"
 #include <map>
 #include <set>
 

@@ -4,9 +4,9 @@
 #include <kvilt/testing/sim/crash_campaign.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
-#include "../../from_environment.hpp"
-#include "../seed.hpp"
-#include "ring.hpp"
+#include "../../../from_environment.hpp"
+#include "../../seed.hpp"
+#include "../ring.hpp"
 #include <map>
 #include <optional>
 

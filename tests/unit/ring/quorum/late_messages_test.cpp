@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "manual_delivery_ring.hpp"
+#include "../manual_delivery_ring.hpp"
 #include <algorithm>
 #include <vector>
 

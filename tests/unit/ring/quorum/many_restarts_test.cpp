@@ -1,8 +1,8 @@
 // Vector clocks over many restarts without close(). A key that is always written with its context must stay writable.
 #include <kvilt/testing/sim/crash_campaign.hpp>
 
-#include "../../from_environment.hpp"
-#include "ring.hpp"
+#include "../../../from_environment.hpp"
+#include "../ring.hpp"
 
 using namespace kvilt;
 using namespace ring;

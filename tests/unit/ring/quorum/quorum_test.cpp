@@ -1,5 +1,5 @@
 // The guarantees of strict quorums while nodes stop, crash, lose their disks and are isolated.
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <algorithm>
 #include <vector>
 

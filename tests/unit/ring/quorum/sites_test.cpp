@@ -1,7 +1,7 @@
 // Rings whose sites accept writes on their own, also while they are cut off from each other or lost.
 #include <kvilt/ring/multi_leader.hpp>
 
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <algorithm>
 #include <set>
 #include <vector>

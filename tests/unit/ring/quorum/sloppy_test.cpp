@@ -1,5 +1,5 @@
 // A sloppy ring with vector clocks in a partitioned network: both sides accept writes, and none is lost.
-#include "ring.hpp"
+#include "../ring.hpp"
 #include <algorithm>
 #include <set>
 

@@ -5,7 +5,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../seed.hpp"
+#include "../../seed.hpp"
 #include "simulated_register.hpp"
 #include <chrono>
 #include <string>

@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../seed.hpp"
+#include "../../seed.hpp"
 #include "history_builders.hpp"
 #include <chrono>
 

@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "temporary_directory.hpp"
+#include "../../env/temporary_directory.hpp"
 #include <algorithm>
 #include <set>
 

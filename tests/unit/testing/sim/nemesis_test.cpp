@@ -5,7 +5,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../seed.hpp"
+#include "../../seed.hpp"
 #include <array>
 #include <set>
 #include <string>

@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../seed.hpp"
+#include "../../seed.hpp"
 #include <algorithm>
 #include <string>
 #include <vector>

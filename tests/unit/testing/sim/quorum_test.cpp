@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../seed.hpp"
+#include "../../seed.hpp"
 #include "quorum_register.hpp"
 #include <chrono>
 #include <string>
