@@ -38,7 +38,28 @@ enum class Capability : std::uint8_t {
     survives_process,  // acknowledged writes survive when the process dies
     volatile_replicas, // the user accepts that replicas may lose writes that they acknowledged
     expires,           // values may have deadlines
-    count_             // the number of capabilities, not one of them
+    // Operations of a backend. No policy provides them: see docs/backend.md.
+    conditional_writes,  // write() takes the condition Equals
+    fences,              // writes and commits verify fences
+    batches,             // commit() writes a batch atomically
+    conditional_batches, // commit() takes the condition AllEqual
+    range_erase,         // erase_ranges()
+    multi_get,           // read_many() is faster than one read() for each key
+    deadlines,           // the stamp of a record is its deadline, in reads and in batches
+    consistency_levels,  // a read chooses how many replicas it asks
+    transactions,        // the backend has a Transaction type
+    in_transaction,      // the backend is a transaction
+    embedded,            // the engines run in this process: compact(), stats()
+    files,               // they keep files: verify(), resume()
+    checkpoints,         // checkpoint()
+    monitored,           // calls are timed, and events go to a hook
+    type_erased,         // the backend stands for another one, whose address is identity()
+    remote,              // each call is a round trip to servers, which other processes share
+    lists_keys,          // for_each_key() visits all keys, in no order
+    pipelining,          // write_each() and read_each() send many independent requests at once
+    tagged_batches,      // commit() takes a batch whose keys share a hash tag
+    schema_guard,        // put_over_same_tag() replaces a row only if it has the same schema
+    count_               // the number of capabilities, not one of them
 };
 
 constexpr std::string_view name_of(Capability capability) noexcept {
@@ -61,7 +82,27 @@ constexpr std::string_view name_of(Capability capability) noexcept {
                                           "reads_see_writes",
                                           "survives_process",
                                           "volatile_replicas",
-                                          "expires"};
+                                          "expires",
+                                          "conditional_writes",
+                                          "fences",
+                                          "batches",
+                                          "conditional_batches",
+                                          "range_erase",
+                                          "multi_get",
+                                          "deadlines",
+                                          "consistency_levels",
+                                          "transactions",
+                                          "in_transaction",
+                                          "embedded",
+                                          "files",
+                                          "checkpoints",
+                                          "monitored",
+                                          "type_erased",
+                                          "remote",
+                                          "lists_keys",
+                                          "pipelining",
+                                          "tagged_batches",
+                                          "schema_guard"};
     return names[static_cast<std::size_t>(capability)];
 }
 

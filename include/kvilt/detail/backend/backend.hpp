@@ -1,0 +1,201 @@
+// The contract between the typed front end and whatever stores the bytes: an engine, shards, a ring, a transaction or a
+// server. It includes no engine, so maps, tables and transactions compile without one.
+// docs/backend.md
+#pragma once
+
+#include <kvilt/core/batch.hpp>
+#include <kvilt/core/consistency_level.hpp>
+#include <kvilt/core/policy.hpp>
+#include <kvilt/core/range.hpp>
+#include <kvilt/core/result.hpp>
+#include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/core/fence.hpp>
+#include <kvilt/detail/core/record.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+
+#include <concepts>
+#include <condition_variable> // has the durations, and takes less time to compile than <chrono>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+
+namespace kvilt {
+
+// ---- conditions
+
+/// The condition of a write or commit that takes place whatever the store holds.
+struct Always {};
+
+/// The condition of a compare-and-set: the key has this value, or is absent if `value` is empty. If the options of the
+/// write set no TTL, the new value keeps the TTL of the old one.
+struct Equals {
+    std::optional<Bytes> value{};
+};
+
+/// A key with the value that it must have. An empty optional stands for an absent key.
+struct ExpectedValue {
+    Bytes key{};
+    std::optional<Bytes> value{};
+};
+
+/// The condition of a read-modify-write over several keys: each has its expected value. With Capability::deadlines,
+/// the first key must also have `first_deadline`. `values` is not empty.
+struct AllEqual {
+    std::span<const ExpectedValue> values{};
+    Deadline first_deadline = no_deadline;
+};
+
+// ---- reads
+
+/// Selects the state that a read sees. `{}` selects the newest state at the backend's default consistency level.
+template <class ReadPoint>
+struct ReadAt {
+    /// A result of take_snapshot(), or null. It must be valid during the call; a cursor keeps its own copy.
+    const ReadPoint* snapshot = nullptr;
+    /// Ignored by backends without Capability::consistency_levels.
+    ConsistencyLevel level = ConsistencyLevel::standard;
+};
+
+/// The `ReadPoint` of a backend without Capability::snapshots.
+struct NoReadPoint {};
+
+template <class B>
+using ReadAtOf = ReadAt<typename B::ReadPoint>;
+
+/// The remaining TTL of a value, which is `forever` if it has none; an empty optional if the key is absent.
+using RemainingTtl = std::optional<std::chrono::microseconds>;
+
+// ---- capabilities
+
+/// Whether the backend or store `B` declares all of these capabilities.
+template <class B, Capability... wanted>
+concept Provides = B::provides.has(Capabilities{wanted...});
+
+/// Whether write options can set a TTL. A backend with TTLs also accepts its `EraseOptions`, which cannot.
+template <class Options>
+concept TtlOptions = requires(const Options& options) { options.has_deadline(); };
+
+namespace detail {
+
+// Each concept lists the members that some capabilities promise, and holds if `B` does not declare them.
+
+template <class T, class Value>
+concept ResultOf = std::same_as<T, Result<Value>>;
+
+using UseRecord = void (*)(const Record&);
+using UseNthRecord = void (*)(std::size_t, const Record&);
+
+template <class B, class Options>
+concept WritesWith = requires(B& b, Bytes key, std::optional<Bytes> value, const Options& options, const Fence& fence) {
+    { b.write(key, value, Always(), options) } -> std::same_as<typename B::WriteResult>;
+    requires !Provides<B, Capability::conditional_writes> || requires {
+        { b.write(key, value, Equals(), options) } -> ResultOf<bool>;
+    };
+    requires !Provides<B, Capability::fences> || requires {
+        { b.write(key, value, Always(), options, fence) } -> std::same_as<typename B::WriteResult>;
+        { b.write(key, value, Equals(), options, fence) } -> ResultOf<bool>;
+    };
+};
+
+template <class B>
+concept KeepsBatchPromises = requires(B& b, const Batch& batch, const WriteOptions& options) {
+    requires !Provides<B, Capability::batches> || requires {
+        { b.commit(batch, Always(), options) } -> ResultOf<void>;
+    };
+    requires !Provides<B, Capability::conditional_batches> || requires {
+        { b.commit(batch, AllEqual(), options) } -> ResultOf<bool>;
+    };
+    requires !Provides<B, Capability::range_erase> || requires {
+        { b.erase_ranges(batch, options) } -> ResultOf<void>;
+    };
+    requires !Provides<B, Capability::range_erase, Capability::sharded> || requires {
+        { b.erase_ranges_in_shard(std::size_t(), batch, options) } -> ResultOf<void>;
+    };
+    requires !Provides<B, Capability::transactions> || requires { typename B::Transaction; };
+};
+
+template <class B>
+concept KeepsReadPromises = requires(const B& b, Bytes key, ReadAtOf<B> at) {
+    requires !Provides<B, Capability::multi_get> || requires(std::span<const Bytes> keys) {
+        { b.read_many(keys, at, UseNthRecord()) } -> ResultOf<void>;
+    };
+    requires !Provides<B, Capability::ordered_keys, Capability::ordered_placement> || requires {
+        { b.cursor(Range(), at, KeySpace::all) } -> std::same_as<typename B::ScanCursor>;
+    };
+    requires !Provides<B, Capability::ordered_keys, Capability::sharded> || requires {
+        { b.shard_count() } -> std::same_as<std::size_t>;
+        { b.shard_index(key) } -> std::same_as<std::size_t>;
+        { b.shard_cursor(std::size_t(), Range(), at) } -> std::same_as<typename B::ShardCursor>;
+    };
+    requires !Provides<B, Capability::snapshots> || requires {
+        { b.take_snapshot() } -> std::same_as<typename B::ReadPoint>;
+        b.release_snapshot(*at.snapshot);
+    };
+    requires !Provides<B, Capability::consistency_levels> || requires {
+        { B::offers(at.level) } -> std::same_as<bool>;
+    };
+    requires !Provides<B, Capability::replicated> || requires(void (*use)(Bytes)) {
+        { b.read_siblings(key, at, use) } -> ResultOf<std::string>;
+    };
+    requires !Provides<B, Capability::expires> || requires {
+        { b.ttl(key, at) } -> ResultOf<RemainingTtl>;
+    };
+};
+
+template <class B>
+concept KeepsMaintenancePromises = requires(B& b, const B& reader) {
+    requires !Provides<B, Capability::syncs> || requires {
+        { b.sync() } -> ResultOf<void>;
+    };
+    requires !Provides<B, Capability::tables> || requires {
+        { b.flush() } -> ResultOf<void>;
+    };
+    requires !Provides<B, Capability::embedded> || requires {
+        { b.compact() } -> ResultOf<void>;
+        { reader.check_may_close() } -> ResultOf<void>;
+        reader.stats();
+    };
+    requires !Provides<B, Capability::files> || requires {
+        { reader.verify() } -> ResultOf<std::uint64_t>;
+        { b.resume() } -> ResultOf<void>;
+    };
+    requires !Provides<B, Capability::checkpoints> || requires {
+        { b.checkpoint(std::string()) } -> ResultOf<void>;
+    };
+};
+
+} // namespace detail
+
+/// A store of byte keys and byte values, as the typed front end, maps, tables and transactions see it.
+///
+/// Every backend has write() and read(). All other operations belong to a capability in `provides`, and this concept
+/// checks that the backend has what it declares. Callers ask Provides; they never test whether a member exists, because
+/// a misspelt or hidden member would then silently select a fallback. docs/backend.md describes each operation.
+template <class B>
+concept Backend = requires(B& backend, const B& reader, Bytes key, ReadAtOf<B> at) {
+    { B::provides } -> std::convertible_to<Capabilities>;
+    requires detail::WritesWith<B, typename B::PutOptions> && detail::WritesWith<B, typename B::EraseOptions>;
+    { reader.read(key, at, detail::UseRecord()) } -> detail::ResultOf<bool>;
+    requires detail::KeepsBatchPromises<B> && detail::KeepsReadPromises<B> && detail::KeepsMaintenancePromises<B>;
+    requires !Provides<B, Capability::deadlines> || requires(const typename B::PutOptions& options) {
+        { backend.deadline_of(options) } -> detail::ResultOf<Deadline>;
+    };
+    requires Provides<B, Capability::in_transaction> || requires {
+        { backend.collections_in_use() } -> std::same_as<std::shared_ptr<void>&>;
+        { reader.opened_read_only() } -> std::same_as<bool>;
+    };
+};
+
+/// The backend of one attempt of a transaction on `Store`. It buffers its writes until try_commit().
+template <class T, class Store>
+concept TransactionOf = Backend<T> && Provides<T, Capability::in_transaction> && std::constructible_from<T, Store&> &&
+                        requires(T& transaction, const Fence& fence, std::chrono::steady_clock::duration expected) {
+                            { transaction.store() } -> std::same_as<const void*>;
+                            transaction.require(fence);
+                            transaction.hold_back_writers(expected);
+                            { transaction.try_commit(WriteOptions()) } -> detail::ResultOf<bool>;
+                        };
+
+} // namespace kvilt

@@ -1,0 +1,122 @@
+// Operations that are written once on top of the Backend contract, for every backend.
+// docs/backend.md
+#pragma once
+
+#include <kvilt/detail/backend/backend.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
+
+#include <utility>
+
+namespace kvilt::detail {
+
+// The address by which batches, running transactions and callbacks recognize a store.
+template <class B>
+const void* identity_of(const B& backend) noexcept {
+    if constexpr (Provides<B, Capability::type_erased>)
+        return backend.identity();
+    else
+        return &backend;
+}
+
+// Errc::invalid_argument: this thread runs code that the store has called.
+template <class B>
+Result<void> check_may_close(const B& backend) {
+    KVILT_TRY(RunningTransaction::check_none(identity_of(backend), "close store", "close it later"));
+    if constexpr (Provides<B, Capability::embedded>) KVILT_TRY(backend.check_may_close());
+    if (RunningCallback::exists_for(identity_of(backend))) return closed_by_callback();
+    return {};
+}
+
+// ---- reading
+
+// Passes the value of a record on to use(Bytes).
+template <class Use>
+struct UseValue {
+    [[gnu::always_inline]] void operator()(const Record& record) const { use(record.cell.value); }
+    Use& use;
+};
+
+// Calls use(Bytes value) if the key is present, and returns whether it is.
+template <class B, class Use>
+[[gnu::always_inline]] inline Result<bool> view_value(const B& backend, Bytes key, ReadAtOf<B> at, Use&& use) {
+    return backend.read(key, at, UseValue<std::remove_reference_t<Use>>{use});
+}
+
+// Calls use(n, const Record&) for each keys[n] that is present, in order.
+template <class B, class Use>
+Result<void> read_many(const B& backend, std::span<const Bytes> keys, ReadAtOf<B> at, Use&& use) {
+    if constexpr (Provides<B, Capability::multi_get>) {
+        return backend.read_many(keys, at, use);
+    } else {
+        for (std::size_t n = 0; n < keys.size(); ++n)
+            KVILT_TRY(backend.read(keys[n], at, [&](const Record& record) { use(n, record); }));
+        return {};
+    }
+}
+
+// Evaluates a condition against the newest state. The caller keeps other writers out.
+template <class B>
+Result<bool> all_equal(const B& backend, const AllEqual& condition) {
+    for (const ExpectedValue& one : condition.values) {
+        bool same = !one.value;
+        Deadline deadline = no_deadline;
+        KVILT_TRY(backend.read(one.key, {}, [&](const Record& record) {
+            same = one.value && *one.value == record.cell.value;
+            if constexpr (Provides<B, Capability::deadlines>) deadline = DeadlineStamp::read(record.cell);
+        }));
+        if (!same || (&one == &condition.values.front() && deadline != condition.first_deadline)) return false;
+    }
+    return true;
+}
+
+// ---- shards: a backend without any counts as one shard
+
+template <class B>
+concept ScansShards = Provides<B, Capability::sharded, Capability::ordered_keys>;
+
+template <class B>
+std::size_t shard_count([[maybe_unused]] const B& backend) {
+    if constexpr (ScansShards<B>)
+        return backend.shard_count();
+    else
+        return 1;
+}
+
+// The shard of all keys that are placed as `key` is.
+template <class B>
+std::size_t shard_index([[maybe_unused]] const B& backend, [[maybe_unused]] Bytes key) {
+    if constexpr (ScansShards<B>)
+        return backend.shard_index(key);
+    else
+        return 0;
+}
+
+template <class B>
+auto shard_cursor(const B& backend, [[maybe_unused]] std::size_t shard, Range range, ReadAtOf<B> at = {}) {
+    if constexpr (ScansShards<B>)
+        return backend.shard_cursor(shard, std::move(range), at);
+    else
+        return backend.cursor(std::move(range), at, KeySpace::all);
+}
+
+// ---- writing
+
+// Adds a put to a batch that `backend` will commit. Its TTL counts from this call.
+template <class B>
+Result<void> add_put(B& backend, Batch& batch, Bytes key, Bytes value, const typename B::PutOptions& options) {
+    KVILT_TRY_ASSIGN(deadline, backend.deadline_of(options));
+    const DeadlineStamp stamp(deadline);
+    batch.add_row({.key = key, .cell = {.stamp = stamp.bytes(), .value = value}}, identity_of(backend));
+    return {};
+}
+
+// For a backend that has one implementation for both of its option types.
+template <class PutOptions, class Options>
+decltype(auto) as_put_options(const Options& options) {
+    if constexpr (std::same_as<Options, PutOptions>)
+        return (options);
+    else
+        return PutOptions{.sync = options.sync};
+}
+
+} // namespace kvilt::detail
