@@ -1,5 +1,6 @@
 #include "collection.hpp"
 
+#include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 
 #include "from_json.hpp"

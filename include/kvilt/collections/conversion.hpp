@@ -4,7 +4,6 @@
 
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>
 
-#include <algorithm>
 #include <array>
 #include <memory>
 #include <string>
@@ -104,60 +103,6 @@ Conversion conversion_by(Function function) {
     }
 }
 
-// Decides whether rows of the schema at `position` come before the unnumbered `functions`, or already have their
-// result. Errc::incompatible: both readings are possible.
-inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
-                             const std::vector<const Conversion*>& functions, const std::string& present) {
-    const CatalogueSchema& schema = entry.schemas[position];
-    const Fit as_present = fit_of(schema.shape, present);
-    Fit as_any = Fit::unreadable;
-    Fit as_earlier = Fit::unreadable; // as an argument that was recorded before `schema`
-    Fit as_later = Fit::unreadable;
-    for (const Conversion* function : functions) {
-        if (function->from.text == schema.shape) return true;
-        const Fit fit = fit_of(schema.shape, function->from.text);
-        const std::size_t recorded = entry.find_schema(function->from.text, 0);
-        as_any = std::max(as_any, fit);
-        if (recorded == entry.schemas.size()) continue;
-        Fit& best = recorded < position ? as_earlier : as_later;
-        best = std::max(best, fit);
-    }
-    if (as_any == Fit::unreadable) return false;
-    if (as_present == Fit::unreadable) return true;
-    const bool fits_present = as_present == Fit::lossless;
-    if (as_later == Fit::lossless || (as_later == Fit::lossy && !fits_present)) return true;
-    // Rows that kvilt 0.6.0 has written after the argument's type may be the result of an earlier function.
-    if (as_earlier == Fit::lossless && !(schema.imported && fits_present)) return true;
-    if (as_earlier == Fit::lossy && schema.imported && fits_present) return false;
-    if (schema.state == SchemaState::retired) return true;
-    return failure(Errc::incompatible, "open",
-                   "it is not clear whether rows of type " + schema.shape +
-                       " need the function: also pass one that takes exactly this type, or use kvilt::migration<N>()");
-}
-
-// If the program has an unnumbered function that the newest stage has not passed, splits that stage in two.
-inline Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program) {
-    const Stage newest = entry.stage();
-    std::vector<const Conversion*> fresh;
-    for (const Conversion& function : program.conversions) {
-        const std::size_t recorded = entry.find_schema(function.from.text, 0);
-        if (recorded == entry.schemas.size() || entry.schemas[recorded].stage() == newest) fresh.push_back(&function);
-    }
-    if (fresh.empty()) return {};
-    for (std::size_t n = 0; n < entry.schemas.size(); ++n) {
-        CatalogueSchema& schema = entry.schemas[n];
-        if (schema.stage() != newest) continue;
-        KVILT_TRY_ASSIGN(stays, schema.shape == program.type.text ? Result<bool>(false)
-                                                                  : precedes(entry, n, fresh, program.type.text));
-        if (!stays) ++schema.conversion;
-    }
-    // Later programs must know that these functions are accounted for, even though no row had their types.
-    for (const Conversion* function : fresh)
-        if (entry.find_schema(function->from.text, 0) == entry.schemas.size())
-            entry.schemas.push_back({function->from.text, 0, newest.second, SchemaState::retired});
-    return {};
-}
-
 template <class Value, class Function>
 void add_function(Declaration& program, const Function& function) {
     constexpr std::uint32_t number = migration_number<Function>;
@@ -197,7 +142,7 @@ Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration 
         work.erase = erase_number<Backend>;
         if constexpr (sizeof...(Functions) != 0) work.move_staged = Upgrade<Backend, Indexes>::move_staged;
     }
-    return Opener(std::move(catalogue), std::move(program), work).open(creates);
+    return open_declared(catalogue, std::move(program), work, creates);
 }
 
 } // namespace collections

@@ -255,7 +255,7 @@ private:
     }
 
     // A hash of the rows that the query selects and of their order.
-    std::uint64_t identity() const { return checksum64(rows_.from, checksum64(*rows_.to, reverse_ ? 1 : 0)); }
+    std::uint64_t identity() const { return collections::hash_query(rows_.from, *rows_.to, reverse_); }
 
     // The keys of all rows that the query selects, whatever its limit.
     Result<Range> selected() const {

@@ -8,21 +8,13 @@
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 
-#include <algorithm>
 #include <memory>
 #include <string>
 #include <vector>
 
 namespace kvilt {
 
-[[gnu::cold]] inline std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes) {
-    if (key_bytes > key_bytes_max)
-        return failure(Errc::invalid_argument, "write",
-                       "the key has " + std::to_string(key_bytes) + " bytes, at most 65536 are allowed");
-    return failure(Errc::invalid_argument, "write",
-                   "the value has " + std::to_string(value_bytes) +
-                       " bytes, at most 1 GiB is allowed; split it over several keys");
-}
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes);
 
 /// Checks the size limits of one entry.
 ///
@@ -105,11 +97,7 @@ public:
     }
 
     // For maps: the batch may be committed only while the fence holds. Keeps the fence alive until clear().
-    void require(const Fence& fence) {
-        for (const auto& known : fences_)
-            if (known.get() == &fence) return;
-        fences_.push_back(fence.share());
-    }
+    KVILT_DECL void require(const Fence& fence);
     const std::vector<std::shared_ptr<const Fence>>& fences() const noexcept { return fences_; }
 
     // For an engine, which holds its writer lock.
@@ -119,19 +107,10 @@ public:
     }
 
     // For calls of maps that return nothing: applying the batch fails with this error.
-    void refuse(const Error& error) { refusal_ = std::make_shared<const Error>(error); }
+    KVILT_DECL void refuse(const Error& error);
 
     // For the store that applies the batch. In another store, the number of a map would stand for another map.
-    Result<void> check_rows(const void* store) const {
-        KVILT_TRY(check_sizes(rejected_key_bytes_, rejected_value_bytes_));
-        if (has_row_key_) return refuse_row_key();
-        if (refusal_ != nullptr) return std::unexpected(*refusal_);
-        if (maps_of_ == nullptr) return {};
-        if (mixes_stores_ || maps_of_ != store)
-            return failure(Errc::invalid_argument, "apply batch",
-                           "it changes maps of another store: use a batch for each store");
-        return RunningTransaction::check_none(store, "apply batch", "write through the argument of the function");
-    }
+    KVILT_DECL Result<void> check_rows(const void* store) const;
 
     /// Adds a record with its stamp. If the record exceeds the size limits, the batch can no longer be committed.
     void add(const Record& record) {
@@ -146,20 +125,7 @@ private:
         add(record);
     }
 
-    [[gnu::cold, gnu::noinline]] void add_oversized(const Record& record) {
-        const Cell& cell = record.cell;
-        if (cell.kind == Kind::range_tombstone && cell.value.size() <= value_bytes_max) {
-            // A bound may have any length. No key fits between this one and the end of its longest valid prefix.
-            const auto from = prefix(record.key.substr(0, key_bytes_max)).to;
-            if (from && (cell.value.empty() || *from < cell.value)) append({.key = *from, .cell = cell});
-            return;
-        }
-        rejected_key_bytes_ = record.key.size();
-        rejected_value_bytes_ = cell.value.size();
-        std::string key(record.key.substr(0, key_bytes_max));
-        key.resize(key_bytes_max + 1);
-        append({.key = key});
-    }
+    [[gnu::cold]] KVILT_DECL void add_oversized(const Record& record);
 
     void append(const Record& record) {
         const std::size_t at = bytes_.size();
@@ -187,3 +153,7 @@ private:
 };
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/core/batch.ipp>
+#endif

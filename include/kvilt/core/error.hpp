@@ -4,7 +4,6 @@
 #include <kvilt/detail/core/platform.hpp>
 
 #include <cstdint>
-#include <cstring>
 #include <string>
 #include <utility>
 
@@ -79,19 +78,10 @@ struct Error {
     std::string subject{};
 
     // For example "open: locked: /data/ledger/LOCK is held by process 4711".
-    std::string message() const {
-        std::string text = operation;
-        text.append(": ").append(name_of(code));
-        if (const std::string why = reason(); !why.empty()) text.append(": ").append(why);
-        return text;
-    }
+    KVILT_DECL std::string message() const;
 
     // The message without operation and code, for a caller that reports the error as one of its own.
-    std::string reason() const {
-        std::string text = subject;
-        if (os_code != 0) text.append(text.empty() ? "(" : " (").append(std::strerror(os_code)).append(")");
-        return text;
-    }
+    KVILT_DECL std::string reason() const;
 
     friend bool operator==(const Error& error, Errc wanted) noexcept { return error.code == wanted; }
     template <class Stream>
@@ -108,3 +98,7 @@ inline constexpr const char* damage_cure =
 inline std::string to_string(const Error& error) { return error.message(); }
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/core/error.ipp>
+#endif

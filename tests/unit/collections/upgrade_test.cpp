@@ -1,6 +1,7 @@
 // Tests of a collection's rows and indexes when versions of a program take turns.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
+#include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/dual_store.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/salvage/report.hpp>
 
 #include <algorithm>

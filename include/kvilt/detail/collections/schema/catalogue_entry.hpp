@@ -2,12 +2,8 @@
 // docs/formats/maps.md
 #pragma once
 
-#include <kvilt/codec/value_codec.hpp>
-#include <kvilt/detail/core/checksum.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
-#include <algorithm>
-#include <bit>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -78,23 +74,11 @@ struct CatalogueEntry {
     std::uint64_t staging = 0;            // the number under which migrated rows wait, or 0
     std::vector<std::uint64_t> garbage{}; // numbers whose keys are still to be erased
 
-    Stage stage() const noexcept {
-        Stage newest{};
-        for (const CatalogueSchema& schema : schemas) newest = std::max(newest, schema.stage());
-        return newest;
-    }
+    KVILT_DECL Stage stage() const noexcept;
     // Returns the position in `schemas`, or their count.
-    std::size_t find_schema(std::string_view shape, std::uint32_t migration) const noexcept {
-        std::size_t n = 0;
-        while (n < schemas.size() && (schemas[n].shape != shape || schemas[n].migration != migration)) ++n;
-        return n;
-    }
+    KVILT_DECL std::size_t find_schema(std::string_view shape, std::uint32_t migration) const noexcept;
     // Ignores disabled indexes.
-    const CatalogueIndex* find_index(const CatalogueIndex& wanted) const noexcept {
-        for (const CatalogueIndex& index : indexes)
-            if (index.is_like(wanted) && index.state != IndexState::disabled) return &index;
-        return nullptr;
-    }
+    KVILT_DECL const CatalogueIndex* find_index(const CatalogueIndex& wanted) const noexcept;
     // Moves the numbers of the selected indexes to `garbage`. Returns whether there were any.
     template <class Select>
     bool discard_indexes(Select select) {
@@ -103,12 +87,7 @@ struct CatalogueEntry {
         return std::erase_if(indexes, select) != 0;
     }
     // Takes back an upgrade that is not yet published.
-    void cancel_upgrade() {
-        if (std::exchange(upgrader, {}).empty()) return;
-        discard_indexes([](const CatalogueIndex& index) { return index.state == IndexState::building; });
-        std::erase_if(defaults, [](const CatalogueDefault& one) { return one.pending; });
-        if (staging != 0) garbage.push_back(std::exchange(staging, 0));
-    }
+    KVILT_DECL void cancel_upgrade();
     bool operator==(const CatalogueEntry&) const = default;
 };
 
@@ -122,53 +101,17 @@ struct CatalogueRoot {
     std::uint64_t first_generation = 0;   // of a name without an entry; raised by salvage
 };
 
-// The catalogue of kvilt 0.6.0 and earlier: one LegacyList, or on a ring one LegacyEntry per table.
-struct LegacyIndex {
-    std::string members{};
-    bool unique = false;
-    std::uint64_t number = 0;
-    bool complete = false;
-};
-struct LegacyEntry {
-    std::string name{};
-    std::uint64_t number = 0;
-    std::string kind{};
-    std::string key{};
-    std::string value{};
-    std::vector<std::string> older_values{};
-    std::vector<LegacyIndex> indexes{};
-};
-struct LegacyList {
-    std::uint64_t numbers = 0;
-    std::vector<LegacyEntry> entries{};
-    std::vector<std::uint64_t> dropped{};
-};
-
 // ---- keys
 
 // The beginning of the keys of all rows of a map or table: a marker and the number. Numbers up to 247 take one byte.
 // For others, a byte from F8 on says how many bytes follow, big-endian. So no such beginning is that of another one.
-inline std::string row_prefix(std::uint64_t number, Bytes marker = row_marker) {
-    constexpr std::uint64_t one_byte_max = 0xf7;
-    std::string prefix(marker);
-    auto bytes = std::uint64_t{1};
-    if (number > one_byte_max) {
-        bytes = (static_cast<std::uint64_t>(std::bit_width(number)) + 7) / 8;
-        prefix.push_back(static_cast<char>(one_byte_max + bytes));
-    }
-    while (bytes-- > 0) prefix.push_back(static_cast<char>(number >> (8 * bytes)));
-    return prefix;
-}
+KVILT_DECL std::string row_prefix(std::uint64_t number, Bytes marker = row_marker);
 
-inline std::string rows_of(const CatalogueEntry& entry) {
-    return row_prefix(entry.number, entry.kind == "map" ? row_marker : table_marker);
-}
+KVILT_DECL std::string rows_of(const CatalogueEntry& entry);
 
 // A number for new rows or index entries of `entry`. It depends on no counter, so a replica, a ring node or a Redis
 // client that has lost the catalogue arrives at the same one. The highest bit separates it from counted numbers.
-inline std::uint64_t derive_number(const CatalogueEntry& entry, std::string_view purpose) {
-    return checksum64(purpose, checksum64(entry.name, entry.generation)) | std::uint64_t{1} << 63;
-}
+KVILT_DECL std::uint64_t derive_number(const CatalogueEntry& entry, std::string_view purpose);
 
 inline constexpr Bytes entry_key_prefix("\xffkvilt:m\0\xf8\0e", 12);
 inline constexpr Bytes page_key_prefix("\xffkvilt:m\0\xf8\0p", 12);
@@ -176,76 +119,12 @@ inline constexpr Bytes replica_key_prefix("\xffkvilt:m\0\xf8\0r", 12);
 inline constexpr Bytes ring_entry_key_prefix("\xffkvilt:m\0\0", 10);
 
 // All keys of the catalogue are placed like its root, so they share a shard, which checkpoints copy last.
-inline std::string catalogue_key(Bytes prefix, std::string_view name) {
-    std::string key(prefix);
-    key.append(name);
-    append_placed_bytes(key, prefix == ring_entry_key_prefix ? prefix.size() : map_catalogue_key.size());
-    return key;
-}
+KVILT_DECL std::string catalogue_key(Bytes prefix, std::string_view name);
 
-inline bool is_catalogue_key(Bytes key) noexcept {
-    return key == map_catalogue_key || key.starts_with(entry_key_prefix) || key.starts_with(page_key_prefix) ||
-           key.starts_with(replica_key_prefix) || key.starts_with(ring_entry_key_prefix);
-}
-
-// ---- decoding, which is safe for arbitrary bytes
-
-inline std::unexpected<Error> damaged_catalogue() {
-    return failure(Errc::corruption, "read catalogue", "an entry of a map or table contradicts itself");
-}
-
-// Number 0 would select the rows of all tables, and the catalogue.
-inline bool has_zero(const std::vector<std::uint64_t>& numbers) {
-    return std::find(numbers.begin(), numbers.end(), std::uint64_t{0}) != numbers.end();
-}
-
-inline Result<CatalogueEntry> checked(CatalogueEntry entry) {
-    bool valid = entry.generation < std::uint64_t{1} << 63 && !has_zero(entry.garbage);
-    if (!entry.kind.empty())
-        valid &= (entry.kind == "map" || entry.kind == "table") && entry.number != 0 && !entry.schemas.empty();
-    for (const CatalogueSchema& schema : entry.schemas) valid &= schema.state <= SchemaState::retired;
-    for (const CatalogueIndex& index : entry.indexes)
-        valid &= index.state <= IndexState::disabled && index.number != 0 && entry.kind == "table";
-    if (!valid) return damaged_catalogue();
-    return entry;
-}
-
-inline Result<CatalogueEntry> decode_entry(Bytes bytes) {
-    KVILT_TRY_ASSIGN(entry, ValueCodec<CatalogueEntry>::decode(bytes));
-    return checked(std::move(entry));
-}
-
-inline Result<CatalogueEntry> import_entry(const LegacyEntry& legacy) {
-    CatalogueEntry entry{.name = legacy.name, .kind = legacy.kind, .number = legacy.number, .key = legacy.key};
-    for (const std::string& shape : legacy.older_values) entry.schemas.push_back({.shape = shape, .imported = true});
-    entry.schemas.push_back({.shape = legacy.value, .imported = true});
-    for (const LegacyIndex& index : legacy.indexes)
-        entry.indexes.push_back(
-            {index.members, index.unique, index.number, index.complete ? IndexState::readable : IndexState::disabled});
-    return checked(std::move(entry));
-}
-
-inline bool is_legacy_list(Bytes root) noexcept {
-    return coding::Reader(root).fixed<std::uint32_t>() == ValueCodec<LegacyList>::schema;
-}
-
-// Also takes a LegacyList, which it returns as a root whose import has not begun.
-inline Result<CatalogueRoot> decode_root(Bytes bytes) {
-    CatalogueRoot root;
-    if (is_legacy_list(bytes)) {
-        root.importing = bytes;
-        return root;
-    }
-    KVILT_TRY_ASSIGN(decoded, ValueCodec<CatalogueRoot>::decode(bytes));
-    if (has_zero(decoded.garbage) || decoded.first_generation >> 63 != 0) return damaged_catalogue();
-    return decoded;
-}
-
-inline Result<LegacyList> decode_legacy_list(const CatalogueRoot& root) {
-    if (root.importing.empty()) return LegacyList();
-    KVILT_TRY_ASSIGN(list, ValueCodec<LegacyList>::decode(root.importing));
-    if (has_zero(list.dropped)) return damaged_catalogue();
-    return list;
-}
+KVILT_DECL bool is_catalogue_key(Bytes key) noexcept;
 
 } // namespace kvilt::collections
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/collections/schema/catalogue_entry.ipp>
+#endif

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 
 #include <atomic>
@@ -31,46 +30,16 @@ public:
 
     // Raises the newest known generation of a collection, which breaks the fences of all earlier ones. Whoever has read
     // an entry calls this before writing a row for it. The result lives as long as this object.
-    const std::atomic<std::uint64_t>& observe(std::uint64_t number, std::uint64_t generation) {
-        const std::lock_guard lock(mutex_);
-        std::atomic<std::uint64_t>& newest = collections_[number].generation;
-        if (newest.load() < generation) newest.store(generation);
-        return newest;
-    }
+    KVILT_DECL const std::atomic<std::uint64_t>& observe(std::uint64_t number, std::uint64_t generation);
 
     // Breaks all fences, after the catalogue was overwritten with that of another store.
-    void invalidate() {
-        const std::lock_guard lock(mutex_);
-        for (auto& [number, collection] : collections_) collection.generation.fetch_add(1);
-    }
+    KVILT_DECL void invalidate();
 
     // `signature` identifies the user's type and indexes. An `exclusive` use rewrites rows or indexes, and tolerates
     // only users with the same signature. Errc::locked: another use is in the way.
-    Result<CollectionUse> add(std::uint64_t number, const std::string& signature, bool exclusive) {
-        const std::lock_guard lock(mutex_);
-        std::vector<std::weak_ptr<const Use>>& uses = collections_[number].uses;
-        erase_where(uses, [](const auto& one) { return one.expired(); });
-        for (const auto& one : uses) {
-            const std::shared_ptr<const Use> other = one.lock();
-            if (other == nullptr || other->signature == signature) continue;
-            if (other->exclusive)
-                return failure(Errc::locked, "open", "it is being upgraded here with another type or other indexes");
-            if (exclusive)
-                return failure(Errc::locked, "open",
-                               "it is open here with another type or other indexes: first destroy the other objects of "
-                               "this map or table, and their batches");
-        }
-        auto added = std::make_shared<const Use>(Use{signature, exclusive});
-        uses.push_back(added);
-        return added;
-    }
+    KVILT_DECL Result<CollectionUse> add(std::uint64_t number, const std::string& signature, bool exclusive);
 
-    bool is_used(std::uint64_t number) {
-        const std::lock_guard lock(mutex_);
-        for (const auto& use : collections_[number].uses)
-            if (!use.expired()) return true;
-        return false;
-    }
+    KVILT_DECL bool is_used(std::uint64_t number);
 
     // A ring has no compare-and-set, but all its nodes live in one process, so this mutex can stand in for it.
     auto& ring_mutex() noexcept { return ring_mutex_; }
@@ -85,12 +54,7 @@ private:
         std::vector<std::weak_ptr<const Use>> uses{};
     };
 
-    static std::shared_ptr<CollectionsInUse> at(std::shared_ptr<void>& place) {
-        static std::mutex creating;
-        const std::lock_guard lock(creating);
-        if (place == nullptr) place = std::make_shared<CollectionsInUse>();
-        return std::static_pointer_cast<CollectionsInUse>(place);
-    }
+    KVILT_DECL static std::shared_ptr<CollectionsInUse> at(std::shared_ptr<void>& place);
 
     std::mutex mutex_{};
     std::map<std::uint64_t, State> collections_{}; // never shrinks: a slow open() may still hold an old entry
@@ -98,3 +62,7 @@ private:
 };
 
 } // namespace kvilt::collections
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/collections/schema/collections_in_use.ipp>
+#endif

@@ -6,6 +6,7 @@
 #include <kvilt/detail/collections/erase_rows.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
 #include <kvilt/detail/collections/schema/open.hpp>
+#include <kvilt/detail/collections/schema/schema_history.hpp>
 
 #include <optional>
 #include <string>

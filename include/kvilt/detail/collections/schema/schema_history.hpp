@@ -2,8 +2,7 @@
 // docs/formats/typed.md
 #pragma once
 
-#include <kvilt/detail/codec/value_type.hpp>
-#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/collections/schema/declaration.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
 
 #include <functional>
@@ -17,50 +16,6 @@
 #include <vector>
 
 namespace kvilt::collections {
-
-// A function of the user that turns an older type into a newer one.
-struct Conversion {
-    std::uint32_t number = 0; // of the migration; 0 for an unnumbered function
-    typed::ShapeWithDefaults from{};
-    std::string to{};
-    std::function<Result<std::string>(Bytes value)> convert{}; // takes and returns what ValueCodec encodes
-};
-
-// A collection as one program declares it to open().
-struct Declaration {
-    std::string name{};
-    std::string kind{};
-    std::string key{};
-    typed::ShapeWithDefaults type{};
-    std::vector<CatalogueIndex> indexes{}; // without numbers
-    std::uint32_t migration = 0;           // the highest number
-    std::vector<Conversion> conversions{};
-    bool maintains_indexes = false; // the store can commit a row together with index entries
-    bool is_shared = false;         // other processes may change the catalogue
-    // Set if there are unnumbered functions, so that other programs do not compile it: see conversion.hpp.
-    Result<void> (*assign_stages)(CatalogueEntry&, const Declaration&) = nullptr;
-
-    // Equal for programs that write the same rows and index entries.
-    std::string signature() const {
-        std::string text = type.text + '@' + std::to_string(migration);
-        for (const CatalogueIndex& index : indexes) text.append(index.unique ? " unique " : " ").append(index.members);
-        return text;
-    }
-};
-
-// Strings, and values with a codec of the user, are stored without a tag.
-inline bool is_tagged(std::string_view shape) noexcept { return shape != "string" && !shape.starts_with("user("); }
-
-// The first four bytes of a row. They include the migration, so a row cannot pass one twice even if its type stays.
-inline std::uint32_t tag_of(std::string_view shape, std::uint32_t migration = 0) {
-    typed::SchemaHash hash;
-    hash += shape;
-    if (migration != 0) hash += std::string_view('@' + std::to_string(migration));
-    return hash.value();
-}
-
-// Requires that `row` has a tag.
-inline void set_tag(std::string& row, std::uint32_t tag) noexcept { coding::store(row.data(), tag); }
 
 // The value that the catalogue prescribes for a field in rows that lack it, encoded as `shape`. `path` is a
 // NestedField::path.

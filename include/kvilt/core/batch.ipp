@@ -1,0 +1,51 @@
+// The members of Batch that no put or erase has to inline.
+#pragma once
+
+#include <kvilt/core/batch.hpp>
+
+namespace kvilt {
+
+KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes) {
+    if (key_bytes > key_bytes_max)
+        return failure(Errc::invalid_argument, "write",
+                       "the key has " + std::to_string(key_bytes) + " bytes, at most 65536 are allowed");
+    return failure(Errc::invalid_argument, "write",
+                   "the value has " + std::to_string(value_bytes) +
+                       " bytes, at most 1 GiB is allowed; split it over several keys");
+}
+
+KVILT_DECL void Batch::require(const Fence& fence) {
+    for (const auto& known : fences_)
+        if (known.get() == &fence) return;
+    fences_.push_back(fence.share());
+}
+
+KVILT_DECL void Batch::refuse(const Error& error) { refusal_ = std::make_shared<const Error>(error); }
+
+KVILT_DECL Result<void> Batch::check_rows(const void* store) const {
+    KVILT_TRY(check_sizes(rejected_key_bytes_, rejected_value_bytes_));
+    if (has_row_key_) return refuse_row_key();
+    if (refusal_ != nullptr) return std::unexpected(*refusal_);
+    if (maps_of_ == nullptr) return {};
+    if (mixes_stores_ || maps_of_ != store)
+        return failure(Errc::invalid_argument, "apply batch",
+                       "it changes maps of another store: use a batch for each store");
+    return RunningTransaction::check_none(store, "apply batch", "write through the argument of the function");
+}
+
+KVILT_DECL void Batch::add_oversized(const Record& record) {
+    const Cell& cell = record.cell;
+    if (cell.kind == Kind::range_tombstone && cell.value.size() <= value_bytes_max) {
+        // A bound may have any length. No key fits between this one and the end of its longest valid prefix.
+        const auto from = prefix(record.key.substr(0, key_bytes_max)).to;
+        if (from && (cell.value.empty() || *from < cell.value)) append({.key = *from, .cell = cell});
+        return;
+    }
+    rejected_key_bytes_ = record.key.size();
+    rejected_value_bytes_ = cell.value.size();
+    std::string key(record.key.substr(0, key_bytes_max));
+    key.resize(key_bytes_max + 1);
+    append({.key = key});
+}
+
+} // namespace kvilt

@@ -1,0 +1,213 @@
+// Applies the declaration of a program to a catalogue entry, and keeps the definition of a collection current.
+#pragma once
+
+#include <kvilt/detail/collections/collection.hpp>
+#include <kvilt/detail/collections/schema/catalogue_format.hpp>
+#include <kvilt/detail/collections/schema/schema_history.hpp>
+
+#include <algorithm>
+#include <set>
+
+namespace kvilt::collections {
+
+inline std::unexpected<Error> older_program(const std::string& why) {
+    return failure(Errc::incompatible, "open", "a newer version of the program has " + why + ": use that version");
+}
+
+// A type that was never recorded can still be recognized as outdated, by a field that a function has replaced.
+inline Result<void> check_not_outdated(const CatalogueEntry& entry, const std::string& shape) {
+    std::set<std::string> earlier;
+    std::set<std::string> current;
+    for (const CatalogueSchema& schema : entry.schemas)
+        if (schema.shape != shape)
+            (schema.stage() < entry.stage() ? earlier : current).merge(field_paths(schema.shape));
+    for (const std::string& path : field_paths(shape))
+        if (earlier.contains(path) && !current.contains(path))
+            return older_program("converted its rows and removed the field `" + path.substr(1) + "`");
+    return {};
+}
+
+// An index cannot hold the values of a field that has become wider than the index's own type.
+inline void disable_outgrown_indexes(CatalogueEntry& entry, const Declaration& program) {
+    if (entry.indexes.empty()) return;
+    const auto row = typed::ShapeTree::parse(program.type.text);
+    for (CatalogueIndex& index : entry.indexes) {
+        const auto is_like = [&](const CatalogueIndex& own) { return own.is_like(index); };
+        if (index.state != IndexState::readable || std::any_of(program.indexes.begin(), program.indexes.end(), is_like))
+            continue;
+        const auto members = typed::ShapeTree::parse(index.members);
+        if (!row || !members) continue;
+        for (const typed::ShapePart& member : members->root().type->parts)
+            for (const typed::ShapePart& field : row->root().type->parts)
+                if (field.name == member.name && field.text != member.text &&
+                    fit_of(member.text, field.text) == Fit::lossless)
+                    index.state = IndexState::disabled;
+    }
+}
+
+KVILT_DECL Result<CatalogueEntry> declare(const CatalogueEntry& stored, const Declaration& program) {
+    const Stage newest = stored.stage();
+    if (program.migration < newest.first) return older_program("applied migration " + std::to_string(newest.first));
+    CatalogueEntry entry = stored;
+    const std::size_t own = entry.find_schema(program.type.text, program.migration);
+    if (own == entry.schemas.size())
+        entry.schemas.push_back(
+            {program.type.text, program.migration, program.migration == newest.first ? newest.second : 0});
+    if (entry.schemas[own].stage() < newest) return older_program("converted its rows from this type to another one");
+    entry.schemas[own].state = SchemaState::live;
+    if (program.assign_stages != nullptr) KVILT_TRY(program.assign_stages(entry, program));
+    if (own == stored.schemas.size() && newest.second != 0 && entry.stage() == newest)
+        KVILT_TRY(check_not_outdated(entry, program.type.text));
+    // A function may change any field, so the entries of all indexes are void.
+    for (std::size_t n = 0; n < stored.schemas.size(); ++n)
+        if (stored.schemas[n].stage() == newest && stored.schemas[n].state != SchemaState::retired &&
+            entry.schemas[n].stage() < entry.stage())
+            entry.discard_indexes([](const CatalogueIndex& index) { return index.state != IndexState::building; });
+    disable_outgrown_indexes(entry, program);
+    return entry;
+}
+
+KVILT_DECL std::shared_ptr<Definition> Definition::of(const Catalogue& catalogue, const StoredEntry& stored,
+                                                      std::shared_ptr<const SchemaHistory> schemas,
+                                                      CollectionUse user) {
+    auto made = std::make_shared<Definition>();
+    made->entry = stored.entry;
+    made->is_tagged = collections::is_tagged(stored.entry.schemas[0].shape);
+    made->set_history(std::move(schemas));
+    made->in_use = catalogue.in_use();
+    made->use = std::move(user);
+    made->fence.key = stored.key;
+    made->fence.value = stored.bytes;
+    made->fence.newest = &made->in_use->observe(stored.entry.number, stored.entry.generation);
+    made->fence.generation = std::max(stored.entry.generation, stored.newest);
+    made->fence.owner = made;
+    return made;
+}
+
+KVILT_DECL void Definition::set_history(std::shared_ptr<const SchemaHistory> schemas) {
+    history = std::move(schemas);
+    tag = history->tag();
+    has_unknown_fields = history->has_unknown_fields();
+}
+
+KVILT_DECL StoredEntry Definition::stored() const { return {entry, fence.key, fence.value, fence.generation}; }
+
+KVILT_DECL Result<std::string> Definition::merge(Bytes replaced, std::string row) const {
+    return history->merge(replaced, std::move(row));
+}
+
+KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Declaration> program,
+                                  const StoredEntry& stored, std::shared_ptr<const SchemaHistory> history,
+                                  CollectionUse use)
+    : catalogue_(std::move(catalogue)), program_(std::move(program)), rows_(rows_of(stored.entry)),
+      tagged_(is_tagged(program_->type.text)), use_(std::move(use)) {
+    if (program_->migration == 0) plain_tag_ = tag_of(program_->type.text);
+    for (const CatalogueIndex& index : program_->indexes) indexes_.push_back(*stored.entry.find_index(index));
+    unrecorded_ = declare(stored.entry, *program_) != stored.entry;
+    install(stored, std::move(history));
+}
+
+KVILT_DECL bool Collection::knows(Bytes stored) const noexcept {
+    return !tagged_ || definition().history->knows(stored);
+}
+
+KVILT_DECL Result<void> Collection::recognize(Bytes stored) const {
+    if (knows(stored)) return {};
+    KVILT_TRY_ASSIGN(fresh, reload());
+    if (fresh->refusal && !fresh->history->knows(stored)) return std::unexpected(*fresh->refusal);
+    return {};
+}
+
+KVILT_DECL Result<std::string> Collection::upgrade(Bytes stored) const {
+    KVILT_TRY(recognize(stored));
+    return definition().history->upgrade(stored);
+}
+
+KVILT_DECL Result<void> Collection::check_index(std::size_t position) const {
+    if (program_->is_shared || !definition().fence.holds()) KVILT_TRY(reload());
+    return check_index(definition().entry, position);
+}
+
+KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, Kind kind) const {
+    return write([&](const Definition& current) -> Result<const Definition*> {
+        if (!current.unknown_indexes.empty() || (kind == Kind::put && current.has_unknown_fields))
+            return failure(Errc::incompatible, "add to batch",
+                           current.entry.name + " has fields or indexes that this program lacks, and a batch "
+                                                "cannot keep them: use put() or transact(), or drop them");
+        batch.require(current.fence);
+        return &current;
+    });
+}
+
+KVILT_DECL void Collection::erase_in(Batch& batch, Bytes key, const void* backend) const {
+    const auto current = for_batch(batch, Kind::tombstone);
+    if (!current) return batch.refuse(current.error());
+    batch.add_row({.key = key, .cell = {.kind = Kind::tombstone}}, backend);
+}
+
+KVILT_DECL Result<const Definition*> Collection::reload() const {
+    const Definition& known = definition();
+    const std::uint64_t newest = known.fence.newest->load();
+    KVILT_TRY_ASSIGN(stored, catalogue_.find_again(known.entry));
+    if (known.fence.holds() && stored.key == known.fence.key && stored.bytes == known.fence.value) return &known;
+    known.fence.broken.store(true);
+    stored.newest = newest;
+    return install(stored, nullptr);
+}
+
+KVILT_DECL Result<const Definition*> Collection::writable() const {
+    KVILT_TRY_ASSIGN(fresh, reload());
+    if (fresh->refusal) return std::unexpected(*fresh->refusal);
+    return fresh;
+}
+
+KVILT_DECL Result<void> Collection::check_index(const CatalogueEntry& entry, std::size_t position) const {
+    const CatalogueIndex* const found = entry.find_index(indexes_[position]);
+    if (found != nullptr && found->number == indexes_[position].number) return {};
+    return failure(Errc::incompatible, "use index",
+                   "another program has dropped or replaced the index " + indexes_[position].members + " of " +
+                       entry.name + ": open the table again");
+}
+
+KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_history) const {
+    const CatalogueEntry& entry = next.entry;
+    if (entry.kind != program_->kind || entry.key != program_->key) // on a replica, the original's entry wins
+        return failure(Errc::incompatible, "write", "it is a " + entry.kind + " with keys of type " + entry.key);
+    KVILT_TRY_ASSIGN(declared, declare(entry, *program_));
+    if (needs_history) {
+        KVILT_TRY_ASSIGN(history, SchemaHistory::open(declared, program_));
+        next.set_history(std::move(history));
+    }
+    if (entry.staging != 0)
+        return failure(Errc::locked, "write",
+                       "a migration is unfinished: try again later, or open it again to resume the migration");
+    if (declared != entry)
+        return failure(unrecorded_ ? Errc::read_only : Errc::incompatible, "write",
+                       "the catalogue does not list this program's type: open it again in a writable store");
+    for (std::size_t n = 0; n < indexes_.size(); ++n) KVILT_TRY(check_index(entry, n));
+    for (const CatalogueIndex& index : entry.indexes) {
+        const auto is_it = [&](const CatalogueIndex& own) { return own.number == index.number; };
+        if (index.state == IndexState::disabled || std::any_of(indexes_.begin(), indexes_.end(), is_it)) continue;
+        if (!program_->maintains_indexes)
+            return failure(Errc::incompatible, "write", "it has indexes, which this kind of store cannot maintain");
+        KVILT_TRY_ASSIGN(members, typed::ShapeTree::parse(index.members));
+        if (members.root().type->parts.empty()) return damaged_catalogue();
+        next.unknown_indexes.push_back({index, row_prefix(index.number, table_marker),
+                                        std::make_shared<const typed::ShapeTree>(std::move(members))});
+    }
+    return {};
+}
+
+KVILT_DECL const Definition* Collection::install(const StoredEntry& stored,
+                                                 std::shared_ptr<const SchemaHistory> history) const {
+    const auto next = Definition::of(catalogue_, stored, history != nullptr ? history : definition().history, use_);
+    if (const auto allowed = complete(*next, history == nullptr); !allowed)
+        next->refusal =
+            Error{allowed.error().code, 0, "use collection", stored.entry.name + ": " + allowed.error().subject};
+    const std::lock_guard lock(mutex_);
+    definitions_.push_back(next);
+    current_.store(next.get(), std::memory_order_release);
+    return next.get();
+}
+
+} // namespace kvilt::collections

@@ -1,0 +1,183 @@
+// The members of Catalogue that do not depend on the type of the store.
+#pragma once
+
+#include <kvilt/detail/collections/schema/catalogue.hpp>
+#include <kvilt/detail/collections/schema/catalogue_format.hpp>
+
+#include <algorithm>
+
+namespace kvilt::collections {
+
+inline std::string page_key(std::uint64_t page) { return catalogue_key(page_key_prefix, std::to_string(page)); }
+
+inline Result<StoredEntry> with_entry(StoredEntry&& stored, Result<CatalogueEntry> entry) {
+    if (!entry) return std::unexpected(std::move(entry).error());
+    if (entry->name != stored.entry.name) return damaged_catalogue();
+    stored.entry = std::move(*entry);
+    return std::move(stored);
+}
+
+// Whether the change may rest on a pass over the rows, unlike a new collection or a new schema.
+inline bool describes_rows(const CatalogueEntry& before, const CatalogueEntry& after) {
+    const auto is_retired = [](const CatalogueSchema& schema) { return schema.state == SchemaState::retired; };
+    return !before.upgrader.empty() || before.staging != 0 || before.garbage.size() > after.garbage.size() ||
+           std::count_if(before.schemas.begin(), before.schemas.end(), is_retired) <
+               std::count_if(after.schemas.begin(), after.schemas.end(), is_retired);
+}
+
+KVILT_DECL Result<StoredEntry> Catalogue::find(std::string_view name) const {
+    KVILT_TRY_ASSIGN(root, read_root());
+    StoredEntry stored{{.name = std::string(name), .generation = root.root.first_generation},
+                       catalogue_key(entry_key_prefix, name)};
+    if (!root.bytes || !is_legacy_list(*root.bytes)) {
+        KVILT_TRY_ASSIGN(bytes, read_(backend_, stored.key));
+        stored.bytes = std::move(bytes);
+    }
+    if (stored.bytes) {
+        Result<CatalogueEntry> entry = decode_entry(*stored.bytes);
+        return with_entry(std::move(stored), std::move(entry));
+    }
+    KVILT_TRY_ASSIGN(list, decode_legacy_list(root.root));
+    for (const LegacyEntry& legacy : list.entries)
+        if (legacy.name == name)
+            return with_entry({stored.entry, std::string(map_catalogue_key), root.bytes}, import_entry(legacy));
+    KVILT_TRY_ASSIGN(of_ring, read_(backend_, catalogue_key(ring_entry_key_prefix, name)));
+    if (!of_ring) return stored;
+    KVILT_TRY_ASSIGN(legacy, ValueCodec<LegacyEntry>::decode(*of_ring));
+    return with_entry(std::move(stored), import_entry(legacy));
+}
+
+KVILT_DECL Result<StoredEntry> Catalogue::find_again(const CatalogueEntry& known) const {
+    const auto is_it = [&](const StoredEntry& one) {
+        return !one.entry.kind.empty() && one.entry.number == known.number;
+    };
+    KVILT_TRY_ASSIGN(same, find(known.name));
+    if (is_it(same)) return same;
+    KVILT_TRY_ASSIGN(all, names(known.kind));
+    for (const std::string& name : all) {
+        KVILT_TRY_ASSIGN(other, find(name));
+        if (is_it(other)) return other;
+    }
+    return failure(Errc::not_found, "use collection", "the " + known.kind + " " + known.name + " was dropped");
+}
+
+KVILT_DECL Result<bool> Catalogue::replace(StoredEntry& stored, CatalogueEntry next) const {
+    KVILT_TRY_ASSIGN(ready, prepare(stored));
+    if (!ready) return false;
+    const std::uint64_t number = next.number;
+    next.generation = next_generation(stored.entry.generation, number);
+    if (describes_rows(stored.entry, next)) KVILT_TRY(settle_(backend_));
+    std::string bytes(ValueBytes<CatalogueEntry>{next});
+    KVILT_TRY_ASSIGN(replaced, swap_(backend_, stored.key, stored.bytes, bytes));
+    if (!replaced) return false;
+    in_use_->observe(number, next.generation);
+    if (!stored.bytes && !stored.entry.kind.empty()) KVILT_TRY(retire_ring_entry(next.name));
+    stored.entry = std::move(next);
+    stored.bytes = std::move(bytes);
+    return true;
+}
+
+KVILT_DECL Result<bool> Catalogue::prepare(const StoredEntry& stored) const {
+    if (stored.bytes && stored.key != map_catalogue_key) return true;
+    KVILT_TRY_ASSIGN(imported, import_legacy_list());
+    if (imported || stored.bytes) return false;
+    KVILT_TRY(change_root([&](CatalogueRoot& root) { root.names.push_back(stored.entry.name); }));
+    return true;
+}
+
+KVILT_DECL std::uint64_t Catalogue::next_generation(std::uint64_t stored, std::uint64_t number) const {
+    return std::max(stored, in_use_->observe(number, 0).load()) + 1;
+}
+
+KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view kind,
+                                                             std::vector<std::string> candidates) const {
+    KVILT_TRY_ASSIGN(root, read_root());
+    KVILT_TRY_ASSIGN(list, decode_legacy_list(root.root));
+    std::vector<std::string> found;
+    if (root.bytes && is_legacy_list(*root.bytes)) {
+        for (const LegacyEntry& legacy : list.entries)
+            if (legacy.kind == kind) found.push_back(legacy.name);
+    } else {
+        for (const LegacyEntry& legacy : list.entries) candidates.push_back(legacy.name);
+    }
+    candidates.insert(candidates.end(), root.root.names.begin(), root.root.names.end());
+    for (std::uint64_t page = 0; page < root.root.pages; ++page) {
+        KVILT_TRY_ASSIGN(bytes, read_(backend_, page_key(page)));
+        if (!bytes) return failure(Errc::corruption, "list collections", "a page of their names is lost");
+        KVILT_TRY_ASSIGN(more, ValueCodec<std::vector<std::string>>::decode(*bytes));
+        candidates.insert(candidates.end(), more.begin(), more.end());
+    }
+    for (const std::string& name : candidates) {
+        KVILT_TRY_ASSIGN(stored, find(name));
+        if (stored.entry.kind == kind) found.push_back(name);
+    }
+    std::sort(found.begin(), found.end());
+    found.erase(std::unique(found.begin(), found.end()), found.end());
+    return found;
+}
+
+KVILT_DECL Result<Catalogue::StoredRoot> Catalogue::read_root() const {
+    KVILT_TRY_ASSIGN(bytes, read_(backend_, map_catalogue_key));
+    if (!bytes) return StoredRoot();
+    KVILT_TRY_ASSIGN(root, decode_root(*bytes));
+    return StoredRoot{std::move(root), std::move(bytes)};
+}
+
+KVILT_DECL Result<void> Catalogue::change_root(const std::function<void(CatalogueRoot&)>& change) const {
+    constexpr std::size_t page_names = 32; // every open() reads the root, so it stays small
+    for (;;) {
+        KVILT_TRY_ASSIGN(stored, read_root());
+        CatalogueRoot& root = stored.root;
+        // Names are only appended, and a full page is written before the next append. So concurrent writers of a
+        // page agree on its content.
+        if (root.names.size() >= page_names) {
+            const std::string key = page_key(root.pages++);
+            const std::string page(ValueBytes<std::vector<std::string>>{std::exchange(root.names, {})});
+            KVILT_TRY_ASSIGN(present, read_(backend_, key));
+            KVILT_TRY(swap_(backend_, key, present, page));
+        }
+        change(root);
+        KVILT_TRY_ASSIGN(done, swap_(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{root}));
+        if (done) return {};
+    }
+}
+
+KVILT_DECL Result<bool> Catalogue::import_legacy_list() const {
+    KVILT_TRY_ASSIGN(stored, read_root());
+    if (stored.root.importing.empty()) return false;
+    if (is_legacy_list(*stored.bytes)) {
+        KVILT_TRY(decode_legacy_list(stored.root));
+        KVILT_TRY(swap_(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{stored.root}));
+        KVILT_TRY(import_legacy_list());
+        return true;
+    }
+    KVILT_TRY_ASSIGN(list, decode_legacy_list(stored.root));
+    for (const LegacyEntry& legacy : list.entries) {
+        KVILT_TRY_ASSIGN(entry, import_entry(legacy));
+        KVILT_TRY(swap_(backend_, catalogue_key(entry_key_prefix, entry.name), std::nullopt,
+                        ValueBytes<CatalogueEntry>{entry}));
+    }
+    KVILT_TRY(change_root([&](CatalogueRoot& root) {
+        if (std::exchange(root.importing, {}).empty()) return;
+        for (const LegacyEntry& legacy : list.entries) root.names.push_back(legacy.name);
+        root.garbage = list.dropped;
+    }));
+    KVILT_TRY(change_root([](CatalogueRoot&) {})); // moves the names to a page
+    return true;
+}
+
+KVILT_DECL Result<bool> Catalogue::is_replica() const {
+    KVILT_TRY_ASSIGN(position_key, read_(backend_, catalogue_key(replica_key_prefix, "")));
+    if (!position_key) return false;
+    KVILT_TRY_ASSIGN(position, read_(backend_, *position_key));
+    return position.has_value();
+}
+
+KVILT_DECL Result<void> Catalogue::retire_ring_entry(std::string_view name) const {
+    const std::string key = catalogue_key(ring_entry_key_prefix, name);
+    KVILT_TRY_ASSIGN(legacy, read_(backend_, key));
+    KVILT_TRY(swap_(backend_, key, legacy, "moved"));
+    return {};
+}
+
+} // namespace kvilt::collections

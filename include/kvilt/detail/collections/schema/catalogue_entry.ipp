@@ -1,0 +1,69 @@
+// The functions of catalogue entries and of their keys.
+#pragma once
+
+#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+
+#include <algorithm>
+#include <bit>
+
+namespace kvilt::collections {
+
+KVILT_DECL Stage CatalogueEntry::stage() const noexcept {
+    Stage newest{};
+    for (const CatalogueSchema& schema : schemas) newest = std::max(newest, schema.stage());
+    return newest;
+}
+
+KVILT_DECL std::size_t CatalogueEntry::find_schema(std::string_view shape, std::uint32_t migration) const noexcept {
+    std::size_t n = 0;
+    while (n < schemas.size() && (schemas[n].shape != shape || schemas[n].migration != migration)) ++n;
+    return n;
+}
+
+KVILT_DECL const CatalogueIndex* CatalogueEntry::find_index(const CatalogueIndex& wanted) const noexcept {
+    for (const CatalogueIndex& index : indexes)
+        if (index.is_like(wanted) && index.state != IndexState::disabled) return &index;
+    return nullptr;
+}
+
+KVILT_DECL void CatalogueEntry::cancel_upgrade() {
+    if (std::exchange(upgrader, {}).empty()) return;
+    discard_indexes([](const CatalogueIndex& index) { return index.state == IndexState::building; });
+    std::erase_if(defaults, [](const CatalogueDefault& one) { return one.pending; });
+    if (staging != 0) garbage.push_back(std::exchange(staging, 0));
+}
+
+KVILT_DECL std::string row_prefix(std::uint64_t number, Bytes marker) {
+    constexpr std::uint64_t one_byte_max = 0xf7;
+    std::string prefix(marker);
+    auto bytes = std::uint64_t{1};
+    if (number > one_byte_max) {
+        bytes = (static_cast<std::uint64_t>(std::bit_width(number)) + 7) / 8;
+        prefix.push_back(static_cast<char>(one_byte_max + bytes));
+    }
+    while (bytes-- > 0) prefix.push_back(static_cast<char>(number >> (8 * bytes)));
+    return prefix;
+}
+
+KVILT_DECL std::string rows_of(const CatalogueEntry& entry) {
+    return row_prefix(entry.number, entry.kind == "map" ? row_marker : table_marker);
+}
+
+KVILT_DECL std::uint64_t derive_number(const CatalogueEntry& entry, std::string_view purpose) {
+    return checksum64(purpose, checksum64(entry.name, entry.generation)) | std::uint64_t{1} << 63;
+}
+
+KVILT_DECL std::string catalogue_key(Bytes prefix, std::string_view name) {
+    std::string key(prefix);
+    key.append(name);
+    append_placed_bytes(key, prefix == ring_entry_key_prefix ? prefix.size() : map_catalogue_key.size());
+    return key;
+}
+
+KVILT_DECL bool is_catalogue_key(Bytes key) noexcept {
+    return key == map_catalogue_key || key.starts_with(entry_key_prefix) || key.starts_with(page_key_prefix) ||
+           key.starts_with(replica_key_prefix) || key.starts_with(ring_entry_key_prefix);
+}
+
+} // namespace kvilt::collections

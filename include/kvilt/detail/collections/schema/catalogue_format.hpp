@@ -1,0 +1,98 @@
+// Decodes the catalogue, also that of kvilt 0.6.0. Safe for arbitrary bytes.
+// docs/formats/maps.md
+#pragma once
+
+#include <kvilt/codec/value_codec.hpp>
+#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::collections {
+
+// The names and the order of the fields of these structs are part of the format.
+
+// The catalogue of kvilt 0.6.0 and earlier: one LegacyList, or on a ring one LegacyEntry per table.
+struct LegacyIndex {
+    std::string members{};
+    bool unique = false;
+    std::uint64_t number = 0;
+    bool complete = false;
+};
+struct LegacyEntry {
+    std::string name{};
+    std::uint64_t number = 0;
+    std::string kind{};
+    std::string key{};
+    std::string value{};
+    std::vector<std::string> older_values{};
+    std::vector<LegacyIndex> indexes{};
+};
+struct LegacyList {
+    std::uint64_t numbers = 0;
+    std::vector<LegacyEntry> entries{};
+    std::vector<std::uint64_t> dropped{};
+};
+
+inline std::unexpected<Error> damaged_catalogue() {
+    return failure(Errc::corruption, "read catalogue", "an entry of a map or table contradicts itself");
+}
+
+// Number 0 would select the rows of all tables, and the catalogue.
+inline bool has_zero(const std::vector<std::uint64_t>& numbers) {
+    return std::find(numbers.begin(), numbers.end(), std::uint64_t{0}) != numbers.end();
+}
+
+inline Result<CatalogueEntry> checked(CatalogueEntry entry) {
+    bool valid = entry.generation < std::uint64_t{1} << 63 && !has_zero(entry.garbage);
+    if (!entry.kind.empty())
+        valid &= (entry.kind == "map" || entry.kind == "table") && entry.number != 0 && !entry.schemas.empty();
+    for (const CatalogueSchema& schema : entry.schemas) valid &= schema.state <= SchemaState::retired;
+    for (const CatalogueIndex& index : entry.indexes)
+        valid &= index.state <= IndexState::disabled && index.number != 0 && entry.kind == "table";
+    if (!valid) return damaged_catalogue();
+    return entry;
+}
+
+inline Result<CatalogueEntry> decode_entry(Bytes bytes) {
+    KVILT_TRY_ASSIGN(entry, ValueCodec<CatalogueEntry>::decode(bytes));
+    return checked(std::move(entry));
+}
+
+inline Result<CatalogueEntry> import_entry(const LegacyEntry& legacy) {
+    CatalogueEntry entry{.name = legacy.name, .kind = legacy.kind, .number = legacy.number, .key = legacy.key};
+    for (const std::string& shape : legacy.older_values) entry.schemas.push_back({.shape = shape, .imported = true});
+    entry.schemas.push_back({.shape = legacy.value, .imported = true});
+    for (const LegacyIndex& index : legacy.indexes)
+        entry.indexes.push_back(
+            {index.members, index.unique, index.number, index.complete ? IndexState::readable : IndexState::disabled});
+    return checked(std::move(entry));
+}
+
+inline bool is_legacy_list(Bytes root) noexcept {
+    return coding::Reader(root).fixed<std::uint32_t>() == ValueCodec<LegacyList>::schema;
+}
+
+// Also takes a LegacyList, which it returns as a root whose import has not begun.
+inline Result<CatalogueRoot> decode_root(Bytes bytes) {
+    CatalogueRoot root;
+    if (is_legacy_list(bytes)) {
+        root.importing = bytes;
+        return root;
+    }
+    KVILT_TRY_ASSIGN(decoded, ValueCodec<CatalogueRoot>::decode(bytes));
+    if (has_zero(decoded.garbage) || decoded.first_generation >> 63 != 0) return damaged_catalogue();
+    return decoded;
+}
+
+inline Result<LegacyList> decode_legacy_list(const CatalogueRoot& root) {
+    if (root.importing.empty()) return LegacyList();
+    KVILT_TRY_ASSIGN(list, ValueCodec<LegacyList>::decode(root.importing));
+    if (has_zero(list.dropped)) return damaged_catalogue();
+    return list;
+}
+
+} // namespace kvilt::collections

@@ -1,0 +1,56 @@
+// The members of CollectionsInUse.
+#pragma once
+
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
+#include <kvilt/detail/core/erase.hpp>
+
+namespace kvilt::collections {
+
+KVILT_DECL const std::atomic<std::uint64_t>& CollectionsInUse::observe(std::uint64_t number, std::uint64_t generation) {
+    const std::lock_guard lock(mutex_);
+    std::atomic<std::uint64_t>& newest = collections_[number].generation;
+    if (newest.load() < generation) newest.store(generation);
+    return newest;
+}
+
+KVILT_DECL void CollectionsInUse::invalidate() {
+    const std::lock_guard lock(mutex_);
+    for (auto& [number, collection] : collections_) collection.generation.fetch_add(1);
+}
+
+KVILT_DECL Result<CollectionUse> CollectionsInUse::add(std::uint64_t number, const std::string& signature,
+                                                       bool exclusive) {
+    const std::lock_guard lock(mutex_);
+    std::vector<std::weak_ptr<const Use>>& uses = collections_[number].uses;
+    erase_where(uses, [](const auto& one) { return one.expired(); });
+    for (const auto& one : uses) {
+        const std::shared_ptr<const Use> other = one.lock();
+        if (other == nullptr || other->signature == signature) continue;
+        if (other->exclusive)
+            return failure(Errc::locked, "open", "it is being upgraded here with another type or other indexes");
+        if (exclusive)
+            return failure(Errc::locked, "open",
+                           "it is open here with another type or other indexes: first destroy the other objects of "
+                           "this map or table, and their batches");
+    }
+    auto added = std::make_shared<const Use>(Use{signature, exclusive});
+    uses.push_back(added);
+    return added;
+}
+
+KVILT_DECL bool CollectionsInUse::is_used(std::uint64_t number) {
+    const std::lock_guard lock(mutex_);
+    for (const auto& use : collections_[number].uses)
+        if (!use.expired()) return true;
+    return false;
+}
+
+inline constinit std::mutex creating_collections_in_use;
+
+KVILT_DECL std::shared_ptr<CollectionsInUse> CollectionsInUse::at(std::shared_ptr<void>& place) {
+    const std::lock_guard lock(creating_collections_in_use);
+    if (place == nullptr) place = std::make_shared<CollectionsInUse>();
+    return std::static_pointer_cast<CollectionsInUse>(place);
+}
+
+} // namespace kvilt::collections

@@ -1,0 +1,341 @@
+// The steps of opening a collection.
+// docs/decisions/0049-schema-changes.md
+#pragma once
+
+#include <kvilt/detail/collections/schema/open.hpp>
+#include <kvilt/detail/collections/schema/schema_history.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
+
+#include <algorithm>
+
+namespace kvilt::collections {
+
+KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work) {
+    if (stored.entry.garbage.empty()) return {};
+    for (const std::uint64_t number : stored.entry.garbage) KVILT_TRY(work.erase(work.backend, number));
+    CatalogueEntry clean = stored.entry;
+    clean.garbage.clear();
+    KVILT_TRY(catalogue.replace(stored, std::move(clean)));
+    return {};
+}
+
+// Decides whether rows of the schema at `position` come before the unnumbered `functions`, or already have their
+// result. Errc::incompatible: both readings are possible.
+inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
+                             const std::vector<const Conversion*>& functions, const std::string& present) {
+    const CatalogueSchema& schema = entry.schemas[position];
+    const Fit as_present = fit_of(schema.shape, present);
+    Fit as_any = Fit::unreadable;
+    Fit as_earlier = Fit::unreadable; // as an argument that was recorded before `schema`
+    Fit as_later = Fit::unreadable;
+    for (const Conversion* function : functions) {
+        if (function->from.text == schema.shape) return true;
+        const Fit fit = fit_of(schema.shape, function->from.text);
+        const std::size_t recorded = entry.find_schema(function->from.text, 0);
+        as_any = std::max(as_any, fit);
+        if (recorded == entry.schemas.size()) continue;
+        Fit& best = recorded < position ? as_earlier : as_later;
+        best = std::max(best, fit);
+    }
+    if (as_any == Fit::unreadable) return false;
+    if (as_present == Fit::unreadable) return true;
+    const bool fits_present = as_present == Fit::lossless;
+    if (as_later == Fit::lossless || (as_later == Fit::lossy && !fits_present)) return true;
+    // Rows that kvilt 0.6.0 has written after the argument's type may be the result of an earlier function.
+    if (as_earlier == Fit::lossless && !(schema.imported && fits_present)) return true;
+    if (as_earlier == Fit::lossy && schema.imported && fits_present) return false;
+    if (schema.state == SchemaState::retired) return true;
+    return failure(Errc::incompatible, "open",
+                   "it is not clear whether rows of type " + schema.shape +
+                       " need the function: also pass one that takes exactly this type, or use kvilt::migration<N>()");
+}
+
+KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program) {
+    const Stage newest = entry.stage();
+    std::vector<const Conversion*> fresh;
+    for (const Conversion& function : program.conversions) {
+        const std::size_t recorded = entry.find_schema(function.from.text, 0);
+        if (recorded == entry.schemas.size() || entry.schemas[recorded].stage() == newest) fresh.push_back(&function);
+    }
+    if (fresh.empty()) return {};
+    for (std::size_t n = 0; n < entry.schemas.size(); ++n) {
+        CatalogueSchema& schema = entry.schemas[n];
+        if (schema.stage() != newest) continue;
+        KVILT_TRY_ASSIGN(stays, schema.shape == program.type.text ? Result<bool>(false)
+                                                                  : precedes(entry, n, fresh, program.type.text));
+        if (!stays) ++schema.conversion;
+    }
+    // Later programs must know that these functions are accounted for, even though no row had their types.
+    for (const Conversion* function : fresh)
+        if (entry.find_schema(function->from.text, 0) == entry.schemas.size())
+            entry.schemas.push_back({function->from.text, 0, newest.second, SchemaState::retired});
+    return {};
+}
+
+// Step 3 of an upgrade: see Opener.
+inline void publish_upgrade(CatalogueEntry& entry) {
+    entry.upgrader.clear();
+    const CatalogueEntry before = entry;
+    entry.discard_indexes([&](const CatalogueIndex& index) {
+        return index.state == IndexState::disabled && before.find_index(index) != nullptr;
+    });
+    for (CatalogueIndex& index : entry.indexes)
+        if (index.state == IndexState::building) index.state = IndexState::readable;
+    for (CatalogueDefault& one : entry.defaults) one.pending = false;
+}
+
+// An upgrade adds indexes, applies migrations, or both. It has four steps, of which 1, 3 and the end of 4 are single
+// writes of the catalogue entry:
+//
+//   1. Begin. The entry gets an `upgrader`, the new indexes as `building`, and for migrations a `staging` number.
+//   2. Build. Each row is read, migrated into the staging area, and entered into the new indexes.
+//   3. Publish. The entry gets the new schema, and the indexes become readable.
+//   4. Move. Each staged row replaces its original.
+//
+// Invariants:
+//   1. Before step 3 no row has changed and no schema is recorded. So an error, or an open() by any other program,
+//      cancels the upgrade without a trace, and the same program resumes it after a crash.
+//   2. Every commit of steps 2 and 4 is fenced. If the entry has changed, the opener starts over and looks again.
+//   3. Other writers maintain `building` indexes, and are refused while there is a staging area.
+//   4. The result of a migration is stored together with its index entries, and moved atomically. So rows and indexes
+//      agree even if the function is not deterministic.
+//   5. A replica receives the original's rows with the original's index entries, so it never begins, continues or
+//      cancels an upgrade by itself.
+class Opener {
+public:
+    Opener(Catalogue catalogue, Declaration program, const RowWork& work)
+        : catalogue_(std::move(catalogue)), program_(std::make_shared<const Declaration>(std::move(program))),
+          signature_(program_->signature()), work_(work) {}
+
+    [[gnu::cold]] Result<std::shared_ptr<const Collection>> open(bool creates) {
+        constexpr int steps_max = 10'000; // each step makes progress, unless programs keep cancelling each other
+        for (int steps = 0; steps < steps_max; ++steps) {
+            const std::uint64_t number = stored_.entry.number;
+            const std::uint64_t newest = catalogue_.in_use()->observe(number, 0).load();
+            KVILT_TRY_ASSIGN(stored, catalogue_.find(program_->name));
+            if (stored.entry.number == number) stored.newest = newest;
+            stored_ = std::move(stored);
+            KVILT_TRY_ASSIGN(done, stored_.entry.kind.empty() ? create(creates) : step());
+            if (done) return std::make_shared<const Collection>(catalogue_, program_, stored_, history_, use_);
+        }
+        return named({Errc::locked, 0, "", "other programs keep changing its definition: try again later"});
+    }
+
+private:
+    const char* operation() const noexcept { return program_->kind == "map" ? "open map" : "open table"; }
+    std::unexpected<Error> named(const Error& error) const {
+        return failure(error.code, operation(), program_->name + ": " + error.subject);
+    }
+
+    // Returns the entry as the program needs it, and sets history_.
+    Result<CatalogueEntry> plan(const CatalogueEntry& entry) {
+        auto target = declare(entry, *program_);
+        if (!target) return named(target.error());
+        auto history = SchemaHistory::open(*target, program_);
+        if (!history) return named(history.error());
+        history_ = std::move(*history);
+        return target;
+    }
+
+    // An exclusive use lasts until open() returns, so that no other version gets in between two steps.
+    Result<void> use(bool exclusive) {
+        auto added = catalogue_.in_use()->add(stored_.entry.number, signature_, exclusive);
+        if (!added) return named(added.error());
+        (exclusive ? exclusive_ : use_) = std::move(*added);
+        return {};
+    }
+
+    Result<bool> create(bool creates) {
+        const Declaration& program = *program_;
+        if (!creates)
+            return failure(Errc::not_found, operation(), "the store has no " + program.kind + " " + program.name);
+        CatalogueEntry entry = stored_.entry;
+        entry.kind = program.kind;
+        entry.number = derive_number(entry, "rows");
+        entry.key = program.key;
+        KVILT_TRY_ASSIGN(target, plan(entry));
+        // Indexes follow as an upgrade: rows may exist already, if salvage has lost only the entry.
+        KVILT_TRY_ASSIGN(created, catalogue_.replace(stored_, std::move(target)));
+        has_created_ = created;
+        return false;
+    }
+
+    Result<bool> step() {
+        KVILT_TRY(check_kind_and_key());
+        KVILT_TRY(use(false));
+        CatalogueEntry base = stored_.entry;
+        if (base.upgrader != signature_ || work_.build == nullptr) base.cancel_upgrade();
+        KVILT_TRY_ASSIGN(target, plan(base));
+        const bool has_indexes = std::all_of(program_->indexes.begin(), program_->indexes.end(), [&](const auto& own) {
+            const CatalogueIndex* const found = target.find_index(own);
+            return found != nullptr && found->state == IndexState::readable;
+        });
+        // A published migration, or another program's upgrade, must not lock this program out of a full store.
+        const bool cleans_up = base.upgrader.empty() && (base.staging != 0 || !stored_.entry.upgrader.empty());
+        Result<bool> done = advance(base, target, has_indexes);
+        if (!done && has_indexes && (done.error() == Errc::read_only || (cleans_up && done.error() == Errc::full)))
+            return true; // for reading; writes may be refused
+        return done;
+    }
+
+    // Invariant 5. An entry that this call has created will be overwritten before any rows arrive.
+    Result<void> check_not_replica() const {
+        KVILT_TRY_ASSIGN(is_replica, catalogue_.is_replica());
+        if (!is_replica || has_created_) return {};
+        return named({Errc::read_only, 0, "",
+                      "this store is a replica, so its indexes must come from the original: upgrade the original "
+                      "first, or promote this store by erasing the key in which apply() keeps its position"});
+    }
+
+    Result<void> check_kind_and_key() const {
+        const CatalogueEntry& entry = stored_.entry;
+        if (entry.kind != program_->kind)
+            return failure(Errc::incompatible, "open",
+                           entry.name + " is a " + entry.kind + ", and not a " + program_->kind +
+                               ": choose another name");
+        if (entry.key == program_->key) return {};
+        return failure(Errc::incompatible, operation(),
+                       entry.name + " has keys of type " + entry.key + ", and not " + program_->key +
+                           ": their type cannot change, because the bytes of keys decide their order");
+    }
+
+    // Returns true if nothing is left to do.
+    Result<bool> advance(CatalogueEntry base, const CatalogueEntry& target, bool has_indexes) {
+        constexpr std::size_t legacy_bytes_max = 4'096; // every open() would decode the whole list
+        const bool migrates = work_.move_staged != nullptr && history_->has_earlier_stages() &&
+                              (program_->migration != 0 || !program_->indexes.empty() || !base.indexes.empty());
+        const auto is_listed = [&](const CatalogueIndex& own) { return target.find_index(own) != nullptr; };
+        if (migrates || !has_indexes || !target.garbage.empty() || !stored_.entry.upgrader.empty() ||
+            stored_.key == map_catalogue_key)
+            KVILT_TRY(check_not_replica());
+        if (stored_.key == map_catalogue_key && stored_.bytes->size() > legacy_bytes_max &&
+            !std::exchange(has_imported_, true)) {
+            static_cast<void>(catalogue_.import_legacy_list()); // a full or read-only store can still be opened
+        } else if (!base.upgrader.empty() &&
+                   (migrates != (base.staging != 0) ||
+                    !std::all_of(program_->indexes.begin(), program_->indexes.end(), is_listed))) {
+            KVILT_TRY(abandon()); // it was begun with other functions, or the entry is damaged
+        } else if (!base.upgrader.empty()) {
+            KVILT_TRY(build(target));
+        } else if (base.staging != 0 && work_.move_staged != nullptr) {
+            KVILT_TRY(move_staged());
+        } else if (migrates || !has_indexes) {
+            KVILT_TRY(use(true));
+            base.upgrader = signature_;
+            if (migrates) base.staging = derive_number(base, "staging");
+            add_missing_indexes(base, target);
+            KVILT_TRY(catalogue_.replace(stored_, std::move(base)));
+        } else if (target != stored_.entry) {
+            KVILT_TRY(catalogue_.replace(stored_, target));
+        } else if (!target.garbage.empty() && work_.erase != nullptr && !std::exchange(has_erased_, true)) {
+            static_cast<void>(erase_garbage(catalogue_, stored_, work_)); // after an error, the next open() continues
+        } else {
+            KVILT_TRY(catalogue_.make_durable()); // another thread may have written the entry just now
+            return true;
+        }
+        return false;
+    }
+
+    // Adds to `entry` those indexes of the program that `target` lacks, and pins the defaults of their fields.
+    void add_missing_indexes(CatalogueEntry& entry, CatalogueEntry target) const {
+        for (CatalogueIndex index : program_->indexes) {
+            if (target.find_index(index) != nullptr) continue;
+            index.number = derive_number(entry, (index.unique ? "unique " : "index ") + index.members);
+            entry.indexes.push_back(index);
+            target.indexes.push_back(index);
+            pin_defaults(entry, index);
+        }
+    }
+
+    // Also pins the fields within an indexed field: a row may have the struct, but lack a field that it gained later.
+    void pin_defaults(CatalogueEntry& entry, const CatalogueIndex& index) const {
+        const auto row = typed::ShapeTree::parse(program_->type.text);
+        const auto members = typed::ShapeTree::parse(index.members);
+        if (!row || !members || !program_->type.text.starts_with('{')) return; // a codec stores no fields
+        const std::vector<NestedField> indexed = nested_fields(*members);
+        for (const NestedField& field : nested_fields(*row)) {
+            const auto is_it = [&](const NestedField& one) { return one.path == field.path; };
+            if (std::any_of(indexed.begin(), indexed.end(), is_it) &&
+                !pinned_default(entry, program_->migration, field.path, field.shape))
+                entry.defaults.push_back({program_->migration, field.path, std::string(field.shape),
+                                          program_->type.defaults[field.owner][field.position], true});
+        }
+    }
+
+    // Returns false if the entry has changed meanwhile.
+    Result<bool> abandon() {
+        CatalogueEntry entry = stored_.entry;
+        entry.cancel_upgrade();
+        Result<bool> replaced = catalogue_.replace(stored_, entry);
+        if (!replaced && replaced.error() == Errc::full && make_room(entry.garbage))
+            replaced = catalogue_.replace(stored_, entry);
+        if (replaced == true) static_cast<void>(erase_garbage(catalogue_, stored_, work_));
+        return replaced;
+    }
+
+    // A store that the upgrade has filled accepts only erases, so the upgrade's keys must go before its cancellation is
+    // recorded. That is safe only if nobody else can publish them; a later attempt writes them all again.
+    bool make_room(const std::vector<std::uint64_t>& garbage) {
+        if (program_->is_shared) return false;
+        use_ = exclusive_ = nullptr;
+        const auto alone = catalogue_.in_use()->add(stored_.entry.number, "cancel " + signature_, true);
+        const auto current = catalogue_.find(program_->name);
+        if (!alone || !current || current->bytes != stored_.bytes) return false;
+        // Staged rows come last in `garbage`, because only they tell a later attempt which index entries to replace.
+        for (const std::uint64_t number : garbage)
+            if (!work_.erase(work_.backend, number) || !catalogue_.make_durable()) return false;
+        return true;
+    }
+
+    Result<void> build(CatalogueEntry target) {
+        KVILT_TRY(use(true));
+        const auto working = Definition::of(catalogue_, stored_, history_, nullptr);
+        working->entry = target;
+        Result<void> built;
+        KVILT_TRY_BLOCK { built = work_.build(work_.backend, *working, *program_); }
+        KVILT_CATCH(...) {
+            static_cast<void>(abandon());
+            detail::rethrow();
+        }
+        if (built) {
+            publish_upgrade(target);
+            KVILT_TRY(catalogue_.replace(stored_, std::move(target)));
+            return {};
+        }
+        // If the entry has changed, the error may stem from another process's cleanup, and says nothing about the rows.
+        if (!working->fence.holds() || abandon() == false) return {};
+        return built;
+    }
+
+    Result<void> move_staged() {
+        KVILT_TRY(use(true));
+        const auto working = Definition::of(catalogue_, stored_, history_, nullptr);
+        const Result<void> moved = work_.move_staged(work_.backend, *working);
+        if (!moved) return working->fence.holds() ? moved : Result<void>();
+        CatalogueEntry entry = stored_.entry;
+        entry.staging = 0;
+        for (CatalogueSchema& schema : entry.schemas)
+            if (schema.stage() < entry.stage()) schema.state = SchemaState::retired;
+        KVILT_TRY(catalogue_.replace(stored_, std::move(entry)));
+        return {};
+    }
+
+    Catalogue catalogue_;
+    std::shared_ptr<const Declaration> program_;
+    std::string signature_;
+    RowWork work_;
+    StoredEntry stored_{};
+    std::shared_ptr<const SchemaHistory> history_{};
+    CollectionUse use_{};
+    CollectionUse exclusive_{};
+    bool has_created_ = false;
+    bool has_imported_ = false;
+    bool has_erased_ = false;
+};
+
+KVILT_DECL Result<std::shared_ptr<const Collection>> open_declared(const Catalogue& catalogue, Declaration&& program,
+                                                                   const RowWork& work, bool creates) {
+    return Opener(catalogue, std::move(program), work).open(creates);
+}
+
+} // namespace kvilt::collections

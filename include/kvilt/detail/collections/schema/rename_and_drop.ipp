@@ -1,0 +1,89 @@
+// Drops collections and indexes.
+#pragma once
+
+#include <kvilt/detail/codec/shape_tree.hpp>
+#include <kvilt/detail/collections/schema/rename_and_drop.hpp>
+
+#include <algorithm>
+
+namespace kvilt::collections {
+
+KVILT_DECL CatalogueEntry vacated(const CatalogueEntry& entry) {
+    return {.name = entry.name, .number = entry.number, .generation = entry.generation, .garbage = entry.garbage};
+}
+
+// Completes the drops that a crash has interrupted, and the one of `name`.
+inline Result<void> finish_drops(const Catalogue& catalogue, std::string_view name, const RowWork& work) {
+    KVILT_TRY_ASSIGN(stored, catalogue.read_root());
+    CatalogueRoot& seen = stored.root;
+    const bool is_listed = !seen.dropping.empty() || !seen.garbage.empty();
+    seen.dropping.emplace_back(name);
+    for (const std::string& one : seen.dropping) {
+        KVILT_TRY_ASSIGN(entry, catalogue.find(one));
+        KVILT_TRY(erase_garbage(catalogue, std::move(entry), work));
+    }
+    for (const std::uint64_t number : seen.garbage) KVILT_TRY(work.erase(work.backend, number));
+    if (!is_listed) return {};
+    KVILT_TRY(catalogue.make_durable()); // the root may not forget rows that are still there
+    return catalogue.change_root([&](CatalogueRoot& root) {
+        for (const std::string& one : seen.dropping) std::erase(root.dropping, one);
+        for (const std::uint64_t number : seen.garbage) std::erase(root.garbage, number);
+    });
+}
+
+KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, std::string_view name,
+                             const RowWork& work) {
+    for (;;) {
+        KVILT_TRY_ASSIGN(stored, catalogue.find(name));
+        const CatalogueEntry& entry = stored.entry;
+        const bool found = entry.kind == kind;
+        if (found) {
+            if (catalogue.in_use()->is_used(entry.number))
+                return failure(
+                    Errc::locked, "drop",
+                    entry.name +
+                        " is open here: first destroy the other objects of this map or table, and their batches");
+            KVILT_TRY(catalogue.import_legacy_list());
+            KVILT_TRY(catalogue.change_root([&](CatalogueRoot& root) { root.dropping.push_back(entry.name); }));
+            CatalogueEntry left = vacated(entry);
+            left.garbage.push_back(entry.number);
+            if (entry.staging != 0) left.garbage.push_back(entry.staging);
+            for (const CatalogueIndex& index : entry.indexes) left.garbage.push_back(index.number);
+            KVILT_TRY_ASSIGN(replaced, catalogue.replace(stored, std::move(left)));
+            if (!replaced) continue;
+        }
+        KVILT_TRY(finish_drops(catalogue, name, work));
+        return found;
+    }
+}
+
+KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<std::string_view>& fields,
+                                   const RowWork& work) {
+    const Catalogue& catalogue = table.catalogue();
+    const auto is_selected = [&](const CatalogueIndex& index) {
+        const auto is_it = [&](const CatalogueIndex& own) { return own.number == index.number; };
+        const auto members = typed::ShapeTree::parse(index.members);
+        if (!members || index.state == IndexState::building ||
+            std::any_of(table.indexes().begin(), table.indexes().end(), is_it))
+            return false;
+        const std::vector<typed::ShapePart>& parts = members->root().type->parts;
+        return std::equal(parts.begin(), parts.end(), fields.begin(), fields.end(),
+                          [](const typed::ShapePart& part, std::string_view field) { return part.name == field; });
+    };
+    for (;;) {
+        KVILT_TRY_ASSIGN(current, table.writable());
+        StoredEntry stored = current->stored();
+        CatalogueEntry entry = stored.entry;
+        if (!entry.discard_indexes(is_selected)) return false;
+        const auto exclusive = catalogue.in_use()->add(entry.number, table.program().signature(), true);
+        if (!exclusive) return failure(Errc::locked, "drop index", entry.name + ": " + exclusive.error().subject);
+        if (!entry.upgrader.empty())
+            return failure(Errc::locked, "drop index", entry.name + " is being upgraded: try again later");
+        KVILT_TRY_ASSIGN(replaced, catalogue.replace(stored, std::move(entry)));
+        if (!replaced) continue;
+        KVILT_TRY(erase_garbage(catalogue, std::move(stored), work));
+        return true;
+    }
+}
+
+} // namespace kvilt::collections

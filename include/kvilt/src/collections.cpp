@@ -1,0 +1,11 @@
+// Part of kvilt::compiled: the catalogue, schema changes, and all else of maps and tables that depends on no type.
+#include <kvilt/detail/collections/collection.ipp>
+#include <kvilt/detail/collections/index_entry.ipp>
+#include <kvilt/detail/collections/page_token.ipp>
+#include <kvilt/detail/collections/schema/catalogue.ipp>
+#include <kvilt/detail/collections/schema/catalogue_entry.ipp>
+#include <kvilt/detail/collections/schema/collections_in_use.ipp>
+#include <kvilt/detail/collections/schema/declaration.ipp>
+#include <kvilt/detail/collections/schema/open.ipp>
+#include <kvilt/detail/collections/schema/rename_and_drop.ipp>
+#include <kvilt/detail/collections/unique_violation.ipp>

@@ -1,0 +1,3 @@
+// Part of kvilt::compiled: errors and batches.
+#include <kvilt/core/batch.ipp>
+#include <kvilt/core/error.ipp>
