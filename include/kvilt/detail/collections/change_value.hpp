@@ -4,34 +4,14 @@
 
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/collection.hpp>
+#include <kvilt/detail/collections/update_function.hpp>
 
 #include <chrono>
-#include <concepts>
-#include <functional>
 #include <optional>
 #include <string>
 #include <type_traits>
 
 namespace kvilt::collections {
-
-// Runs a function that a user has passed to update(). It takes a Value&, if there is one, or a std::optional<Value>&.
-// Returns whether to write the value.
-template <class Change, class Value>
-bool run_change(Change& change, std::optional<Value>& value) {
-    const auto wants = [](auto&& call) {
-        using Returned = decltype(call());
-        static_assert(std::is_void_v<Returned> || std::same_as<Returned, bool>,
-                      "kvilt: the function that update() calls must return nothing, or whether to write: a bool.");
-        if constexpr (std::same_as<Returned, bool>)
-            return call();
-        else
-            return call(), true;
-    };
-    if constexpr (std::invocable<Change&, Value&>)
-        return value && wants([&] { return std::invoke(change, *value); });
-    else
-        return wants([&] { return std::invoke(change, value); });
-}
 
 // The backend verifies a fence when it commits a put: a local engine, or etcd.
 template <class Backend>

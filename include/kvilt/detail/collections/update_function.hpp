@@ -1,0 +1,55 @@
+// Checks and calls the function that a user passes to update().
+#pragma once
+
+#include <concepts>
+#include <functional>
+#include <optional>
+#include <type_traits>
+
+namespace kvilt::collections {
+
+template <class CallOperator>
+inline constexpr bool takes_rvalue_reference = false;
+template <class Returned, class Class, class T, bool nothrow>
+inline constexpr bool takes_rvalue_reference<Returned (Class::*)(T&&) noexcept(nothrow)> = true;
+template <class Returned, class Class, class T, bool nothrow>
+inline constexpr bool takes_rvalue_reference<Returned (Class::*)(T&&) const noexcept(nothrow)> = true;
+
+// Whether the parameter of a generic lambda is `auto&&`.
+template <class Function, class T>
+concept Forwards = takes_rvalue_reference<decltype(&Function::template operator()<T>)>;
+
+// Whether a function that accepts a T& can modify it. A function that also accepts a temporary takes a copy or a const
+// reference, unless its parameter is `auto&&` or it is a member function of T.
+template <class Function, class T>
+concept Modifies = std::invocable<Function&, T&> && (std::is_member_function_pointer_v<Function> ||
+                                                     !std::invocable<Function&, T> || Forwards<Function, T>);
+
+// Calls `change` with the Value& if there is one, or with the std::optional<Value>&. Returns whether to write.
+template <class Change, class Value>
+bool run_change(Change& change, std::optional<Value>& value) {
+    constexpr bool takes_value = std::invocable<Change&, Value&>;
+    using Argument = std::conditional_t<takes_value, Value, std::optional<Value>>;
+    static_assert(Modifies<Change, Argument>,
+                  "kvilt: update() writes what its function leaves in the argument, so the function must take a "
+                  "non-const reference to the value or to a std::optional of it, as in [](int& n) { ++n; }.");
+    if constexpr (std::invocable<Change&, Argument&>) {
+        using Returned = std::invoke_result_t<Change&, Argument&>;
+        static_assert(std::is_void_v<Returned> || std::same_as<Returned, bool>,
+                      "kvilt: the function that update() calls must return nothing, or whether to write: a bool.");
+        const auto call = [&](Argument& argument) {
+            if constexpr (std::same_as<Returned, bool>)
+                return std::invoke(change, argument);
+            else
+                return std::invoke(change, argument), true;
+        };
+        if constexpr (takes_value)
+            return value && call(*value);
+        else
+            return call(value);
+    } else {
+        return false;
+    }
+}
+
+} // namespace kvilt::collections
