@@ -136,12 +136,12 @@ public:
         return calls_->apply(batch, options);
     }
     template <class Key, class Value>
-    [[nodiscard]] Result<bool> put_if_absent(const Key& key, const Value& value, const WriteOptions& options = {}) {
+    [[nodiscard]] Answer<bool> put_if_absent(const Key& key, const Value& value, const WriteOptions& options = {}) {
         KVILT_TRY(check_usable());
         return calls_->compare_and_set(KeyBytes<Key>(key), std::nullopt, ValueBytes<Value>(value), options);
     }
     template <class Key, class Expected, class Value>
-    [[nodiscard]] Result<bool> compare_and_set(const Key& key, const Expected& expected, const Value& desired,
+    [[nodiscard]] Answer<bool> compare_and_set(const Key& key, const Expected& expected, const Value& desired,
                                                const WriteOptions& options = {}) {
         KVILT_TRY(check_usable());
         return detail::compare_encodings(expected, [&](Bytes present) {
@@ -150,12 +150,12 @@ public:
     }
 
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key) const {
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
         KVILT_TRY(check_usable());
         return read_value<Value>(Reads{*calls_}, KeyBytes<Key>(key), std::nullopt);
     }
     template <class Key, class Use>
-    [[nodiscard]] Result<bool> view(const Key& key, Use&& use) const {
+    [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {
         KVILT_TRY(check_usable());
         return Reads{*calls_}.view(KeyBytes<Key>(key), std::nullopt, use);
     }

@@ -30,7 +30,7 @@ template <class S>
 // objects of the map, and their batches. If the process dies meanwhile the name is gone, and the next call that drops a
 // map or table erases the remaining pairs. It erases one after the other, so clear() a large map first.
 template <class S>
-[[nodiscard]] Result<bool> drop_map(S& store, std::string_view name) {
+[[nodiscard]] Answer<bool> drop_map(S& store, std::string_view name) {
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: this store keeps its keys in no order, so it cannot find the pairs of one map. Erase them "
                   "one by one, or use memtable::Art or remote::Etcd.");

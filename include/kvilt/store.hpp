@@ -133,7 +133,7 @@ public:
 
     // Writes `value` if `key` is absent. Returns whether it wrote.
     template <class Key, class Value>
-    [[nodiscard]] Result<bool> put_if_absent(const Key& key, const Value& value, const PutOptions& options = {})
+    [[nodiscard]] Answer<bool> put_if_absent(const Key& key, const Value& value, const PutOptions& options = {})
         requires(!replicated)
     {
         const KeyBytes<Key> bytes(key);
@@ -143,7 +143,7 @@ public:
 
     // Writes `desired` if the present value has the same bytes as `expected`. Returns whether it wrote.
     template <class Key, class Expected, class Value>
-    [[nodiscard]] Result<bool> compare_and_set(const Key& key, const Expected& expected, const Value& desired,
+    [[nodiscard]] Answer<bool> compare_and_set(const Key& key, const Expected& expected, const Value& desired,
                                                const PutOptions& options = {})
         requires(!replicated)
     {
@@ -159,7 +159,7 @@ public:
     // Returns the value, or an empty optional if the key is absent. Errc::incompatible: it was put as another type.
     // As a std::string, any value is returned as its stored bytes.
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key) const {
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_readable(bytes));
         return read_value<Value>(*backend_, bytes, std::nullopt);
@@ -179,7 +179,7 @@ public:
     // Calls use(Bytes) with the value in place, without a copy, and returns false if the key is absent. The bytes are
     // valid until `use` returns, which may write to this store, but must not close or destroy it.
     template <class Key, class Use>
-    [[nodiscard]] Result<bool> view(const Key& key, Use&& use) const {
+    [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_readable(bytes));
         return backend_->view(bytes, std::nullopt, std::forward<Use>(use));
@@ -196,7 +196,7 @@ public:
     ///
     /// @return `forever` if the value has no TTL; an empty optional if the key is absent or has expired.
     template <class Key>
-    [[nodiscard]] Result<std::optional<std::chrono::microseconds>> ttl(const Key& key) const
+    [[nodiscard]] Answer<std::optional<std::chrono::microseconds>> ttl(const Key& key) const
         requires(has<Capability::expires>)
     {
         const KeyBytes<Key> bytes(key);
@@ -249,14 +249,14 @@ public:
     // Reads at the given consistency level. A level given as a tag is checked by the compiler: get(key, level::quorum).
     // Errc::invalid_argument: the replication policy does not offer this level. It never answers at a weaker one.
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key, const RingReadOptions& options) const
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, const RingReadOptions& options) const
         requires replicated
     {
         KVILT_TRY(check_usable());
         return front().template get<Value>(key, options);
     }
     template <class Value = std::string, class Key, ConsistencyLevel L>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key, LevelTag<L>) const
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, LevelTag<L>) const
         requires replicated && (Replication::template offers<L>)
     {
         return get<Value>(key, RingReadOptions{L});

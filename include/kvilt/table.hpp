@@ -41,7 +41,7 @@ template <class S>
 // objects of the table, and their batches. If the process dies meanwhile the name is gone, and the next call that drops
 // a table or map erases the remaining rows. It erases one after the other, so clear() a large table first.
 template <class S>
-[[nodiscard]] Result<bool> drop_table(S& store, std::string_view name) {
+[[nodiscard]] Answer<bool> drop_table(S& store, std::string_view name) {
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: this store keeps its keys in no order, so it cannot find the rows of one table. Erase them "
                   "one by one, or use memtable::Art or remote::Etcd.");

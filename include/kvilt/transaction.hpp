@@ -107,7 +107,7 @@ public:
     // kvilt::Transaction<Bank>& t instead of an auto& t: else C++ wants the word `template` before `get`.
 
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key) {
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_no_row_key(bytes));
         return read_value<Value>(kept_, bytes, std::nullopt);
@@ -196,8 +196,9 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// | the function returns                  | transact() returns                         | it commits              |
 /// | ------------------------------------- | ------------------------------------------ | ----------------------- |
 /// | nothing                               | `Result<void>`                             | always                  |
-/// | a `T`, also `bool` or `std::optional` | `Result<T>`                                | always, even on `false` |
-/// | `Result<T>`                           | `Result<T>`                                | unless it is an error   |
+/// | a `T`                                 | `Result<T>`                                | always                  |
+/// | a `bool` or `std::optional`           | `Answer<T>`                                | always, even on `false` |
+/// | `Result<T>` or `Answer<T>`            | `Result<T>` or `Answer<T>`, as above       | unless it is an error   |
 /// | `std::expected<T, E>` with your own E | `std::expected<T, std::variant<E, Error>>` | unless it is an error   |
 ///
 /// So the result has a value exactly if the transaction has committed. A function that reports both kinds of error

@@ -217,7 +217,7 @@ void history(Input input) {
     while (feed) {
         const auto commit = feed->next();
         require(commit.has_value() || !intact);
-        if (!commit || !*commit) break;
+        if (!commit.has_value() || !*commit) break;
         require(++commits < steps_max);
         for (const Change& change : **commit) require(change.key.size() <= 64_KiB);
     }

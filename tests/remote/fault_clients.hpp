@@ -132,7 +132,7 @@ private:
         case Operation::Kind::read: {
             operation.value = sim::no_value;
             const auto found = store.get(key);
-            if (found && *found) {
+            if (found.has_value() && *found) {
                 operation.value = std::strtoull((*found)->c_str(), nullptr, 10);
                 if (**found != value_of(operation.value)) client.surprise = "nobody has written " + **found;
             }
@@ -147,7 +147,7 @@ private:
             const auto swapped = operation.expected == sim::no_value
                                      ? store.put_if_absent(key, desired)
                                      : store.compare_and_set(key, value_of(operation.expected), desired);
-            operation.swapped = !swapped || *swapped;
+            operation.swapped = !swapped.has_value() || *swapped;
             return outcome_of(client, swapped);
         }
         }

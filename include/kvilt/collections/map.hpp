@@ -12,6 +12,7 @@
 #include <kvilt/detail/collections/row_cursor.hpp>
 
 #include <array>
+#include <chrono>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -81,7 +82,7 @@ public:
 
     // Writes `value` if `key` is absent. Returns whether it wrote.
     template <class K = Key>
-    [[nodiscard]] Result<bool> put_if_absent(const K& key, ValueArgument value, const PutOptions& options = {}) {
+    [[nodiscard]] Answer<bool> put_if_absent(const K& key, ValueArgument value, const PutOptions& options = {}) {
         KVILT_TRY(guard_.check(backend_));
         KVILT_TRY_ASSIGN(row, row_to_put(key));
         return write([&](const Definition& current) {
@@ -95,7 +96,7 @@ public:
     // called for an absent key too, and may make or erase the value. If another thread writes the value meanwhile,
     // `change` runs again on the new one. A deadline stays as it is, unless `options` has another.
     template <class K = Key, class Change>
-    [[nodiscard]] Result<bool> update(const K& key, Change&& change, const PutOptions& options = {}) {
+    [[nodiscard]] Answer<bool> update(const K& key, Change&& change, const PutOptions& options = {}) {
         return change_row(row_of(key), options, [&](std::optional<Value>& value) -> Result<bool> {
             const bool present = value.has_value();
             const bool writes = collections::run_change(change, value);
@@ -117,7 +118,7 @@ public:
     // Erases the key and returns its value, or an empty optional if it is absent. Of several threads that take the same
     // pair, one gets it.
     template <class K = Key>
-    [[nodiscard]] Result<std::optional<Value>> take(const K& key, const WriteOptions& options = {}) {
+    [[nodiscard]] Answer<std::optional<Value>> take(const K& key, const WriteOptions& options = {}) {
         return take_row(row_of(key), options);
     }
 
@@ -144,7 +145,7 @@ public:
 
     // Takes the pair with the least key, so that a map can be a queue. Returns an empty optional if the map is empty.
     // If another thread puts a smaller key meanwhile, that one may stay.
-    [[nodiscard]] Result<std::optional<std::pair<Key, Value>>> pop_first(const WriteOptions& options = {}) {
+    [[nodiscard]] Answer<std::optional<std::pair<Key, Value>>> pop_first(const WriteOptions& options = {}) {
         KVILT_TRY(backend_.check());
         for (;;) {
             std::string row;
@@ -208,14 +209,14 @@ public:
 
     // Returns the value, or an empty optional if the key is absent.
     template <class K = Key>
-    [[nodiscard]] Result<std::optional<Value>> get(const K& key) const {
+    [[nodiscard]] Answer<std::optional<Value>> get(const K& key) const {
         KVILT_TRY(backend_.check());
         const std::optional<RowKey> row = row_of(key);
         return row ? collections::read_row<Value>(*backend_, *row, *collection_) : std::optional<Value>();
     }
 
     template <class K = Key>
-    [[nodiscard]] Result<bool> contains(const K& key) const {
+    [[nodiscard]] Answer<bool> contains(const K& key) const {
         KVILT_TRY(backend_.check());
         const std::optional<RowKey> row = row_of(key);
         return row ? backend_->view(*row, std::nullopt, [](Bytes) {}) : Result<bool>(false);
@@ -223,13 +224,12 @@ public:
 
     // How long the pair will still be there, or `forever`: see <kvilt/expiry.hpp>. Empty if the key is absent.
     template <class K = Key>
-    [[nodiscard]] auto ttl(const K& key) const
+    [[nodiscard]] Answer<std::optional<std::chrono::microseconds>> ttl(const K& key) const
         requires(S::template has<Capability::expires>)
     {
-        using Left = decltype(backend_->ttl(Bytes()));
-        if (!backend_.is_open()) return Left(detail::handle_is_closed());
+        KVILT_TRY(backend_.check());
         const std::optional<RowKey> row = row_of(key);
-        return row ? backend_->ttl(*row) : Left();
+        return row ? backend_->ttl(*row) : std::optional<std::chrono::microseconds>();
     }
 
     // Scans return pairs in the order of their keys, as of now. They can be reversed, as those of the store:
@@ -310,7 +310,7 @@ private:
             return collections::change_value<Value>(*backend_, *collection_, current, *row, options, change);
         });
     }
-    Result<std::optional<Value>> take_row(const std::optional<RowKey>& row, const WriteOptions& options) {
+    Answer<std::optional<Value>> take_row(const std::optional<RowKey>& row, const WriteOptions& options) {
         std::optional<Value> taken;
         KVILT_TRY(change_row(row, options, [&](std::optional<Value>& value) {
             taken = std::exchange(value, std::nullopt);

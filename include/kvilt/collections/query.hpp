@@ -182,7 +182,7 @@ public:
     }
 
     // Returns the first row, or an empty optional if there is none. With reverse() this is the last one.
-    [[nodiscard]] Result<std::optional<Row>> first() const {
+    [[nodiscard]] Answer<std::optional<Row>> first() const {
         std::optional<Row> found;
         KVILT_TRY(for_each([&](Row row) {
             found.emplace(std::move(row));

@@ -10,6 +10,7 @@
 #include <kvilt/detail/collections/row_changes.hpp>
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
 
+#include <chrono>
 #include <concepts>
 #include <initializer_list>
 #include <optional>
@@ -150,7 +151,7 @@ public:
     }
 
     // Writes a row if there is none with its key. Returns whether it wrote.
-    [[nodiscard]] Result<bool> put_if_absent(const Row& row, const Options& options = {}) {
+    [[nodiscard]] Answer<bool> put_if_absent(const Row& row, const Options& options = {}) {
         NeedsOneStore();
         KVILT_TRY(guard_.check(backend_));
         const std::string key = key_of(row);
@@ -172,7 +173,7 @@ public:
     // called for an absent row too, and may make or erase the row. If another thread writes the row meanwhile, `change`
     // runs again on the new one. A deadline stays, unless `options` has another. Errc::invalid_argument: a new key.
     template <class Change>
-    [[nodiscard]] Result<bool> update(Argument<partition> first, Argument<sort>... rest, Change&& change,
+    [[nodiscard]] Answer<bool> update(Argument<partition> first, Argument<sort>... rest, Change&& change,
                                       const Options& options = {}) {
         return update_row(find_key(first, rest...), options, change);
     }
@@ -215,7 +216,7 @@ public:
     }
 
     // Erases a row and returns it, or an empty optional if it is absent. Of several threads, one gets the row.
-    [[nodiscard]] Result<std::optional<Row>> take(Argument<partition> first, Argument<sort>... rest,
+    [[nodiscard]] Answer<std::optional<Row>> take(Argument<partition> first, Argument<sort>... rest,
                                                   const EraseOptions& options = {}) {
         std::optional<Row> taken;
         const auto take_row = [&](std::optional<Row>& row) { taken = std::exchange(row, std::nullopt); };
@@ -269,7 +270,7 @@ public:
     ///
     /// @return Whether there was such an index.
     /// @retval Errc::locked This process also has the table open in another version, or an upgrade is in progress.
-    [[nodiscard]] Result<bool> drop_index(std::initializer_list<std::string_view> fields)
+    [[nodiscard]] Answer<bool> drop_index(std::initializer_list<std::string_view> fields)
         requires(collections::CommitsRows<Backend> && !collections::InTransaction<Backend> &&
                  S::template has<Capability::ordered_keys>)
     {
@@ -291,25 +292,25 @@ public:
     }
 
     // Returns the row, or an empty optional if it is absent.
-    [[nodiscard]] Result<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
+    [[nodiscard]] Answer<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(backend_.check());
         const std::optional<std::string> key = find_key(first, rest...);
         return key ? collections::read_row<Row>(*backend_, *key, collection(), level_.mark()) : std::optional<Row>();
     }
-    [[nodiscard]] Result<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
+    [[nodiscard]] Answer<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(backend_.check());
         const std::optional<std::string> key = find_key(first, rest...);
         return key ? backend_->view(*key, level_.mark(), [](Bytes) {}) : Result<bool>(false);
     }
 
     // How long the row will still be there, or `forever`: see <kvilt/expiry.hpp>. Empty if the row is absent.
-    [[nodiscard]] auto ttl(Argument<partition> first, Argument<sort>... rest) const
+    [[nodiscard]] Answer<std::optional<std::chrono::microseconds>> ttl(Argument<partition> first,
+                                                                       Argument<sort>... rest) const
         requires(S::template has<Capability::expires>)
     {
-        using Left = decltype(backend_->ttl(Bytes()));
-        if (!backend_.is_open()) return Left(detail::handle_is_closed());
+        KVILT_TRY(backend_.check());
         const std::optional<std::string> key = find_key(first, rest...);
-        return key ? backend_->ttl(*key) : Left();
+        return key ? backend_->ttl(*key) : std::optional<std::chrono::microseconds>();
     }
 
     // Returns the rows whose first members are these. See Query for ranges of the next member, the order, and pages.

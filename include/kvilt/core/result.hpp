@@ -3,8 +3,10 @@
 
 #include <kvilt/core/error.hpp>
 
+#include <concepts>
 #include <expected>
 #include <string>
+#include <type_traits>
 #include <utility>
 
 // The exception that value() throws for a Result that holds an Error: what() returns the error's message.
@@ -57,6 +59,41 @@ public:
     T operator*() && { return std::move(Base::operator*()); }
 };
 
+/// The Result of a call that answers a question: a lookup, whose T is a std::optional or bool, or a conditional write.
+///
+/// It converts to and from Result<T>, but not to bool: `if (map.contains(key))` would test whether the call has
+/// succeeded, and so be true for an absent key. Write what you mean:
+///
+///     if (map.contains(key).value()) ...              // the key is present; throws kvilt::Exception on an error
+///     const auto found = map.get(key);
+///     if (!found.has_value()) return found.error();   // the call has failed
+template <class T, class E = Error>
+class Answer : public std::expected<T, E> {
+    using Base = std::expected<T, E>;
+
+public:
+    Answer(Base&& result) : Base(std::move(result)) {}                 // NOLINT: as implicit as a Result
+    Answer(const Base& result) : Base(result) {}                       // NOLINT
+    Answer(T&& value) : Base(std::in_place, std::move(value)) {}       // NOLINT
+    Answer(const T& value) : Base(std::in_place, value) {}             // NOLINT
+    Answer(std::unexpected<Error>&& error) : Base(std::move(error)) {} // NOLINT
+    Answer() = default;
+
+    /// Does not compile.
+    explicit operator bool() const noexcept {
+        static_assert(std::is_void_v<T>,
+                      "kvilt: as a condition, this result could mean either yes or that the call has succeeded: write "
+                      ".value() for the answer, which throws on an error, or .has_value() for success.");
+        return false;
+    }
+
+    /// Does not compile, because an error would pass for an answer, and a stored 1 for true.
+    template <std::same_as<bool> Bool>
+    bool operator==(const Bool&) const noexcept {
+        return static_cast<bool>(*this);
+    }
+};
+
 inline std::unexpected<Error> failure(Errc code, const char* operation, std::string subject = {}, int os_code = 0) {
     return std::unexpected<Error>(Error{code, os_code, operation, std::move(subject)});
 }
@@ -67,7 +104,7 @@ inline std::unexpected<Error> failure(Errc code, const char* operation, std::str
 // the value to `name`.
 #define KVILT_TRY(...)                                                                                                 \
     do {                                                                                                               \
-        if (auto kvilt_result = (__VA_ARGS__); !kvilt_result)                                                          \
+        if (auto kvilt_result = (__VA_ARGS__); !kvilt_result.has_value())                                              \
             return std::unexpected<::kvilt::Error>(std::move(kvilt_result.error()));                                   \
     } while (false)
 
@@ -76,5 +113,5 @@ inline std::unexpected<Error> failure(Errc code, const char* operation, std::str
 #define KVILT_TRY_ASSIGN(name, ...) KVILT_TRY_ASSIGN_(KVILT_JOIN(kvilt_result_, __LINE__), name, __VA_ARGS__)
 #define KVILT_TRY_ASSIGN_(result, name, ...)                                                                           \
     auto result = (__VA_ARGS__);                                                                                       \
-    if (!result) return std::unexpected<::kvilt::Error>(std::move(result.error()));                                    \
+    if (!result.has_value()) return std::unexpected<::kvilt::Error>(std::move(result.error()));                        \
     auto name = std::move(*result)

@@ -54,7 +54,7 @@ public:
     }
 
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key) const {
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(backend_.check());
         KVILT_TRY(check_no_row_key(bytes));
@@ -62,7 +62,7 @@ public:
     }
 
     template <class Key, class Use>
-    [[nodiscard]] Result<bool> view(const Key& key, Use&& use) const {
+    [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(backend_.check());
         KVILT_TRY(check_no_row_key(bytes));
@@ -91,7 +91,7 @@ private:
 
 // Returns the value of `key` as a Value, or an empty optional.
 template <class Value, class Backend>
-Result<std::optional<Value>> read_value(const Backend& backend, Bytes key,
+Answer<std::optional<Value>> read_value(const Backend& backend, Bytes key,
                                         std::optional<typename Backend::ReadPoint> at) {
     std::optional<Value> value;
     std::optional<Error> error;

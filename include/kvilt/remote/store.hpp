@@ -102,13 +102,13 @@ public:
     // Reads at the given consistency level: ConsistencyLevel::one asks one replica, which may not have the newest
     // writes yet. Errc::invalid_argument: the engine does not offer this level.
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key, const ReadOptions& options) const {
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, const ReadOptions& options) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
         return read_value<Value>(ReadsAt{*backend_, options.level}, bytes, std::nullopt);
     }
     template <class Value = std::string, class Key, ConsistencyLevel L>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key, LevelTag<L>) const
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, LevelTag<L>) const
         requires(E::template offers<L>)
     {
         return get<Value>(key, ReadOptions{L});
@@ -127,7 +127,7 @@ public:
 
     // Calls use(Bytes) with the value, and returns false if the key is absent. The bytes are valid until `use` returns.
     template <class Key, class Use>
-    [[nodiscard]] Result<bool> view(const Key& key, Use&& use) const {
+    [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
         const detail::RunningCallback running(backend_.get());
@@ -170,12 +170,11 @@ public:
 
     // How long the value of `key` will still be there, or `forever`. Returns an empty optional if the key is absent.
     template <class Key>
-    [[nodiscard]] auto ttl(const Key& key) const
+    [[nodiscard]] Answer<std::optional<std::chrono::microseconds>> ttl(const Key& key) const
         requires(has<Capability::expires>)
     {
         const KeyBytes<Key> bytes(key);
-        if (auto usable = check_key(bytes); !usable)
-            return decltype(backend_->ttl(bytes))(std::unexpected(std::move(usable).error()));
+        KVILT_TRY(check_key(bytes));
         return backend_->ttl(bytes);
     }
 

@@ -82,7 +82,7 @@ public:
     // Returns an empty optional if the key is absent. Errc::siblings: there are several concurrent values, so call
     // fetch().
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key, const RingReadOptions& options = {}) const {
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, const RingReadOptions& options = {}) const {
         std::optional<Value> value;
         Result<void> result;
         const auto take = [&](Bytes bytes) {
@@ -103,7 +103,7 @@ public:
         return value;
     }
     template <class Value = std::string, class Key, ConsistencyLevel L>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key, LevelTag<L>) const
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, LevelTag<L>) const
         requires(Replication::template offers<L>)
     {
         return get<Value>(key, {.level = L});

@@ -33,7 +33,7 @@ public:
     // Reads the set and removes the item as it was read: if somebody inserts it at the same time, it stays. Returns
     // whether it was there.
     template <class Key, class Item>
-    Result<bool> remove(const Key& key, const Item& item, const RingWriteOptions& options = {}) {
+    Answer<bool> remove(const Key& key, const Item& item, const RingWriteOptions& options = {}) {
         const ValueBytes<Item> bytes(item);
         for (int attempt = 1;; ++attempt) {
             KVILT_TRY_ASSIGN(fence_epoch, client_.fence_epoch()); // before the read

@@ -38,7 +38,7 @@ TEST_CASE("threads write and read while leaders change, and no acknowledged writ
                 if (written) last[at][mine] = n;
                 sure[at][mine] = written || (written.error() == Errc::unavailable && sure[at][mine]);
                 if (written)
-                    if (const auto found = store.get(mine); found && *found != std::to_string(n))
+                    if (const auto found = store.get(mine); found.has_value() && *found != std::to_string(n))
                         sure[at]["lost"] = true;
             }
             running.fetch_sub(1);

@@ -40,7 +40,7 @@ TEST_CASE(
                 wrong += !ring.put(key(client, i), std::to_string(i), level::all).has_value() &&
                          !ring.put(key(client, i), std::to_string(i)).has_value();
                 const auto read = ring.get(key(client, i - i % 7));
-                wrong += !read || (*read && std::stoi(**read) > i);
+                wrong += !read.has_value() || (*read && std::stoi(**read) > i);
             }
             --running;
         });

@@ -73,7 +73,7 @@ TEST_CASE("a store on three members of etcd") {
             if (written % 3 != 0) continue;
             CHECK(wait_until([&] {
                 const auto commit = feed.next(100ms);
-                if (!commit || !*commit) return false;
+                if (!commit.has_value() || !*commit) return false;
                 const int seen = ValueCodec<int>::decode(*(*commit)->begin()->value).value();
                 CHECK((seen == next || seen == next - 1)); // the latter if a write was repeated
                 next = seen + 1;

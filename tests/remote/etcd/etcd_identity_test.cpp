@@ -24,7 +24,7 @@ Config::Options options_for(std::vector<std::string> endpoints, std::string pref
 // Returns the error that ends a feed, or nothing if it delivers a commit.
 std::optional<Errc> fate_of(remote::etcd::ChangeFeed& feed) {
     const auto next = feed.next(patience);
-    return next ? std::nullopt : std::optional(next.error().code);
+    return next.has_value() ? std::nullopt : std::optional(next.error().code);
 }
 
 } // namespace

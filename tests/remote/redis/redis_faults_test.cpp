@@ -62,13 +62,13 @@ private:
     void increment(int thread) {
         for (int n = thread; !stopped_; ++n) {
             const auto present = sessions_.get<int>(key(n % keys));
-            if (!present || !*present) {
+            if (!present.has_value() || !*present) {
                 ++errors;
                 continue;
             }
             const auto written = sessions_.compare_and_set(key(n % keys), **present, **present + 1);
-            if (!written) ++errors;
-            if (written && *written) ++increments;
+            if (!written.has_value()) ++errors;
+            if (written.has_value() && *written) ++increments;
         }
     }
     void write_batches() {

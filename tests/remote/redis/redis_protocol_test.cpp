@@ -128,7 +128,9 @@ TEST_CASE("a reply of the wrong type is an error for every command, and an unkno
     remote::TaggedBatch batch("tag");
     batch.put("a", "1");
     const Bytes keys[] = {"a"};
-    const auto code = [](const auto& result) { return result ? std::nullopt : std::optional(result.error().code); };
+    const auto code = [](const auto& result) {
+        return result.has_value() ? std::nullopt : std::optional(result.error().code);
+    };
     struct Command {
         std::string fitting; // the names of the replies that it accepts
         Errc error;

@@ -40,3 +40,21 @@ TEST_CASE("reason() is the message without operation and code") {
     CHECK(Error{Errc::closed, 0, "put"}.message() == "put: closed");
     CHECK(Error{Errc::closed, 0, "put"}.reason().empty());
 }
+
+TEST_CASE("an Answer converts to and from a Result, and keeps no apart from an error") {
+    const auto contains = [](Result<bool> stored) -> Answer<bool> { return stored; };
+    const Result<bool> no = contains(false);
+    CHECK(no.value() == false);
+    const Result<bool> failed = contains(failure(Errc::io, "read"));
+    CHECK(failed.error() == Errc::io);
+    CHECK_THROWS_AS(static_cast<void>(contains(failed).value()), Exception);
+
+    const auto negate = [&](Result<bool> stored) -> Answer<bool> {
+        KVILT_TRY(contains(stored));
+        KVILT_TRY_ASSIGN(present, contains(stored));
+        return !present;
+    };
+    CHECK(negate(false).value());
+    CHECK(negate(failed).error() == Errc::io);
+    static_assert(sizeof(Answer<bool>) == sizeof(Result<bool>));
+}

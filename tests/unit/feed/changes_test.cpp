@@ -114,7 +114,7 @@ TEST_CASE("history takes at most the chosen space, and a follower that comes too
         begin = feed.position();
         overwrite(store);
         const auto commit = feed.next();
-        REQUIRE(!commit);
+        REQUIRE(!commit.has_value());
         CHECK(commit.error() == Errc::gap);
         CHECK(commit.error().message().find("copy_and_follow") != std::string::npos);
     }

@@ -116,9 +116,9 @@ private:
                 item.presence = Item::Presence::maybe;
         } else {
             const auto removed = Sets(client).remove("cart", std::to_string(number));
-            if (removed && !*removed) return; // not found: a sloppy quorum may miss any write
-            if (!removed && !check_unknown(removed.error())) return;
-            if (removed && item.everywhere)
+            if (removed.has_value() && !*removed) return; // not found: a sloppy quorum may miss any write
+            if (!removed.has_value() && !check_unknown(removed.error())) return;
+            if (removed.has_value() && item.everywhere)
                 item.presence = Item::Presence::no;
             else if (item.presence == Item::Presence::yes)
                 item.presence = Item::Presence::maybe;

@@ -90,7 +90,7 @@ Keys wrong_keys(const S& store, const Content& content) {
     for (int n = 0; n < keys; ++n) {
         const auto found = store.get(key(n));
         const auto wanted = content.find(key(n));
-        if (found && *found != (wanted == content.end() ? std::nullopt : std::optional(wanted->second)))
+        if (found.has_value() && *found != (wanted == content.end() ? std::nullopt : std::optional(wanted->second)))
             wrong.insert(key(n));
     }
     return wrong;
@@ -123,7 +123,7 @@ void remove_files(MemoryWorld& world, const std::string& kind) {
 }
 
 void check_error(const auto& result, Errc code, const std::string& part = "kvilt::salvage()") {
-    REQUIRE_FALSE(result);
+    REQUIRE_FALSE(result.has_value());
     CHECK_MESSAGE(result.error() == code, result.error().message());
     CHECK_MESSAGE(result.error().message().contains(part), result.error().message());
 }

@@ -302,7 +302,7 @@ TEST_CASE("every flipped bit of a closed store is detected or harmless") {
             ++harmless;
             for (int i = 0; i < 25; ++i) {
                 const auto value = store->get("key" + std::to_string(i));
-                REQUIRE_MESSAGE((!value || *value == std::to_string(i)), name, " at ", at);
+                REQUIRE_MESSAGE((!value.has_value() || *value == std::to_string(i)), name, " at ", at);
             }
         }
     }

@@ -64,7 +64,7 @@ TEST_CASE("a transaction reads and writes several maps and keys at one moment") 
     bank.put("count", 1L).value();
     const Result<long> left = transact(bank, [&](auto& t) -> Result<long> {
         auto ann = t.get(accounts, "ann");
-        if (!ann) return std::unexpected(ann.error());
+        if (!ann.has_value()) return std::unexpected(ann.error());
         CHECK(!*ann);
         t.put(accounts, "ann", {5});
         CHECK(t.get(accounts, "ann").value() == Account{5});
@@ -393,7 +393,7 @@ TEST_CASE("a function aborts with an error of its own, and the caller gets it ba
             return false;
         });
     };
-    REQUIRE(!pay(false)); // one check tells whether it has committed
+    REQUIRE(!pay(false).has_value()); // one check tells whether it has committed
     CHECK(std::get<Refusal>(pay(false).error()) == Refusal::no_funds);
 
     using Both = std::expected<int, std::variant<Refusal, Error>>;

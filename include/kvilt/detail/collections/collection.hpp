@@ -176,7 +176,7 @@ Result<Value> decode_row(const Collection& collection, Bytes stored) {
 // Returns the value of a row, or an empty optional. As read_value() does for the keys of the store itself.
 // `at`: a snapshot, or none.
 template <class Value, class Backend, class Mark = std::nullopt_t>
-Result<std::optional<Value>> read_row(const Backend& backend, Bytes key, const Collection& collection,
+Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const Collection& collection,
                                       const Mark& at = std::nullopt) {
     std::optional<Result<Value>> value;
     std::string stored;

@@ -81,7 +81,7 @@ public:
     // Returns the next commit, or nothing if this feed has shown all that were made before the call. First makes
     // durable what it shows: after a power loss the store could otherwise lack what a follower has.
     // Errc::gap: the store no longer has the next changes.
-    [[nodiscard]] Result<std::optional<Commit>> next() {
+    [[nodiscard]] Answer<std::optional<Commit>> next() {
         KVILT_TRY(backend_.check());
         KVILT_TRY(creator_.check_is_current());
         if (!has_more()) KVILT_TRY(make_durable());
@@ -98,7 +98,7 @@ public:
     }
 
     // The same, but waits for the next commit, at most so long. The thread sleeps meanwhile.
-    [[nodiscard]] Result<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
+    [[nodiscard]] Answer<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
         static_assert(P::Threads::many, "kvilt: only one thread may use this store, so no change can come while it "
                                         "waits. Call next() without a time, or use threads::Many.");
         constexpr std::uint64_t pause_us_max = 2'000;
@@ -107,7 +107,7 @@ public:
         const std::uint64_t begin_us = clock.monotonic_us();
         for (std::uint64_t pause_us = 50;; pause_us = std::min(2 * pause_us, pause_us_max)) {
             auto commit = next();
-            if (!commit || *commit) return commit;
+            if (!commit.has_value() || *commit) return commit;
             const std::uint64_t waited_us = clock.monotonic_us() - begin_us;
             const auto limit_us = static_cast<std::uint64_t>(std::max<std::int64_t>(0, wait_at_most.count()));
             if (waited_us >= limit_us) return commit;

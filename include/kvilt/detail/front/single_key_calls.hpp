@@ -35,7 +35,7 @@ public:
 
     // Writes `value` if `key` is absent. Returns whether it wrote.
     template <class Key, class Value, class S_ = S>
-    [[nodiscard]] Result<bool> put_if_absent(const Key& key, const Value& value,
+    [[nodiscard]] Answer<bool> put_if_absent(const Key& key, const Value& value,
                                              const typename S_::PutOptions& options = {})
         requires(!S_::template has<Capability::replicated>)
     {
@@ -46,7 +46,7 @@ public:
 
     // Writes `desired` if the present value has the same bytes as `expected`. Returns whether it wrote.
     template <class Key, class Expected, class Value, class S_ = S>
-    [[nodiscard]] Result<bool> compare_and_set(const Key& key, const Expected& expected, const Value& desired,
+    [[nodiscard]] Answer<bool> compare_and_set(const Key& key, const Expected& expected, const Value& desired,
                                                const typename S_::PutOptions& options = {})
         requires(!S_::template has<Capability::replicated>)
     {
@@ -59,7 +59,7 @@ public:
 
     // Returns the value, or an empty optional if the key is absent. Errc::incompatible: it was put as another type.
     template <class Value = std::string, class Key>
-    [[nodiscard]] Result<std::optional<Value>> get(const Key& key) const {
+    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
         const KeyBytes<Key> bytes(key);
         KVILT_TRY(check_key(bytes));
         return read_value<Value>(backend(), bytes, std::nullopt);

@@ -6,6 +6,7 @@
 #include <concepts>
 #include <exception>
 #include <expected>
+#include <optional>
 #include <system_error>
 #include <type_traits>
 #include <utility>
@@ -92,10 +93,17 @@ struct OutcomeOf<std::unexpected<E>> { // rejected by HasClearOutcome, whose mes
 template <class T>
 concept IsContainer = requires { typename T::const_iterator; };
 
-// The return type of transact(): the outcome, in the form that a range-for loop may go over if it has a container.
+template <class T>
+inline constexpr bool is_yes_or_no = std::same_as<T, bool>;
+template <class T>
+inline constexpr bool is_yes_or_no<std::optional<T>> = true;
+
+// The return type of transact(): the outcome, as an Answer if its value could be taken for the success of the call, and
+// in the form that a range-for loop may go over if it has a container.
 template <class Returned, class Outcome = typename OutcomeOf<Returned>::type, class T = typename Outcome::value_type>
-using TransactResult = std::conditional_t<std::same_as<Returned, OwningResult<T>> || IsContainer<T>,
-                                          OwningResult<T, typename Outcome::error_type>, Outcome>;
+using TransactResult = std::conditional_t<is_yes_or_no<T>, Answer<T, typename Outcome::error_type>,
+                                          std::conditional_t<std::same_as<Returned, OwningResult<T>> || IsContainer<T>,
+                                                             OwningResult<T, typename Outcome::error_type>, Outcome>>;
 
 // Converts the function's return value to the return type of transact().
 template <class Outcome, class T>

@@ -171,7 +171,7 @@ public:
     std::string read(const Store& store, Content& content) const {
         for (const std::string& key : workload_.keys()) {
             auto value = store.get(key);
-            if (!value) return says("get fails", value.error());
+            if (!value.has_value()) return says("get fails", value.error());
             if (*value) content.emplace(key, std::move(**value));
         }
         if constexpr (requires { store.scan(all()); }) {
@@ -286,7 +286,8 @@ private:
         const auto write = [&](auto& t) {
             Result<void> read;
             batch.for_each([&](const LogRecord& record) {
-                if (const auto present = t.get(record.key()); !present) read = std::unexpected(present.error());
+                if (const auto present = t.get(record.key()); !present.has_value())
+                    read = std::unexpected(present.error());
                 record.kind() == Kind::put ? t.put(record.key(), record.value()) : t.erase(record.key());
             });
             return read;
@@ -309,7 +310,7 @@ private:
             if (snapshot_) {
                 for (const std::string& key : workload_.keys()) {
                     auto value = snapshot_->get(key);
-                    if (!value) return says("get from a snapshot fails", value.error());
+                    if (!value.has_value()) return says("get from a snapshot fails", value.error());
                     const auto wanted = seen_.find(key);
                     if (wanted == seen_.end() ? value->has_value() : *value != wanted->second)
                         return "a snapshot has changed at key " + key;

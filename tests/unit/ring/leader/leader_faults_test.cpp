@@ -84,8 +84,8 @@ private:
     void read(int k, NodeId via) {
         const auto ticket = recorder_.begin(key(k), {}, ++now_);
         const auto found = store_.via(via).get(key(k));
-        if (found) ticket->value = *found ? std::stoull(**found) : sim::no_value;
-        finish_operation(ticket, found ? Errc{} : Errc::unavailable);
+        if (found.has_value()) ticket->value = *found ? std::stoull(**found) : sim::no_value;
+        finish_operation(ticket, found.has_value() ? Errc{} : Errc::unavailable);
     }
 
     void finish_operation(const sim::Recorder::Ticket& ticket, Errc code) {

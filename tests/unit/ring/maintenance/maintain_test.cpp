@@ -95,7 +95,7 @@ private:
     // Returns whether enough replicas have answered.
     bool read(std::uint64_t number) {
         const auto found = store_->get(key(static_cast<int>(number)));
-        if (!found) return false;
+        if (!found.has_value()) return false;
         const std::set<std::string>& possible = possible_.try_emplace(number, std::set<std::string>{""}).first->second;
         CAPTURE(number);
         CAPTURE(found->value_or(""));

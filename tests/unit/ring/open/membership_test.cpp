@@ -53,7 +53,7 @@ int absent(Store& store, int count) {
     int absent = 0;
     for (int n = 0; n < count; ++n) {
         const auto read = store.get(key(n));
-        absent += read && !*read;
+        absent += read.has_value() && !*read;
     }
     return absent;
 }

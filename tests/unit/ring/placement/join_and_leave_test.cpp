@@ -245,7 +245,7 @@ TEST_CASE_TEMPLATE("threads that read and write notice nothing while nodes join 
                 for (int n = thread; n < threads * keys && failure.empty(); n += threads) {
                     if (const auto put = store.put(key(n), value(round)); !put) failure = put.error().message();
                     const auto read = store.get(key(n));
-                    if (!read)
+                    if (!read.has_value())
                         failure = read.error().message();
                     else if (*read != value(round))
                         failure = key(n) + " has " + read->value_or("no value") + " after " + value(round);
@@ -285,7 +285,8 @@ TEST_CASE("threads that all need the same follower, which is far behind, do not 
     std::vector<std::thread> clients;
     for (int thread = 0; thread < 4; ++thread)
         clients.emplace_back([&, thread] {
-            for (int n = thread; n < 80; n += 4) failed += !store.put(key(n), value(n)) || !store.get(key(n));
+            for (int n = thread; n < 80; n += 4)
+                failed += !store.put(key(n), value(n)) || !store.get(key(n)).has_value();
         });
     for (std::thread& client : clients) client.join();
     world->on_call({});

@@ -49,7 +49,7 @@ public:
     // have used the cluster since then, this takes two small writes: the feed shows all changes before them.
     // After it has lost its connection, it reads the whole store once, as follow() does.
     // Errc::gap: etcd has compacted the next changes, or was restored from a backup or replaced.
-    [[nodiscard]] Result<std::optional<Commit>> next() {
+    [[nodiscard]] Answer<std::optional<Commit>> next() {
         KVILT_TRY(check_usable());
         if (ready_.empty()) KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
         if (ready_.empty()) KVILT_TRY(catch_up());
@@ -57,7 +57,7 @@ public:
     }
 
     // The same, but waits for the next commit, at most so long. The thread sleeps meanwhile.
-    [[nodiscard]] Result<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
+    [[nodiscard]] Answer<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
         KVILT_TRY(check_usable());
         if (wait_at_most.count() <= 0) return next();
         const gpr_timespec wait = gpr_time_from_micros(wait_at_most.count(), GPR_TIMESPAN);
