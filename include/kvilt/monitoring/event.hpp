@@ -2,7 +2,7 @@
 // docs/operating.md
 #pragma once
 
-#include <kvilt/detail/engine/monitor_of.hpp>
+#include <kvilt/core/activity.hpp>
 
 #include <array>
 #include <cstdint>

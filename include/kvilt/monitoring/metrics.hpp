@@ -4,7 +4,7 @@
 
 #include <kvilt/core/error.hpp>
 #include <kvilt/core/histogram.hpp>
-#include <kvilt/detail/engine/stats.hpp>
+#include <kvilt/core/stats.hpp>
 #include <kvilt/monitoring/event.hpp>
 
 #include <array>

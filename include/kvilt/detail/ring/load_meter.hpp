@@ -7,6 +7,7 @@
 #include <kvilt/detail/core/checksum.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/ring/load.hpp>
 
 #include <algorithm>
 #include <array>
@@ -15,33 +16,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt {
-
-struct ShardLoad {
-    std::uint64_t requests = 0;
-    std::uint64_t bytes = 0; // of keys and values
-};
-
-// A key that gets many requests, and its share of the recent ones, from 0 to 1.
-struct HotKey {
-    std::string key{}; // or its first 64 bytes
-    double share = 0;
-};
-
-// Puts, erases and gets since the load was first asked for. All numbers are estimates.
-struct RingLoad {
-    std::vector<ShardLoad> shards{}; // by number
-    std::vector<HotKey> hot_keys{};  // the hottest first; those with a share below 2 % may be missing
-    std::uint64_t time_us = 0;       // when it was read, by a clock that never goes back
-
-    std::uint64_t requests() const noexcept {
-        std::uint64_t sum = 0;
-        for (const ShardLoad& shard : shards) sum += shard.requests;
-        return sum;
-    }
-};
-
-namespace cluster {
+namespace kvilt::cluster {
 
 // Finds the keys that make up a large part of a stream, in constant memory and without allocations: a new key takes the
 // place of the rarest one, and its count. So a key with a share above 1 / `keys` is always there, and no count is too
@@ -168,6 +143,4 @@ private:
     std::size_t kept_at_ = 0; // in recent_keys_: the next one to be replaced
 };
 
-} // namespace cluster
-
-} // namespace kvilt
+} // namespace kvilt::cluster

@@ -8,47 +8,12 @@
 #include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/detail/ring/open/node_record.hpp>
 #include <kvilt/detail/ring/ring_nodes.hpp>
+#include <kvilt/ring/reports.hpp>
 
 #include <cstdint>
 #include <string>
 #include <utility>
 #include <vector>
-
-namespace kvilt {
-
-enum class ProblemKind : std::uint8_t {
-    node_stopped,    // by the operator
-    node_down,       // it has its data, as far as is known
-    node_lost,       // its data are lost or damaged, so it cannot start
-    node_read_only,  // a write or a sync has failed, or maintenance has met damage
-    node_damaged,    // it is running, and has met damaged data
-    nodes_cut_off,   // from each other
-    hints_waiting,   // writes that the node stores for others
-    hints_refused,   // it had no room for them
-    replicas_differ, // perhaps: the node could not store writes, or was down, cut off or not closed, and was not
-                     // compared since
-    tombstones_kept, // because not all nodes are running
-    copies_missing,  // keys have too few replicas: a node was removed, or the ring gets more replicas
-    moves_waiting,   // a change of the members was interrupted
-    node_outdated,   // it has missed a change of the members, and answers no requests
-    node_full,       // its disk is full
-    node_incomplete, // an interrupted change has made it a replica of shards whose data it lacks
-};
-
-struct Problem {
-    ProblemKind kind{};
-    NodeId node{};          // no_node for copies_missing and moves_waiting
-    NodeId other = no_node; // for nodes_cut_off
-    std::string text{};     // what is wrong, and what the ring or the operator does about it
-
-    template <class Stream>
-    friend Stream& operator<<(Stream& stream, const Problem& problem) {
-        stream << problem.text;
-        return stream;
-    }
-};
-
-} // namespace kvilt
 
 namespace kvilt::cluster {
 

@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/ring/cluster.hpp>
 #include <kvilt/detail/ring/maintenance/rebuild.hpp>
+#include <kvilt/ring/reports.hpp>
 
 #include <algorithm>
 #include <functional>
@@ -12,23 +13,6 @@
 #include <string>
 #include <utility>
 #include <vector>
-
-namespace kvilt {
-
-// What a change of the members has moved until now. A shard is a range of hashes with the same replicas.
-struct MoveReport {
-    NodeId node = no_node;       // that has joined, left or changed
-    std::uint64_t shards = 0;    // replicas of shards that have moved
-    std::uint64_t cells = 0;     // keys that their new nodes have received
-    std::uint64_t bytes = 0;     // of all messages for that
-    std::uint64_t remaining = 0; // replicas of shards that have yet to move
-};
-
-// Is called after each batch of shards, in the thread that makes the change. It may read and write the store, but
-// cannot close it.
-using MoveProgress = std::function<void(const MoveReport&)>;
-
-} // namespace kvilt
 
 namespace kvilt::cluster {
 

@@ -5,29 +5,13 @@
 #include <kvilt/detail/ring/cluster.hpp>
 #include <kvilt/detail/ring/maintenance/replica_rescue.hpp>
 #include <kvilt/detail/ring/repair/fence_operation.hpp>
+#include <kvilt/ring/reports.hpp>
 
 #include <functional>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
-
-namespace kvilt {
-
-// What a rebuild has restored, and what it could not restore. A shard is a range of hashes or keys with the same
-// replicas.
-struct RebuildReport {
-    std::vector<NodeId> rebuilt{};
-    std::vector<NodeId> lost{};     // other nodes whose disks are lost: rebuild them, too
-    std::uint64_t shards = 0;       // whose replicas were rebuilt
-    std::uint64_t shards_short = 0; // of them: so few replicas were left that acknowledged writes may be missing
-    std::uint64_t shards_empty = 0; // of them: no replica was left, and all their keys are lost
-    std::uint64_t cells_saved = 0;  // read from the damaged engine
-    std::uint64_t cells = 0;        // keys that the node has received
-    std::uint64_t bytes = 0;        // of all messages for that
-};
-
-} // namespace kvilt
 
 namespace kvilt::cluster {
 

@@ -7,6 +7,7 @@
 #include <kvilt/detail/ring/node/long_stamps.hpp>
 #include <kvilt/detail/ring/node/node_members.hpp>
 #include <kvilt/detail/ring/placement/member_plan.hpp>
+#include <kvilt/ring/reports.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -15,21 +16,6 @@
 #include <string>
 #include <utility>
 #include <vector>
-
-namespace kvilt {
-
-// What a repair has done.
-struct RepairReport {
-    std::uint64_t hints_delivered = 0; // to the nodes for which they were stored
-    std::uint64_t exchanges = 0;       // comparisons of two nodes
-    std::uint64_t cells = 0;           // sent because a node lacked them
-    std::uint64_t bytes = 0;           // of all messages
-    std::uint64_t purged_keys = 0;     // keys whose tombstone was removed, or whose vector clock was pruned
-    std::uint64_t rebuilt = 0;         // nodes whose files were damaged
-    std::vector<NodeId> skipped{};     // down or cut off: repair again when they are back
-};
-
-} // namespace kvilt
 
 namespace kvilt::cluster {
 

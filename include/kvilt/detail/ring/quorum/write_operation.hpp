@@ -5,19 +5,10 @@
 #include <kvilt/detail/ring/protocol/coordinator.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
 #include <kvilt/detail/ring/quorum/replica_set.hpp>
+#include <kvilt/ring/reports.hpp>
 
 #include <string>
 #include <vector>
-
-namespace kvilt {
-
-// How far a write has come when it returns. More replicas may get it later.
-struct WriteSummary {
-    std::size_t copies = 0; // replicas that have the write
-    std::size_t hints = 0;  // nodes that store it for a replica that is down
-};
-
-} // namespace kvilt
 
 namespace kvilt::cluster {
 
