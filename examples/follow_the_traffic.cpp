@@ -15,13 +15,13 @@ using Shop = Store<memtable::Art<>, log::Mapped, table::None, partition::Slots<2
 int main() {
     MemoryWorld world; // disks and a clock in memory, so that a day takes a moment
     Shop shop = Shop::open("shop", {}, world.environment()).value();
-    for (int item = 0; item < 1'000; ++item) shop.put(item, "in stock").value();
+    for (int item = 0; item < 1'000; ++item) shop.put(std::to_string(item), "in stock").value();
 
     Autoscaler<Shop> scaler(shop, {.requests_per_node_s = 1, .nodes_max = 8, .steps_to_grow = 1, .steps_to_shrink = 2});
     std::size_t nodes_max = 0;
     for (int hour = 7; hour < 31; ++hour) {
         const double requests_s = 3.3 - 2.7 * std::cos((hour - 7) * 3.14159 / 12); // from 0.6 at 7 to 6 at 19 o'clock
-        for (int n = 0; n < requests_s * 3'600; ++n) shop.get(n % 1'000).value();
+        for (int n = 0; n < requests_s * 3'600; ++n) shop.get(std::to_string(n % 1'000)).value();
         world.clock().sleep_us(3'600'000'000);
 
         const ScalingReport report = scaler.step().value();
@@ -32,6 +32,6 @@ int main() {
     expect(nodes_max == 6, "the ring grows with the traffic");
     expect(shop.cluster().nodes().size() == 3, "and shrinks again");
     for (int item = 0; item < 1'000; ++item)
-        if (shop.get(item).value() != "in stock") expect(false, "no item is lost");
+        if (shop.get(std::to_string(item)).value() != "in stock") expect(false, "no item is lost");
     expect(shop.cluster().differences().value() == 0, "and all replicas are equal");
 }

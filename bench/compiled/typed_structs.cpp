@@ -25,21 +25,21 @@ using UserKey = std::tuple<std::string, std::uint64_t>; // "user", number; order
 
 int main() {
     Shop shop = Shop::open("shop").value();
-    shop.put(UserKey("user", 1), User{"ann", "ann@example.org", 41, {"admin"}}).value();
-    shop.put(UserKey("order", 7), Order{1, 1'250, "by noon"}).value();
+    shop.put(kvilt::key<UserKey>({"user", 1}), User{"ann", "ann@example.org", 41, {"admin"}}).value();
+    shop.put(kvilt::key<UserKey>({"order", 7}), Order{1, 1'250, "by noon"}).value();
 
     kvilt::Batch batch;
-    batch.put(UserKey("order", 8), Order{1, 300, {}});
-    batch.put(UserKey("event", 1), Event{2, 0.5, {7, 8}});
-    batch.erase(UserKey("order", 7));
+    batch.put(kvilt::key<UserKey>({"order", 8}), Order{1, 300, {}});
+    batch.put(kvilt::key<UserKey>({"event", 1}), Event{2, 0.5, {7, 8}});
+    batch.erase(kvilt::key<UserKey>({"order", 7}));
     shop.apply(batch).value();
 
     std::int64_t cents = 0;
-    for (auto [key, order] : shop.scan<UserKey, Order>(kvilt::prefix(std::tuple(std::string("order")))))
+    for (auto [key, order] : shop.scan<UserKey, Order>(kvilt::prefix(kvilt::key<std::tuple<std::string>>({"order"}))))
         cents += order.cents;
     std::size_t roles = 0;
-    for (auto [key, user] : shop.scan<UserKey, User>(kvilt::prefix(std::tuple(std::string("user")))))
+    for (auto [key, user] : shop.scan<UserKey, User>(kvilt::prefix(kvilt::key<std::tuple<std::string>>({"user"}))))
         roles += user.roles.size();
-    const auto event = shop.get<Event>(UserKey("event", 1)).value();
+    const auto event = shop.get<Event>(kvilt::key<UserKey>({"event", 1})).value();
     return event && event->orders.size() == 2 && cents == 300 && roles == 1 ? 0 : 1;
 }

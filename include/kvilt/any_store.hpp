@@ -124,12 +124,12 @@ public:
     template <class Key, class Value>
     [[nodiscard]] Result<void> put(const Key& key, const Value& value, const WriteOptions& options = {}) {
         KVILT_TRY(check_usable());
-        return calls_->put(KeyBytes<Key>(key), ValueBytes<Value>(value), options);
+        return calls_->put(KeyView(key), ValueBytes<Value>(value), options);
     }
     template <class Key>
     [[nodiscard]] Result<void> erase(const Key& key, const WriteOptions& options = {}) {
         KVILT_TRY(check_usable());
-        return calls_->erase(KeyBytes<Key>(key), options);
+        return calls_->erase(KeyView(key), options);
     }
     [[nodiscard]] Result<void> apply(const Batch& batch, const WriteOptions& options = {}) {
         KVILT_TRY(check_usable());
@@ -138,26 +138,26 @@ public:
     template <class Key, class Value>
     [[nodiscard]] Answer<bool> put_if_absent(const Key& key, const Value& value, const WriteOptions& options = {}) {
         KVILT_TRY(check_usable());
-        return calls_->compare_and_set(KeyBytes<Key>(key), std::nullopt, ValueBytes<Value>(value), options);
+        return calls_->compare_and_set(KeyView(key), std::nullopt, ValueBytes<Value>(value), options);
     }
     template <class Key, class Expected, class Value>
     [[nodiscard]] Answer<bool> compare_and_set(const Key& key, const Expected& expected, const Value& desired,
                                                const WriteOptions& options = {}) {
         KVILT_TRY(check_usable());
         return detail::compare_encodings(expected, [&](Bytes present) {
-            return calls_->compare_and_set(KeyBytes<Key>(key), present, ValueBytes<Value>(desired), options);
+            return calls_->compare_and_set(KeyView(key), present, ValueBytes<Value>(desired), options);
         });
     }
 
     template <class Value = std::string, class Key>
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
         KVILT_TRY(check_usable());
-        return read_value<Value>(Reads{*calls_}, KeyBytes<Key>(key), std::nullopt);
+        return read_value<Value>(Reads{*calls_}, KeyView(key), std::nullopt);
     }
     template <class Key, class Use>
     [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {
         KVILT_TRY(check_usable());
-        return Reads{*calls_}.view(KeyBytes<Key>(key), std::nullopt, use);
+        return Reads{*calls_}.view(KeyView(key), std::nullopt, use);
     }
     template <class Key = Bytes, class Value = Bytes>
     [[nodiscard]] auto scan(Range range) const {

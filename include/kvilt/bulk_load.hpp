@@ -148,7 +148,7 @@ public:
         requires(S::template has<Capability::expires>)
     void put(const Key& key, const Value& value, const typename S_::PutOptions& options) {
         add_one([&] {
-            const KeyBytes<Key> bytes(key);
+            const KeyView bytes(key);
             keep_error(check_no_row_key(bytes));
             if (!error_) keep_error(backend_->add_to(pairs_, bytes, ValueBytes<Value>(value), options));
         });

@@ -156,7 +156,7 @@ template <class S, class Key>
         [&](const LogRecord& record) { changes_catalogue |= collections::is_catalogue_key(record.key()); });
     if (changes_catalogue)
         records.add({.key = collections::catalogue_key(collections::replica_key_prefix, ""),
-                     .cell = {.value = KeyBytes<Key>(position_key)}});
+                     .cell = {.value = KeyView(position_key)}});
     const Result<void> applied = copy.apply(records);
     if (changes_catalogue && detail::BackendAccess::check(copy))
         collections::CollectionsInUse::of(detail::BackendAccess::backend(copy))->invalidate();

@@ -96,7 +96,7 @@ public:
     // unavailable if nothing was written, unknown if the write may have happened or may still happen.
     template <class Key, class Value>
     [[nodiscard]] PutResult put(const Key& key, const Value& value, const PutOptions& options = {}) {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_writable(bytes));
         return backend_->put(bytes, ValueBytes<Value>(value), options);
     }
@@ -104,7 +104,7 @@ public:
     // Removes `key` and its value. Erasing an absent key succeeds. For many keys: erase_range().
     template <class Key>
     [[nodiscard]] PutResult erase(const Key& key, const EraseOptions& options = {}) {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_writable(bytes));
         return backend_->erase(bytes, options);
     }
@@ -126,7 +126,7 @@ public:
     [[nodiscard]] Result<void> put_in(Batch& batch, const Key& key, const Value& value, const PutOptions& options)
         requires(has<Capability::expires>) && (!replicated)
     {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_writable(bytes));
         return backend_->add_to(batch, bytes, ValueBytes<Value>(value), options);
     }
@@ -136,7 +136,7 @@ public:
     [[nodiscard]] Answer<bool> put_if_absent(const Key& key, const Value& value, const PutOptions& options = {})
         requires(!replicated)
     {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_writable(bytes));
         return backend_->compare_and_set(bytes, std::nullopt, Bytes(ValueBytes<Value>(value)), options);
     }
@@ -147,7 +147,7 @@ public:
                                                const PutOptions& options = {})
         requires(!replicated)
     {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_writable(bytes));
         return detail::compare_encodings(expected, [&](Bytes present) {
             return backend_->compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
@@ -160,7 +160,7 @@ public:
     // As a std::string, any value is returned as its stored bytes.
     template <class Value = std::string, class Key>
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_readable(bytes));
         return read_value<Value>(*backend_, bytes, std::nullopt);
     }
@@ -180,7 +180,7 @@ public:
     // valid until `use` returns, which may write to this store, but must not close or destroy it.
     template <class Key, class Use>
     [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_readable(bytes));
         return backend_->view(bytes, std::nullopt, std::forward<Use>(use));
     }
@@ -199,7 +199,7 @@ public:
     [[nodiscard]] Answer<std::optional<std::chrono::microseconds>> ttl(const Key& key) const
         requires(has<Capability::expires>)
     {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_not_forked());
         KVILT_TRY(check_no_row_key(bytes));
         return backend_->ttl(bytes);

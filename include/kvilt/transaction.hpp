@@ -108,27 +108,27 @@ public:
 
     template <class Value = std::string, class Key>
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_no_row_key(bytes));
         return read_value<Value>(kept_, bytes, std::nullopt);
     }
     template <class Key, class Value>
         requires(!detail::CollectionOf<Key, Transaction>)
     void put(const Key& key, const Value& value) {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         keep_error(check_no_row_key(bytes));
         keep_error(kept_.put(bytes, ValueBytes<Value>(value)));
     }
     template <class Key, class Value>
         requires(!detail::CollectionOf<Key, Transaction> && has<Capability::expires>)
     void put(const Key& key, const Value& value, const PutOptions& options) { // see <kvilt/expiry.hpp>
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         keep_error(check_no_row_key(bytes));
         keep_error(kept_.put(bytes, ValueBytes<Value>(value), options));
     }
     template <class Key>
     void erase(const Key& key) {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         keep_error(check_no_row_key(bytes));
         keep_error(kept_.erase(bytes));
     }

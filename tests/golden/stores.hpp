@@ -153,10 +153,10 @@ inline Pairs write_typed(MemoryWorld& world) {
     auto store = Tree::open("typed", {.log = small_segments}, world.environment()).value();
     int count = 0;
     for (const auto& [key, account] : accounts()) {
-        store.put(key, account).value();
-        const KeyBytes<AccountKey> key_bytes(key);
+        const std::string key_bytes = kvilt::key<AccountKey>(key);
+        store.put(key_bytes, account).value();
         const ValueBytes<Account> value_bytes(account);
-        pairs[std::string(Bytes(key_bytes))] = std::string(Bytes(value_bytes));
+        pairs[key_bytes] = std::string(Bytes(value_bytes));
         if (++count == 3) store.flush().value();
     }
     store.close().value();

@@ -137,15 +137,15 @@ void test_types(Suite& suite) {
         CHECK(fails(store.template get<Link>("number"), kvilt::Errc::incompatible));
     });
     suite.test("keys have types", [](auto& store) {
-        for (int n = -300; n < 300; n += 100) store.put(n, std::to_string(n)).value();
-        store.put(std::tuple("ann", 7), "seven").value();
-        CHECK(store.get(-200).value() == "-200");
-        CHECK(!store.get(-201).value());
-        CHECK(store.get(std::tuple("ann", 7)).value() == "seven");
-        CHECK(!store.get(std::tuple("ann", 8)).value());
+        for (int n = -300; n < 300; n += 100) store.put(kvilt::key<int>(n), std::to_string(n)).value();
+        store.put(kvilt::key<std::tuple<std::string, int>>({"ann", 7}), "seven").value();
+        CHECK(store.get(kvilt::key<int>(-200)).value() == "-200");
+        CHECK(!store.get(kvilt::key<int>(-201)).value());
+        CHECK(store.get(kvilt::key<std::tuple<std::string, int>>({"ann", 7})).value() == "seven");
+        CHECK(!store.get(kvilt::key<std::tuple<std::string, int>>({"ann", 8})).value());
     });
     suite.test(suite.offers.scans, "numbers are scanned in their order", [](auto& store) {
-        for (const int n : {5, -1, 300, -300, 0}) store.put(n, n).value();
+        for (const int n : {5, -1, 300, -300, 0}) store.put(kvilt::key<int>(n), n).value();
         std::vector<int> numbers;
         for (const auto& [key, value] : store.template scan<int, int>(kvilt::all())) {
             CHECK(key == value);

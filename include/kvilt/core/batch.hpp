@@ -34,15 +34,12 @@ namespace kvilt {
 /// batch, a transaction or a bulk load by code that never called check().
 class Batch {
 public:
-    template <class K, class V>
-    void put(const K& key, const V& value) {
-        add_own({.key = KeyBytes<K>(key), .cell = {.kind = Kind::put, .value = ValueBytes<V>(value)}});
+    template <class V>
+    void put(KeyView key, const V& value) {
+        add_own({.key = key, .cell = {.kind = Kind::put, .value = ValueBytes<V>(value)}});
     }
 
-    template <class K>
-    void erase(const K& key) {
-        add_own({.key = KeyBytes<K>(key), .cell = {.kind = Kind::tombstone}});
-    }
+    void erase(KeyView key) { add_own({.key = key, .cell = {.kind = Kind::tombstone}}); }
 
     void clear() noexcept {
         clear_records();

@@ -1,5 +1,5 @@
-// The two customisation points for typed keys and values. The codecs of common types are in typed/; users add their own
-// by specialising these templates. They are declared here so that Batch and Range can accept typed keys.
+// The two customisation points for typed keys and values. The codecs of common types are in codec/; users add their own
+// by specialising these templates.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -83,29 +83,41 @@ template <class T>
     requires requires { typename ValueCodec<T>::Refusal; }
 struct NeedsValueCodec<T> : ValueCodec<T>::Refusal {};
 
-// The bytes of a key or value during one call: borrowed if the argument consists of bytes already, encoded otherwise.
-template <class T>
-class KeyBytes : NeedsKeyCodec<T> {
+/// One of a store's own keys, as an argument: a string, a string literal, or anything else that is stored as its bytes.
+///
+/// Does not own the bytes. Other types do not compile, because a store does not know the type of its keys: `7` and
+/// `std::size_t{7}` would be two keys. Typed keys belong to a kvilt::Map; kvilt::key() encodes one explicitly.
+class KeyView {
 public:
-    explicit KeyBytes(const T& key) {
-        if constexpr (CodableKey<T>) KeyCodec<T>::append(buffer_, key);
+    template <class T>
+    [[gnu::always_inline]] KeyView(const T& key) { // NOLINT: it stands for its argument
+        static_assert(KeyStoredAsBytes<T>,
+                      "kvilt: a store's own keys are strings of bytes: keep keys of other types in a kvilt::Map<Key, "
+                      "Value>, or encode each with kvilt::key<Type>(x).");
+        if constexpr (KeyStoredAsBytes<T>) bytes_ = key;
     }
-    operator Bytes() const noexcept { return buffer_; }
-
-private:
-    std::string buffer_;
-};
-
-template <KeyStoredAsBytes T>
-class KeyBytes<T> {
-public:
-    explicit KeyBytes(const T& key) noexcept(noexcept(Bytes(key))) : bytes_(key) {}
-    operator Bytes() const noexcept { return bytes_; }
+    [[gnu::always_inline]] operator Bytes() const noexcept { return bytes_; } // NOLINT
 
 private:
     Bytes bytes_;
 };
 
+/// Encodes `value` as a key of type T, for use as one of a store's own keys: `store.get(kvilt::key<std::int64_t>(7))`.
+///
+/// T must be named, and be the same wherever the key is used. Encoded keys sort as the values do, and `scan<T>()`
+/// decodes them. kvilt 0.7 and earlier stored a key of type T as these bytes.
+template <class T>
+[[nodiscard]] std::string key(const std::type_identity_t<T>& value) {
+    static_cast<void>(NeedsKeyCodec<T>());
+    std::string bytes;
+    if constexpr (KeyStoredAsBytes<T>)
+        bytes = Bytes(value);
+    else if constexpr (CodableKey<T>)
+        KeyCodec<T>::append(bytes, value);
+    return bytes;
+}
+
+// The bytes of a value during one call: borrowed if the argument consists of bytes already, encoded otherwise.
 template <class T>
 class ValueBytes : NeedsValueCodec<T> {
 public:

@@ -21,28 +21,20 @@ struct Range {
 
 inline Range all() { return {}; }
 
-template <class K>
-Range from(const K& first) {
-    return {std::string(Bytes(KeyBytes<K>(first))), std::nullopt};
-}
+inline Range from(KeyView first) { return {std::string(Bytes(first)), std::nullopt}; }
 
 // From `first` up to but not including `last`.
-template <class A, class B>
-Range range(const A& first, const B& last) {
-    return {std::string(Bytes(KeyBytes<A>(first))), std::string(Bytes(KeyBytes<B>(last)))};
-}
+inline Range range(KeyView first, KeyView last) { return {std::string(Bytes(first)), std::string(Bytes(last))}; }
 
 // From `first` to `last`, both included.
-template <class A, class B>
-Range between(const A& first, const B& last) {
+inline Range between(KeyView first, KeyView last) {
     Range bounds = range(first, last);
     bounds.to->push_back('\0'); // the least key above `last`
     return bounds;
 }
 
-// All keys that begin with the bytes of `head`. For composite keys, pass a tuple of their first members.
-template <class K>
-Range prefix(const K& head) {
+// All keys that begin with the bytes of `head`. For composite keys, pass kvilt::key() of their first members.
+inline Range prefix(KeyView head) {
     Range bounds = from(head);
     std::string end = bounds.from;
     while (!end.empty() && static_cast<unsigned char>(end.back()) == 0xff) end.pop_back();

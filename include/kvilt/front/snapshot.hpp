@@ -55,7 +55,7 @@ public:
 
     template <class Value = std::string, class Key>
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(backend_.check());
         KVILT_TRY(check_no_row_key(bytes));
         return read_value<Value>(*backend_, bytes, at_->mark());
@@ -63,7 +63,7 @@ public:
 
     template <class Key, class Use>
     [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(backend_.check());
         KVILT_TRY(check_no_row_key(bytes));
         return backend_->view(bytes, at_->mark(), std::forward<Use>(use));
@@ -112,7 +112,7 @@ template <class Backend, class Key, class Use>
 Result<void> view_values(const Backend& backend, std::span<const Key> keys, Use&& use) {
     if constexpr (!requires { backend.view_many(std::span<const Bytes>(), use); }) {
         for (std::size_t n = 0; n < keys.size(); ++n) {
-            const KeyBytes<Key> bytes(keys[n]);
+            const KeyView bytes(keys[n]);
             KVILT_TRY(check_no_row_key(bytes));
             KVILT_TRY(backend.view(bytes, std::nullopt, [&](Bytes value) { use(n, value); }));
         }
@@ -121,9 +121,10 @@ Result<void> view_values(const Backend& backend, std::span<const Key> keys, Use&
         for (const Bytes key : keys) KVILT_TRY(check_no_row_key(key));
         return backend.view_many(keys, use);
     } else {
-        const std::vector<KeyBytes<Key>> encoded(keys.begin(), keys.end());
-        const std::vector<Bytes> wanted(encoded.begin(), encoded.end());
-        return view_values(backend, std::span(wanted), use);
+        std::vector<Bytes> wanted;
+        wanted.reserve(keys.size());
+        for (const Key& key : keys) wanted.push_back(KeyView(key));
+        return view_values(backend, std::span<const Bytes>(wanted), use);
     }
 }
 

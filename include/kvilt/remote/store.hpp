@@ -90,7 +90,7 @@ public:
     [[nodiscard]] Result<void> put_in(Batch& batch, const Key& key, const Value& value, const PutOptions& options)
         requires requires(Backend& backend) { backend.add_to(batch, {}, {}, options); }
     {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         return backend_->add_to(batch, bytes, ValueBytes<Value>(value), options);
     }
@@ -103,7 +103,7 @@ public:
     // writes yet. Errc::invalid_argument: the engine does not offer this level.
     template <class Value = std::string, class Key>
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, const ReadOptions& options) const {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         return read_value<Value>(ReadsAt{*backend_, options.level}, bytes, std::nullopt);
     }
@@ -128,7 +128,7 @@ public:
     // Calls use(Bytes) with the value, and returns false if the key is absent. The bytes are valid until `use` returns.
     template <class Key, class Use>
     [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         const detail::RunningCallback running(backend_.get());
         return backend_->view(bytes, std::nullopt, std::forward<Use>(use));
@@ -173,7 +173,7 @@ public:
     [[nodiscard]] Answer<std::optional<std::chrono::microseconds>> ttl(const Key& key) const
         requires(has<Capability::expires>)
     {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         return backend_->ttl(bytes);
     }

@@ -45,7 +45,7 @@ public:
     }
 
     // The replicas of a key, the first choice first.
-    std::vector<NodeId> owners(Bytes key) const {
+    std::vector<NodeId> owners(KeyView key) const {
         const Pass pass(cluster_->nodes().gate());
         const auto& placement = cluster_->placement();
         const auto replicas = placement.replicas(placement.shard_of(key));
@@ -241,7 +241,7 @@ public:
     }
     // Splits a shard: its keys from `key` on become a shard of their own. This moves no data, but other nodes may then
     // get shards from those that have more than their share. Only with partition::Range.
-    Result<MoveReport> split(Bytes key, const MoveProgress& progress = {}) {
+    Result<MoveReport> split(KeyView key, const MoveProgress& progress = {}) {
         static_assert(
             cluster::shards_can_split<Ring>,
             "kvilt: only a ring with partition::Range splits shards, and only if its nodes can join and leave: choose "

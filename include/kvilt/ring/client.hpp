@@ -61,7 +61,7 @@ public:
     // the context is not that of the present version.
     template <class Key, class Value>
     [[nodiscard]] Result<WriteSummary> put(const Key& key, const Value& value, const PutOptions& options = {}) {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_no_row_key(bytes));
         return requests_.put(bytes, ValueBytes<Value>(value), options);
     }
@@ -74,7 +74,7 @@ public:
 
     template <class Key>
     [[nodiscard]] Result<WriteSummary> erase(const Key& key, const RingWriteOptions& options = {}) {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_no_row_key(bytes));
         return requests_.erase(bytes, options);
     }
@@ -92,7 +92,7 @@ public:
             else
                 result = std::unexpected(std::move(decoded).error());
         };
-        const KeyBytes<Key> key_bytes(key);
+        const KeyView key_bytes(key);
         KVILT_TRY(check_no_row_key(key_bytes));
         KVILT_TRY(requests_.read(key_bytes, options.level, [&](const auto& cell, const auto&) {
             if (!cell) return;
@@ -121,7 +121,7 @@ public:
             else
                 result = std::unexpected(std::move(decoded).error());
         };
-        const KeyBytes<Key> key_bytes(key);
+        const KeyView key_bytes(key);
         KVILT_TRY(check_no_row_key(key_bytes));
         KVILT_TRY(requests_.read(key_bytes, options.level, [&](const auto& cell, const auto& summary) {
             fetched.replies = summary.replies;

@@ -22,14 +22,12 @@ public:
     explicit Counters(const S& store, std::string prefix = {}) : client_(detail::client_of(store), std::move(prefix)) {}
 
     // `amount` may be negative. Costs one request to a replica, and one to each of the others. Errc: those of put().
-    template <class Key>
-    Result<WriteSummary> add(const Key& key, std::int64_t amount = 1, const RingWriteOptions& options = {}) {
+    Result<WriteSummary> add(KeyView key, std::int64_t amount = 1, const RingWriteOptions& options = {}) {
         return client_.write(key, Ring::Conflict::add(amount), options);
     }
 
     // The sum of all additions, modulo 2^64. Errc::incompatible: the key has a set.
-    template <class Key>
-    [[nodiscard]] Result<std::int64_t> get(const Key& key, const RingReadOptions& options = {}) const {
+    [[nodiscard]] Result<std::int64_t> get(KeyView key, const RingReadOptions& options = {}) const {
         std::int64_t sum = 0;
         KVILT_TRY(client_.read(key, options.level, [&sum](const Cell& cell) {
             sum = Ring::Conflict::count(cell);
@@ -40,8 +38,7 @@ public:
 
     // Removes the counter. Do it when nobody adds to it any more: a concurrent addition may bring back a part of the
     // sum. To begin at 0 again while others add, add the negative sum.
-    template <class Key>
-    Result<WriteSummary> erase(const Key& key, const RingWriteOptions& options = {}) {
+    Result<WriteSummary> erase(KeyView key, const RingWriteOptions& options = {}) {
         return client_.erase(key, options);
     }
 

@@ -25,15 +25,15 @@ public:
     explicit Sets(const S& store, std::string prefix = {}) : client_(detail::client_of(store), std::move(prefix)) {}
 
     // Errc: those of put(), and full if the set has no room: some 250 items.
-    template <class Key, class Item>
-    Result<WriteSummary> insert(const Key& key, const Item& item, const RingWriteOptions& options = {}) {
+    template <class Item>
+    Result<WriteSummary> insert(KeyView key, const Item& item, const RingWriteOptions& options = {}) {
         return client_.write(key, Ring::Conflict::insert(ValueBytes<Item>(item)), options);
     }
 
     // Reads the set and removes the item as it was read: if somebody inserts it at the same time, it stays. Returns
     // whether it was there.
-    template <class Key, class Item>
-    Answer<bool> remove(const Key& key, const Item& item, const RingWriteOptions& options = {}) {
+    template <class Item>
+    Answer<bool> remove(KeyView key, const Item& item, const RingWriteOptions& options = {}) {
         const ValueBytes<Item> bytes(item);
         for (int attempt = 1;; ++attempt) {
             KVILT_TRY_ASSIGN(fence_epoch, client_.fence_epoch()); // before the read
@@ -53,8 +53,8 @@ public:
     }
 
     // All items, sorted. Errc::incompatible: the key has a counter.
-    template <class Item = std::string, class Key>
-    [[nodiscard]] OwningResult<std::vector<Item>> get(const Key& key, const RingReadOptions& options = {}) const {
+    template <class Item = std::string>
+    [[nodiscard]] OwningResult<std::vector<Item>> get(KeyView key, const RingReadOptions& options = {}) const {
         std::vector<Item> items;
         KVILT_TRY(client_.read(key, options.level, [&](const Cell& cell) -> Result<void> {
             for (const Bytes bytes : Ring::Conflict::items(cell)) {
@@ -71,8 +71,7 @@ public:
     }
 
     // Removes all items that a read finds. Items that are inserted at the same time stay.
-    template <class Key>
-    Result<WriteSummary> erase(const Key& key, const RingWriteOptions& options = {}) {
+    Result<WriteSummary> erase(KeyView key, const RingWriteOptions& options = {}) {
         return client_.erase(key, options);
     }
 

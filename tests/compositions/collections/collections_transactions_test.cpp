@@ -75,8 +75,7 @@ TEST_CASE("transactions over shards are serializable") {
     using Shards = Store<memtable::Art<>, log::None, table::None, partition::ScatterGather<partition::HashMod>>;
     CHECK(play(Shards({.partition = {.shards = 3}})) == "");
     using Ranges = Store<memtable::Art<>, log::None, table::None, partition::Range>;
-    CHECK(play(Ranges({.partition = {.splits = {std::string(Bytes(KeyBytes<std::uint64_t>(2))),
-                                                std::string(Bytes(KeyBytes<std::uint64_t>(4)))}}})) == "");
+    CHECK(play(Ranges({.partition = {.splits = {key<std::uint64_t>(2), key<std::uint64_t>(4)}}})) == "");
 }
 
 TEST_CASE("transactions with a fault are not serializable") {

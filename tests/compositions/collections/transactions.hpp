@@ -30,11 +30,14 @@ class Real {
 public:
     explicit Real(S& store) : transaction_(store) {}
 
-    std::optional<Version> get(std::uint64_t key) { return transaction_.template get<Version>(key).value(); }
-    void put(std::uint64_t key, Version version) { transaction_.put(key, version); }
+    std::optional<Version> get(std::uint64_t key) {
+        return transaction_.template get<Version>(kvilt::key<std::uint64_t>(key)).value();
+    }
+    void put(std::uint64_t key, Version version) { transaction_.put(kvilt::key<std::uint64_t>(key), version); }
     std::map<std::uint64_t, Version> scan(std::uint64_t from, std::uint64_t to) {
         std::map<std::uint64_t, Version> found;
-        for (const auto& [key, version] : transaction_.template scan<std::uint64_t, Version>(range(from, to)))
+        for (const auto& [key, version] : transaction_.template scan<std::uint64_t, Version>(
+                 range(kvilt::key<std::uint64_t>(from), kvilt::key<std::uint64_t>(to))))
             found.emplace(key, version);
         return found;
     }
@@ -54,15 +57,16 @@ public:
 
     std::optional<Version> get(std::uint64_t key) {
         if (const auto own = own_.find(key); own != own_.end()) return own->second;
-        if constexpr (planted == Anomaly::phantom) reads_.add(KeyBytes<std::uint64_t>(key));
-        if constexpr (planted == Anomaly::dirty_read) return store_.template get<Version>(key).value();
-        return read_value<Version>(commit_.node(), KeyBytes<std::uint64_t>(key), commit_.snapshot()).value();
+        if constexpr (planted == Anomaly::phantom) reads_.add(kvilt::key<std::uint64_t>(key));
+        if constexpr (planted == Anomaly::dirty_read)
+            return store_.template get<Version>(kvilt::key<std::uint64_t>(key)).value();
+        return read_value<Version>(commit_.node(), kvilt::key<std::uint64_t>(key), commit_.snapshot()).value();
     }
     void put(std::uint64_t key, Version version) {
         own_[key] = version;
-        batch_.put(key, version);
-        if constexpr (planted == Anomaly::write_skew) reads_.add(KeyBytes<std::uint64_t>(key));
-        if constexpr (planted == Anomaly::dirty_read) store_.put(key, version).value();
+        batch_.put(kvilt::key<std::uint64_t>(key), version);
+        if constexpr (planted == Anomaly::write_skew) reads_.add(kvilt::key<std::uint64_t>(key));
+        if constexpr (planted == Anomaly::dirty_read) store_.put(kvilt::key<std::uint64_t>(key), version).value();
     }
     std::map<std::uint64_t, Version> scan(std::uint64_t from, std::uint64_t to) {
         std::map<std::uint64_t, Version> found;
@@ -185,7 +189,7 @@ private:
 
 template <class S>
 void erase_all(S& store) {
-    for (std::uint64_t key = 0; key < key_count; ++key) store.erase(key).value();
+    for (std::uint64_t key = 0; key < key_count; ++key) store.erase(kvilt::key<std::uint64_t>(key)).value();
 }
 
 } // namespace transactions

@@ -20,7 +20,7 @@ TEST_CASE("transactions of threads over shards are serializable") {
 
 TEST_CASE("long transactions succeed beside a thread that writes other keys") {
     const auto check = [](auto store) {
-        for (int n = 0; n < 50; ++n) store.put(n, n).value();
+        for (int n = 0; n < 50; ++n) store.put(kvilt::key<int>(n), n).value();
         std::atomic<std::uint64_t> written = 0;
         std::atomic<bool> done = false;
         std::thread writer([&] {
@@ -34,7 +34,9 @@ TEST_CASE("long transactions succeed beside a thread that writes other keys") {
             transact(store, [&](auto& t) {
                 ++runs;
                 int sum = 0;
-                for (const auto& [key, value] : t.template scan<int, int>(range(0, 50))) sum += value;
+                for (const auto& [key, value] :
+                     t.template scan<int, int>(range(kvilt::key<int>(0), kvilt::key<int>(50))))
+                    sum += value;
                 CHECK(sum == 1'225);
                 for (const std::uint64_t end = written + 3'000; written < end;) std::this_thread::yield();
                 t.put("sum", sum);

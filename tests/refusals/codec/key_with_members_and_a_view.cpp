@@ -9,4 +9,4 @@ struct Text {
     operator std::string_view() const { return body; }
 };
 
-std::size_t refused(const Text& text) { return Bytes(KeyBytes<Text>(text)).size(); }
+std::size_t refused(const Text& text) { return key<Text>(text).size(); }

@@ -10,4 +10,4 @@ private:
     int number_;
 };
 
-void refused(kvilt::Batch& batch) { batch.put(Account(7), "value"); }
+void refused(kvilt::Batch& batch) { batch.put(kvilt::key<Account>(Account(7)), "value"); }

@@ -10,4 +10,4 @@ struct Session {
     Device device;
 };
 
-kvilt::Range refused() { return kvilt::prefix(Session{}); }
+kvilt::Range refused() { return kvilt::prefix(kvilt::key<Session>({})); }

@@ -58,10 +58,10 @@ TEST_CASE("a store on etcd") {
     SUBCASE("takes batches with thousands of writes, and says so if they are too large") {
         for (const int count : {129, 10'000}) {
             Batch batch;
-            for (int n = 0; n < count; ++n) batch.put(n, count);
+            for (int n = 0; n < count; ++n) batch.put(kvilt::key<int>(n), count);
             config.apply(batch).value();
-            CHECK(config.get<int>(0).value() == count);
-            CHECK(config.get<int>(count - 1).value() == count);
+            CHECK(config.get<int>(kvilt::key<int>(0)).value() == count);
+            CHECK(config.get<int>(kvilt::key<int>(count - 1)).value() == count);
         }
         for (const std::size_t bytes : {1'600'000U, 3'000'000U}) {
             const auto refused = config.put("large", std::string(bytes, 'x'));
@@ -85,7 +85,7 @@ TEST_CASE("a store on etcd") {
     SUBCASE("writes nothing of a batch with hundreds of writes if a key has another value") {
         auto& node = detail::BackendAccess::backend(config);
         Batch batch;
-        for (int n = 0; n < 200; ++n) batch.put(n, n);
+        for (int n = 0; n < 200; ++n) batch.put(kvilt::key<int>(n), n);
         const auto apply_if = [&](Bytes value) {
             const std::array<std::pair<Bytes, std::optional<Bytes>>, 1> expected{{{"a", value}}};
             return node.apply_if(expected, no_deadline, batch, WriteOptions()).value();
@@ -93,9 +93,9 @@ TEST_CASE("a store on etcd") {
         CHECK(!apply_if("1"));
         config.put("a", "2").value();
         CHECK(!apply_if("1"));
-        CHECK(!config.get(7).value());
+        CHECK(!config.get(kvilt::key<int>(7)).value());
         CHECK(apply_if("2"));
-        CHECK(config.get<int>(7).value() == 7);
+        CHECK(config.get<int>(kvilt::key<int>(7)).value() == 7);
     }
 
     SUBCASE("grants another lease if one ends before the value is written") {
@@ -144,10 +144,10 @@ TEST_CASE("a store on etcd") {
     SUBCASE("scans pages in both directions, as of the moment when the scan began") {
         constexpr int pairs = 7'000; // from 4000 on, a scan backwards divides the range
         Batch batch;
-        for (int n = 0; n < pairs; ++n) batch.put(n, std::to_string(n));
+        for (int n = 0; n < pairs; ++n) batch.put(kvilt::key<int>(n), std::to_string(n));
         config.apply(batch).value();
-        auto forward = config.scan<int, std::string>(from(0));
-        auto backward = config.scan<int, std::string>(from(0)).reverse();
+        auto forward = config.scan<int, std::string>(from(kvilt::key<int>(0)));
+        auto backward = config.scan<int, std::string>(from(kvilt::key<int>(0))).reverse();
         config.erase_range(all()).value();
         int next = 0;
         for (const auto& [key, value] : forward)

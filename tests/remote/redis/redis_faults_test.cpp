@@ -153,7 +153,7 @@ TEST_CASE("when a primary is killed its replica takes over, and no write is lost
     for (std::size_t thread = 0; thread < confirmed.size(); ++thread)
         threads.emplace_back([&, thread] {
             for (int n = 1; !stopped; ++n) {
-                const auto written = sessions.put(thread, n);
+                const auto written = sessions.put(kvilt::key<std::size_t>(thread), n);
                 if (written) {
                     confirmed[thread] = n;
                     ++writes;
@@ -169,7 +169,7 @@ TEST_CASE("when a primary is killed its replica takes over, and no write is lost
     stopped = true;
     for (std::thread& thread : threads) thread.join();
     for (std::size_t thread = 0; thread < confirmed.size(); ++thread)
-        CHECK(sessions.get<int>(thread).value().value_or(0) >= confirmed[thread]);
+        CHECK(sessions.get<int>(kvilt::key<std::size_t>(thread)).value().value_or(0) >= confirmed[thread]);
     CHECK(surprises == 0);
 }
 
@@ -216,7 +216,7 @@ TEST_CASE("servers that want a password and TLS get them, and no error repeats t
     const std::string large(3'000'000, 'x');
     sessions.put("a", large).value();
     CHECK(sessions.get("a").value() == large);
-    for (int n = 0; n < 20; ++n) sessions.put(n, "").value(); // on all servers
+    for (int n = 0; n < 20; ++n) sessions.put(kvilt::key<int>(n), "").value(); // on all servers
 
     for (std::size_t n = 0; n < servers.size(); ++n)
         CHECK(servers.ask(n, "ACL SETUSER ann on >whisper ~shop/* +@all").starts_with("OK"));
@@ -287,10 +287,10 @@ TEST_CASE("what the servers refuse has the errors of a store on this machine") {
     CHECK(sessions.put(std::string(100'000, 'x'), "a").error() == Errc::invalid_argument);
     const std::string large(1'000'000, 'x');
     int written = 0;
-    auto last = sessions.put(0, large);
-    while (last && ++written < 100) last = sessions.put(written, large);
+    auto last = sessions.put(kvilt::key<int>(0), large);
+    while (last && ++written < 100) last = sessions.put(kvilt::key<int>(written), large);
     CHECK(last.error() == Errc::full);
-    CHECK(sessions.compare_and_set(0, large, large + "x").error() == Errc::full);
+    CHECK(sessions.compare_and_set(kvilt::key<int>(0), large, large + "x").error() == Errc::full);
     servers.ask(0, "FLUSHALL");
     servers.ask(0, "LPUSH p:list 1");
     CHECK(sessions.get("list").error() == Errc::incompatible);

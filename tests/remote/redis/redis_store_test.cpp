@@ -95,7 +95,7 @@ void check_fork(Sessions& sessions, const Sessions::Options& options) {
 
 // What <kvilt/copy.hpp> uses.
 void check_list_of_keys(Sessions& sessions, Sessions& other) {
-    for (int n = 0; n < 2000; ++n) other.put(n, n).value();
+    for (int n = 0; n < 2000; ++n) other.put(kvilt::key<int>(n), n).value();
     auto orders = Orders::open(other, "orders").value();
     for (const char* user : {"", "{", "}", "{}", "\\}", "\\)"}) orders.put({user, 1, 2}).value();
     std::set<std::string> keys;

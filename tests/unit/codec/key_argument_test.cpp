@@ -115,7 +115,7 @@ TEST_CASE("the shape of a key names the types of its parts") {
 }
 
 TEST_CASE("a codec of the user comes before a conversion to string_view") {
-    CHECK(Bytes(KeyBytes<Shouted>(Shouted{"a"})) == "a!");
+    CHECK(key<Shouted>(Shouted{"a"}) == "a!");
     CHECK(Bytes(ValueBytes<Shouted>(Shouted{"a"})) == "a!");
     CHECK(bytes_as<Shouted>(Shouted{"a"}) == "a!");
 }

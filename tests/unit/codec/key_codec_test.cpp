@@ -68,7 +68,7 @@ namespace {
 
 template <class T>
 std::string key_of(const T& key) {
-    return std::string(Bytes(KeyBytes<T>(key)));
+    return kvilt::key<T>(key);
 }
 
 template <class T>
@@ -139,8 +139,8 @@ TEST_CASE("a prefix of the first members selects exactly the keys that begin wit
     const auto keys = samples::of<Key>(150);
     std::size_t inside = 0;
     for (const auto& [a, b, c] : keys) {
-        const Range one = prefix(std::tuple(a));
-        const Range two = prefix(std::tuple(a, b));
+        const Range one = prefix(key_of(std::tuple(a)));
+        const Range two = prefix(key_of(std::tuple(a, b)));
         for (const Key& key : keys) {
             const bool begins_one = std::get<0>(key) == a;
             const bool begins_two = begins_one && std::get<1>(key) == b;
@@ -150,9 +150,9 @@ TEST_CASE("a prefix of the first members selects exactly the keys that begin wit
         }
     }
     CHECK(inside >= keys.size());
-    CHECK(prefix(std::tuple("eu", std::int8_t{7})).contains(key_of(Key("eu", 7, "anything"))));
-    CHECK_FALSE(prefix(std::tuple("eu", std::int8_t{7})).contains(key_of(Key("eux", 7, ""))));
-    CHECK(prefix(bank::Day{2024, 2}).contains(key_of(std::tuple(bank::Day{2024, 2}, 1))));
+    CHECK(prefix(key_of(std::tuple("eu", std::int8_t{7}))).contains(key_of(Key("eu", 7, "anything"))));
+    CHECK_FALSE(prefix(key_of(std::tuple("eu", std::int8_t{7}))).contains(key_of(Key("eux", 7, ""))));
+    CHECK(prefix(key_of(bank::Day{2024, 2})).contains(key_of(std::tuple(bank::Day{2024, 2}, 1))));
 }
 
 TEST_CASE("encoded keys are as documented in the format") {

@@ -74,7 +74,7 @@ void put_legacy_list(InMemory& store, const collections::LegacyList& list) {
 }
 template <class Value>
 void put_legacy_row(InMemory& store, std::uint64_t map, int key, const Value& value) {
-    const std::string row = collections::row_prefix(map) + std::string(KeyBytes<int>(key));
+    const std::string row = collections::row_prefix(map) + kvilt::key<int>(key);
     detail::BackendAccess::backend(store).put(row, ValueBytes<Value>(value), {}).value();
 }
 

@@ -51,12 +51,13 @@ typename S::Options small() {
 constexpr int keys = 6'000;
 template <class S>
 void write(S& store, int round) {
-    for (int key = round * keys; key < (round + 1) * keys; ++key) store.put(key, std::string(1'000, 'x')).value();
+    for (int key = round * keys; key < (round + 1) * keys; ++key)
+        store.put(kvilt::key<int>(key), std::string(1'000, 'x')).value();
 }
 template <class S>
 int present(const S& store, int rounds) {
     int found = 0;
-    for (int key = 0; key < rounds * keys; ++key) found += store.get(key).value().has_value();
+    for (int key = 0; key < rounds * keys; ++key) found += store.get(kvilt::key<int>(key)).value().has_value();
     return found;
 }
 

@@ -184,7 +184,7 @@ TEST_CASE("a long transaction that keeps a deadline runs again if another write 
         CHECK(t.in(visits).update("ann", [](int& count) { ++count; }).value());
         if (++runs > 1) return;
         std::thread(extend).join();
-        for (int n = 0; n < 1'000; ++n) store.put(n, std::string(200, 'x')).value();
+        for (int n = 0; n < 1'000; ++n) store.put(kvilt::key<int>(n), std::string(200, 'x')).value();
         store.flush().value(); // frees the log, which would show the conflict
     }).value();
     CHECK(runs == 2);

@@ -170,7 +170,8 @@ TEST_CASE("the golden typed pairs are readable with their types") {
     for (const std::string& writer : {by_0_1_0, by_today}) {
         const auto world = copy_of(writer, "typed");
         const auto store = golden::Tree::open("typed", {}, world->environment()).value();
-        for (const auto& [key, account] : golden::accounts()) CHECK(store.get<golden::Account>(key).value() == account);
+        for (const auto& [key, account] : golden::accounts())
+            CHECK(store.get<golden::Account>(kvilt::key<golden::AccountKey>(key)).value() == account);
         std::vector<golden::AccountKey> keys;
         for (auto [key, account] : store.scan<golden::AccountKey, golden::Account>(all())) keys.push_back(key);
         CHECK(std::is_sorted(keys.begin(), keys.end()));

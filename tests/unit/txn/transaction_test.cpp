@@ -280,7 +280,7 @@ TEST_CASE("a long transaction beside many writes succeeds if they change nothing
 TEST_CASE("transactions over shards lose no update, and see each other whole") {
     Shards bank({.partition = {.shards = 4}});
     constexpr int accounts = 8;
-    for (int n = 0; n < accounts; ++n) bank.put(n, 100L).value();
+    for (int n = 0; n < accounts; ++n) bank.put(kvilt::key<int>(n), 100L).value();
     std::atomic<int> wrong = 0;
     const auto work = [&](unsigned seed) {
         for (unsigned n = 0; n < 3'000; ++n) {
@@ -292,8 +292,8 @@ TEST_CASE("transactions over shards lose no update, and see each other whole") {
                          long sum = 0;
                          for (const auto& [key, cents] : t.template scan<int, long>(all())) sum += cents;
                          if (sum != 100 * accounts) ++wrong;
-                         t.put(from, t.template get<long>(from).value().value() - 1);
-                         t.put(to, t.template get<long>(to).value().value() + 1);
+                         t.put(kvilt::key<int>(from), t.template get<long>(kvilt::key<int>(from)).value().value() - 1);
+                         t.put(kvilt::key<int>(to), t.template get<long>(kvilt::key<int>(to)).value().value() + 1);
                      },
                      {.attempts_max = 100'000})
                 .value();
@@ -342,10 +342,10 @@ TEST_CASE("random reads, scans and writes in transactions are those of a std::ma
                     const int end = static_cast<int>(random.below(21));
                     const auto change = [&](int which) {
                         if (random.below(2) == 0) {
-                            t.put(which, n);
+                            t.put(kvilt::key<int>(which), n);
                             pairs[which] = n;
                         } else {
-                            t.erase(which);
+                            t.erase(kvilt::key<int>(which));
                             pairs.erase(which);
                         }
                     };
@@ -360,14 +360,18 @@ TEST_CASE("random reads, scans and writes in transactions are those of a std::ma
                         if (random.below(2) == 0) change(static_cast<int>(random.below(20)));
                     };
                     if (random.below(2) == 0) {
-                        for (const auto& pair : t.template scan<int, int>(range(key, end))) visit(pair);
+                        for (const auto& pair :
+                             t.template scan<int, int>(range(kvilt::key<int>(key), kvilt::key<int>(end))))
+                            visit(pair);
                     } else {
                         std::reverse(expected.begin(), expected.end());
-                        for (const auto& pair : t.template scan<int, int>(range(key, end)).reverse()) visit(pair);
+                        for (const auto& pair :
+                             t.template scan<int, int>(range(kvilt::key<int>(key), kvilt::key<int>(end))).reverse())
+                            visit(pair);
                     }
                     REQUIRE(found == expected);
                     const auto present = pairs.find(end);
-                    REQUIRE(t.template get<int>(end).value() ==
+                    REQUIRE(t.template get<int>(kvilt::key<int>(end)).value() ==
                             (present == pairs.end() ? std::nullopt : std::optional(present->second)));
                 }
                 if (random.below(4) == 0) return failure(Errc::not_found, "give up");
@@ -481,15 +485,16 @@ using Sessions = Table<Session, PrimaryKey<&Session::id>, kvilt::Index<&Session:
 TEST_CASE("a transaction commits although another thread keeps changing what it reads") {
     Shards store({.partition = {.shards = 4}});
     Batch batch;
-    for (int key = 0; key < 8; ++key) batch.put(key, 0);
+    for (int key = 0; key < 8; ++key) batch.put(kvilt::key<int>(key), 0);
     store.apply(batch).value();
     bool batches = false;
     SUBCASE("by puts") {}
     SUBCASE("by batches over shards") { batches = true; }
-    const BusyWriter writer([&] { (batches ? store.apply(batch) : store.put(3, 0)).value(); });
+    const BusyWriter writer([&] { (batches ? store.apply(batch) : store.put(kvilt::key<int>(3), 0)).value(); });
     const auto add_up = [&](auto& t) {
         int count = 0;
-        for (const auto& [key, value] : t.template scan<int, int>(range(0, 8))) count += 1 + value;
+        for (const auto& [key, value] : t.template scan<int, int>(range(kvilt::key<int>(0), kvilt::key<int>(8))))
+            count += 1 + value;
         store.put("direct", count).value(); // the thread of the transaction is never held back
         writer.await_write();
         t.put("count", count);
@@ -585,10 +590,12 @@ TEST_CASE("a commit finishes although flushes keep freeing the log that it valid
 TEST_CASE("a transaction commits although one of the rows that it scans expires during every attempt") {
     ManualClock clock;
     Expiring store({.conflict = {.clock = &clock}});
-    for (int key = 1; key <= 100; ++key) store.put(key, 1, {.expires_in = std::chrono::seconds(key)}).value();
+    for (int key = 1; key <= 100; ++key)
+        store.put(kvilt::key<int>(key), 1, {.expires_in = std::chrono::seconds(key)}).value();
     const auto count = transact(store, [&](auto& t) {
         int sum = 0;
-        for (const auto& [key, value] : t.template scan<int, int>(range(0, 101))) sum += value;
+        for (const auto& [key, value] : t.template scan<int, int>(range(kvilt::key<int>(0), kvilt::key<int>(101))))
+            sum += value;
         clock.advance_us(1'000'000);
         t.put("sum", sum);
         return sum;
@@ -704,7 +711,7 @@ struct CountingNode {
 TEST_CASE("taking the entries of a queue within a transaction has constant cost for each") {
     constexpr std::size_t entries = 1'000;
     InMemory store;
-    for (std::size_t n = 0; n < entries; ++n) store.put(n, "").value();
+    for (std::size_t n = 0; n < entries; ++n) store.put(kvilt::key<std::size_t>(n), "").value();
     for (const bool reverse : {false, true})
         for (const std::size_t kept : {std::size_t{0}, std::size_t{1}}) { // at the front, where the scans begin
             const CountingNode node{&detail::BackendAccess::backend(store)};
@@ -714,7 +721,7 @@ TEST_CASE("taking the entries of a queue within a transaction has constant cost 
             for (;; ++taken) {
                 TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
                     {&node, std::nullopt, &writes, WriteSet::Reader(writes)}, reads, {},
-                    range(std::size_t{0}, entries));
+                    range(key<std::size_t>(0), key<std::size_t>(entries)));
                 if (reverse) scan.reverse();
                 if ((kept == 1 && !scan.next()) || !scan.next()) break;
                 writes.write(scan.key(), std::nullopt);
@@ -732,12 +739,13 @@ TEST_CASE("scans that skip what a transaction has erased are those of a std::map
         sim::DeterministicRandom random(seed);
         const auto below = [&](int end) { return static_cast<int>(random.below(static_cast<std::uint64_t>(end))); };
         std::map<int, int> model;
-        for (int key = 0; key < keys; key += 1 + below(2)) store.put(key, model[key] = -1).value();
+        for (int key = 0; key < keys; key += 1 + below(2)) store.put(kvilt::key<int>(key), model[key] = -1).value();
         transact(store, [&](auto& t) {
             const auto change = [&](int value) {
                 const int key = below(keys);
-                if (below(5) != 0) return t.put(key, model[key] = value);
-                for (int erased = key; erased < key + 40; ++erased) t.erase(erased), model.erase(erased);
+                if (below(5) != 0) return t.put(kvilt::key<int>(key), model[key] = value);
+                for (int erased = key; erased < key + 40; ++erased)
+                    t.erase(kvilt::key<int>(erased)), model.erase(erased);
             };
             for (int step = static_cast<int>(from_environment("KVILT_STEPS", 1'000)); step > 0; --step) {
                 if (below(2) == 0) change(step);
@@ -745,7 +753,7 @@ TEST_CASE("scans that skip what a transaction has erased are those of a std::map
                 const int to = below(4) == 0 ? keys : from + below(keys);
                 std::vector<std::pair<int, int>> expected(model.lower_bound(from), model.lower_bound(to));
                 std::vector<std::pair<int, int>> found;
-                auto scan = t.template scan<int, int>(range(from, to));
+                auto scan = t.template scan<int, int>(range(kvilt::key<int>(from), kvilt::key<int>(to)));
                 const bool reverse = below(2) == 0;
                 if (reverse) std::ranges::reverse(expected);
                 if (below(8) == 0) change(step); // the scan does not see it

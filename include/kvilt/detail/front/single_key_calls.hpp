@@ -20,7 +20,7 @@ public:
     template <class Key, class Value, class S_ = S>
     [[nodiscard]] typename S_::PutResult put(const Key& key, const Value& value,
                                              const typename S_::PutOptions& options = {}) {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         return backend().put(bytes, ValueBytes<Value>(value), options);
     }
@@ -28,7 +28,7 @@ public:
     // Erasing an absent key succeeds.
     template <class Key, class S_ = S>
     [[nodiscard]] typename S_::PutResult erase(const Key& key, const typename S_::EraseOptions& options = {}) {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         return backend().erase(bytes, options);
     }
@@ -39,7 +39,7 @@ public:
                                              const typename S_::PutOptions& options = {})
         requires(!S_::template has<Capability::replicated>)
     {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         return backend().compare_and_set(bytes, std::nullopt, Bytes(ValueBytes<Value>(value)), options);
     }
@@ -50,7 +50,7 @@ public:
                                                const typename S_::PutOptions& options = {})
         requires(!S_::template has<Capability::replicated>)
     {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         return compare_encodings(expected, [&](Bytes present) {
             return backend().compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
@@ -60,7 +60,7 @@ public:
     // Returns the value, or an empty optional if the key is absent. Errc::incompatible: it was put as another type.
     template <class Value = std::string, class Key>
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
-        const KeyBytes<Key> bytes(key);
+        const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         return read_value<Value>(backend(), bytes, std::nullopt);
     }

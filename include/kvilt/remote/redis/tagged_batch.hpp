@@ -23,18 +23,15 @@ class TaggedBatch {
 public:
     explicit TaggedBatch(std::string tag) : tag_(std::move(tag)) {}
 
-    template <class Key, class Value>
-    void put(const Key& key, const Value& value, const ExpiringWriteOptions& options = {}) {
+    template <class Value>
+    void put(KeyView key, const Value& value, const ExpiringWriteOptions& options = {}) {
         redis::Expiry expiry(options);
         const bool erases = expiry.passed();
         const ValueBytes<Value> bytes(value);
-        writes_.push_back({name_of(KeyBytes<Key>(key)), std::string(erases ? Bytes() : bytes), erases,
+        writes_.push_back({name_of(key), std::string(erases ? Bytes() : bytes), erases,
                            erases ? redis::Expiry() : std::move(expiry)});
     }
-    template <class Key>
-    void erase(const Key& key) {
-        writes_.push_back({name_of(KeyBytes<Key>(key)), {}, true, {}});
-    }
+    void erase(KeyView key) { writes_.push_back({name_of(key), {}, true, {}}); }
     void clear() noexcept { writes_.clear(); }
 
     std::size_t count() const noexcept { return writes_.size(); }

@@ -30,22 +30,20 @@ public:
                       "kvilt: this store has no counters and sets. Choose conflict::Crdt and replication::Quorum.");
     }
 
-    template <class Key>
-    Result<WriteSummary> write(const Key& key, Bytes operation, const RingWriteOptions& options) const {
+    Result<WriteSummary> write(KeyView key, Bytes operation, const RingWriteOptions& options) const {
         KVILT_TRY(requests_.cluster.check());
         KVILT_TRY_ASSIGN(bytes, key_of(key));
         return requests_.cluster->write({bytes, Kind::put, operation, {}, options.level, options.sync}, requests_.via);
     }
 
-    template <class Key>
-    Result<WriteSummary> erase(const Key& key, const RingWriteOptions& options) const {
+    Result<WriteSummary> erase(KeyView key, const RingWriteOptions& options) const {
         KVILT_TRY_ASSIGN(bytes, key_of(key));
         return requests_.erase(bytes, options);
     }
 
     // Calls use(const Cell&) -> Result<void> if the key has a cell.
-    template <class Key, class Use>
-    Result<void> read(const Key& key, ConsistencyLevel level, Use use) const {
+    template <class Use>
+    Result<void> read(KeyView key, ConsistencyLevel level, Use use) const {
         KVILT_TRY_ASSIGN(bytes, key_of(key));
         Result<void> used;
         KVILT_TRY(requests_.read(bytes, level, [&](const std::optional<Cell>& cell, const auto&) {
@@ -68,10 +66,9 @@ public:
     }
 
 private:
-    template <class Key>
-    Result<std::string> key_of(const Key& key) const {
+    Result<std::string> key_of(KeyView key) const {
         std::string bytes = prefix_;
-        bytes.append(Bytes(KeyBytes<Key>(key)));
+        bytes.append(Bytes(key));
         KVILT_TRY(check_no_row_key(bytes));
         return bytes;
     }
