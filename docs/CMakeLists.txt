@@ -13,7 +13,7 @@ set(sources
     detail/ring/quorum/write_operation.hpp detail/ring/maintenance/rebuild.hpp ring/request_options.hpp
     ring/admin.hpp
     transfer/copy_options.hpp collections/map.hpp collections/primary_key.hpp collections/query.hpp
-    collections/conversion.hpp collections/row_range.hpp
+    collections/conversion.hpp
     collections/secondary_index.hpp collections/table.hpp
     compose/composition.hpp
     conflict/concept.hpp conflict/crdt.hpp conflict/last_write_wins.hpp conflict/overwrite.hpp conflict/vector_clock.hpp

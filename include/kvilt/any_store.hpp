@@ -21,7 +21,8 @@ struct AnyCursor {
     virtual ~AnyCursor() = default;
     virtual bool is_open() const = 0;
     virtual bool next() = 0;
-    virtual void reverse() = 0;
+    virtual bool prev() = 0;
+    virtual void seek(Bytes key) = 0;
     virtual Bytes key() const = 0;
     virtual Bytes value() const = 0;
     virtual Result<void> status() const = 0;
@@ -46,7 +47,8 @@ public:
     explicit CursorOf(Cursor cursor) : cursor_(std::move(cursor)) {}
     bool is_open() const override { return cursor_.is_open(); }
     bool next() override { return cursor_.next(); }
-    void reverse() override { cursor_.reverse(); }
+    bool prev() override { return cursor_.prev(); }
+    void seek(Bytes key) override { cursor_.seek(key); }
     Bytes key() const override { return cursor_.key(); }
     Bytes value() const override { return cursor_.value(); }
     Result<void> status() const override { return cursor_.status(); }
@@ -178,7 +180,8 @@ private:
     struct Cursor {
         bool is_open() const { return cursor->is_open(); }
         bool next() { return cursor->next(); }
-        void reverse() { cursor->reverse(); }
+        bool prev() { return cursor->prev(); }
+        void seek(Bytes key) { cursor->seek(key); }
         template <class Step>
         void repeat(Step step) {
             while (step(*cursor)) {

@@ -356,7 +356,7 @@ private:
                       "remote::Etcd, and for hashed shards partition::ScatterGather.");
         return collections::RowCursor(
             collections::PresentCursor(backend_->scan(std::move(rows), std::nullopt), collection_),
-            collection_->rows().size());
+            collection_->rows());
     }
     auto pairs(Range rows) const {
         return detail::make_scan_range<Key, Value>(backend_.lifetime(), [&] { return scan_rows(std::move(rows)); });

@@ -2,9 +2,9 @@
 #pragma once
 
 #include <kvilt/collections/primary_key.hpp>
-#include <kvilt/collections/row_range.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/page_token.hpp>
+#include <kvilt/front/scan_range.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -22,14 +22,20 @@ namespace collections {
 template <class S, class Row, class... Indexes>
 class QueryEraser;
 
-// Reads at most so many pairs, and none without a cursor.
+// A detail::Cursor that ends for good after `pairs_max` steps in either direction. It is empty without a cursor.
 template <class Cursor>
 class LimitedCursor {
 public:
     LimitedCursor(std::optional<Cursor> cursor, std::size_t pairs_max)
-        : cursor_(std::move(cursor)), left_(cursor_ ? pairs_max : 0) {}
+        : cursor_(std::move(cursor)), left_(cursor_ ? pairs_max : 0) {
+        static_assert(detail::Cursor<LimitedCursor>);
+    }
 
+    void seek(Bytes key) {
+        if (cursor_) cursor_->seek(key);
+    }
     bool next() { return left_ != 0 && (--left_, cursor_->next()); }
+    bool prev() { return left_ != 0 && (--left_, cursor_->prev()); }
     Bytes key() const noexcept { return cursor_->key(); }
     Bytes value() const noexcept { return cursor_->value(); }
     Result<void> status() const { return cursor_ ? cursor_->status() : Result<void>(); }
@@ -74,7 +80,8 @@ template <class Source, class Row, class Members, std::size_t named>
 class Query {
     using Limited = collections::LimitedCursor<decltype(std::declval<const Source&>().scan({}, {}))>;
     using Cursor = detail::LeasedCursor<Limited>;
-    using Rows = RowRange<Cursor, Row>;
+    using Rows = ScanRange<Cursor, void, Row>;
+    using Iterator = typename Rows::template BasicIterator<std::shared_ptr<Rows>>;
 
 public:
     // Some rows of a query, and where the next ones are.
@@ -167,10 +174,7 @@ public:
 
     /// Runs the query, for range-for loops. Each call has a cursor of its own, so loops over one query may be nested.
     /// The iterator and its copies own that cursor. Throws kvilt::Exception where for_each() would return an error.
-    typename Rows::Iterator begin() const {
-        const auto rows = std::make_shared<Rows>(cursor(rows_max_).value());
-        return {*rows, rows};
-    }
+    Iterator begin() const { return Iterator(std::make_shared<Rows>(cursor(rows_max_).value(), direction())); }
     std::default_sentinel_t end() const noexcept { return {}; }
 
     // Calls visit(row) for each row, until it returns Visit::stop; it may also return nothing. Returns errors. Errc:
@@ -178,7 +182,7 @@ public:
     template <class Visitor>
     [[nodiscard]] Result<void> for_each(Visitor&& visit) const {
         KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
-        return Rows(std::move(rows)).for_each(std::forward<Visitor>(visit));
+        return Rows(std::move(rows), direction()).for_each(std::forward<Visitor>(visit));
     }
 
     // Returns the first row, or an empty optional if there is none. With reverse() this is the last one.
@@ -195,7 +199,7 @@ public:
     [[nodiscard]] Result<std::uint64_t> count() const {
         KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
         std::uint64_t count = 0;
-        while (rows.next()) ++count;
+        while (detail::step(rows, direction())) ++count;
         KVILT_TRY(rows.status());
         return count;
     }
@@ -211,7 +215,7 @@ public:
         if (rows_max_ == 0) return failure(Errc::invalid_argument, "read page", "limit(0) allows no row: allow one");
         KVILT_TRY_ASSIGN(rows, cursor(std::max(rows_max_, rows_max_ + 1))); // the last one shows that there are more
         Page page;
-        for (std::string last; rows.next(); last = rows.key()) {
+        for (std::string last; detail::step(rows, direction()); last = rows.key()) {
             if (page.rows.size() == rows_max_) {
                 page.next = collections::make_page_token(last, identity());
                 return page;
@@ -227,6 +231,10 @@ private:
     template <class, class, class...>
     friend class collections::QueryEraser;
     static constexpr std::size_t no_limit = ~std::size_t{0};
+
+    detail::Direction direction() const noexcept {
+        return reverse_ ? detail::Direction::backward : detail::Direction::forward;
+    }
 
     void narrow(Range to) {
         rows_.from = std::max(rows_.from, std::move(to.from));
@@ -289,9 +297,7 @@ private:
     Cursor cursor(Range rows, std::size_t rows_max) const {
         return Cursor(source_.source.backend.lifetime(), [&] {
             if (rows.empty()) return Limited(std::nullopt, 0);
-            auto scan = source_.scan(placed_key(), std::move(rows));
-            if (reverse_) scan.reverse();
-            return Limited(std::move(scan), rows_max);
+            return Limited(source_.scan(placed_key(), std::move(rows)), rows_max);
         });
     }
 

@@ -358,11 +358,10 @@ public:
         static_assert(collections::ordered<S>,
                       "kvilt: this store keeps its partitions in no order, so its tables have queries, but no scan. "
                       "Use memtable::Art, and for hashed shards partition::ScatterGather.");
-        detail::LeasedCursor rows(backend_.lifetime(), [this] {
+        return detail::make_scan_range<void, Row>(backend_.lifetime(), [this] {
             return collections::PresentCursor(collections::scan_all(*backend_, prefix(indexes_.rows()), level_.mark()),
                                               indexes_.collection());
         });
-        return RowRange<decltype(rows), Row>(std::move(rows));
     }
 
     // Reads the whole table, and checks that each row lies under its own key and has its entries in all indexes, and

@@ -3,12 +3,14 @@
 
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
+#include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 
 #include <cstddef>
 #include <iterator>
 #include <memory>
 #include <optional>
+#include <type_traits>
 #include <utility>
 
 namespace kvilt {
@@ -37,18 +39,21 @@ Result<T> decode_value(Bytes bytes) {
 namespace detail {
 
 // The cursor of a scan that was handed to the user. When its store is closed, it ends with Errc::closed.
-template <class Cursor>
+template <Cursor Inner>
 class LeasedCursor {
 public:
     // make() returns the cursor. It is not called if the lifetime has ended.
     template <class Make>
-    LeasedCursor(const std::shared_ptr<Lifetime>& lifetime, Make make) : lease_(lifetime, std::move(make)) {}
+    LeasedCursor(const std::shared_ptr<Lifetime>& lifetime, Make make) : lease_(lifetime, std::move(make)) {
+        static_assert(Cursor<LeasedCursor>);
+    }
 
     bool is_open() const noexcept { return lease_.is_open(); }
-    void reverse() {
-        if (is_open()) lease_.unchecked().reverse();
+    void seek(Bytes key) {
+        if (is_open()) lease_.unchecked().seek(key);
     }
     [[gnu::always_inline]] bool next() { return is_open() && lease_.unchecked().next(); }
+    [[gnu::always_inline]] bool prev() { return is_open() && lease_.unchecked().prev(); }
     Result<void> status() const { return is_open() ? Result<void>(lease_.unchecked().status()) : lease_.check(); }
 
     // Calls step(cursor) with the cursor inside, while that returns true and the store is open.
@@ -62,7 +67,7 @@ public:
     Bytes value() const noexcept { return lease_.unchecked().value(); }
 
 private:
-    Lease<Cursor> lease_;
+    Lease<Inner> lease_;
 };
 
 template <class Make>
@@ -75,7 +80,8 @@ LeasedCursor(const std::shared_ptr<Lifetime>&, Make make) -> LeasedCursor<declty
 
 } // namespace detail
 
-/// A move-only std::ranges::input_range of std::pair<Key, Value>, in key order, as of the moment when it was made.
+/// A move-only std::ranges::input_range of std::pair<Key, Value>, in key order, as of the moment when it was made. If
+/// `Key` is void, as for the rows of a table, the elements are the values alone.
 ///
 /// Bytes in a pair are valid until the next step or until the store is closed. For one thread at a time. The range may
 /// outlive its store. Iterators throw errors as kvilt::Exception, so a loop never ends early in silence; for_each()
@@ -86,79 +92,94 @@ LeasedCursor(const std::shared_ptr<Lifetime>&, Make make) -> LeasedCursor<declty
 template <class Cursor, class Key = Bytes, class Value = Bytes>
 class ScanRange {
 public:
-    explicit ScanRange(Cursor cursor) : cursor_(std::move(cursor)) {}
+    explicit ScanRange(Cursor cursor, detail::Direction direction = detail::Direction::forward)
+        : cursor_(std::move(cursor)), direction_(direction) {}
     ScanRange(ScanRange&&) noexcept = default;
     ScanRange& operator=(ScanRange&&) noexcept = default;
 
-    // Returns the same pairs in descending order.
+    /// Returns the same elements in the opposite order.
     ScanRange reverse() && {
         if (begun_) Result<void>(detail::scan_has_begun()).value();
-        cursor_.reverse();
+        direction_ = opposite(direction_);
         return std::move(*this);
     }
 
-    class Iterator {
+    /// An input iterator. `Pointer` points to the range, and may own it.
+    template <class Pointer>
+    class BasicIterator {
     public:
         using iterator_concept = std::input_iterator_tag;
-        using value_type = std::pair<Key, Value>;
+        using value_type = std::conditional_t<std::is_void_v<Key>, Value, std::pair<Key, Value>>;
         using difference_type = std::ptrdiff_t;
 
-        Iterator() = default;
-        explicit Iterator(ScanRange& range) : range_(&range) { range_->step(); }
+        BasicIterator() = default;
+        explicit BasicIterator(Pointer range) : range_(std::move(range)) {
+            if (std::exchange(range_->begun_, true)) Result<void>(detail::scan_has_begun()).value();
+            range_->step();
+        }
 
         value_type operator*() const {
-            if (!range_->cursor_.is_open()) [[unlikely]]
+            const Cursor& cursor = range_->cursor_;
+            if (!cursor.is_open()) [[unlikely]]
                 detail::throw_handle_is_closed();
-            return {range_->template decoded<Key>(decode_key<Key>(range_->cursor_.key())),
-                    range_->template decoded<Value>(decode_value<Value>(range_->cursor_.value()))};
+            if constexpr (std::is_void_v<Key>)
+                return decoded(decode_value<Value>(cursor.value()));
+            else
+                return {decoded(decode_key<Key>(cursor.key())), decoded(decode_value<Value>(cursor.value()))};
         }
-        Iterator& operator++() {
+        BasicIterator& operator++() {
             range_->step();
             return *this;
         }
         void operator++(int) { ++*this; }
-        friend bool operator==(const Iterator& iterator, std::default_sentinel_t) { return iterator.done(); }
+        friend bool operator==(const BasicIterator& iterator, std::default_sentinel_t) { return iterator.done(); }
 
     private:
         bool done() const { return range_->done_; }
 
-        ScanRange* range_ = nullptr;
+        Pointer range_ = nullptr;
     };
+    using Iterator = BasicIterator<ScanRange*>;
 
     // The cursor below, for a range of other types.
     Cursor release() && { return std::move(cursor_); }
 
-    Iterator begin() {
-        if (std::exchange(begun_, true)) Result<void>(detail::scan_has_begun()).value();
-        return Iterator(*this);
-    }
+    Iterator begin() { return Iterator(this); }
     std::default_sentinel_t end() const noexcept { return {}; }
 
-    // Calls visit(key, value) for each pair, until it returns Visit::stop; it may also return nothing. Returns errors.
+    /// Calls visit(key, value) for each element, or visit(value) if `Key` is void, until it returns Visit::stop. It may
+    /// also return nothing. Errors are returned, not thrown.
     template <class Visitor>
     Result<void> for_each(Visitor&& visit) {
         if (std::exchange(begun_, true)) return detail::scan_has_begun();
         std::optional<Result<void>> stopped;
         const auto stop = [&](Result<void> result) { return stopped = std::move(result), false; };
+        const detail::Direction direction = direction_;
         cursor_.repeat([&](auto& cursor) __attribute__((always_inline)) {
-            if (!cursor.next()) return false;
-            auto key = decode_key<Key>(cursor.key());
+            if (!detail::step(cursor, direction)) return false;
+            auto key = decode_key<std::conditional_t<std::is_void_v<Key>, Bytes, Key>>(cursor.key());
             if (!key) return stop(std::unexpected(std::move(key).error()));
             auto value = decode_value<Value>(cursor.value());
             if (!value) return stop(std::unexpected(std::move(value).error()));
-            if constexpr (std::is_void_v<decltype(visit(std::move(*key), std::move(*value)))>)
-                visit(std::move(*key), std::move(*value));
-            else if (visit(std::move(*key), std::move(*value)) == Visit::stop)
-                return stop({});
-            return true;
+            if constexpr (std::is_void_v<Key>)
+                return wants_more(visit, std::move(*value)) || stop({});
+            else
+                return wants_more(visit, std::move(*key), std::move(*value)) || stop({});
         });
         return stopped ? std::move(*stopped) : cursor_.status();
     }
 
 private:
     void step() {
-        done_ = !cursor_.next();
+        done_ = !detail::step(cursor_, direction_);
         if (done_) cursor_.status().value();
+    }
+    template <class Visitor, class... Arguments>
+    [[gnu::always_inline]] static bool wants_more(Visitor& visit, Arguments&&... arguments) {
+        if constexpr (std::is_void_v<decltype(visit(std::forward<Arguments>(arguments)...))>)
+            return visit(std::forward<Arguments>(arguments)...), true;
+        else
+            return visit(std::forward<Arguments>(arguments)...) != Visit::stop;
     }
     template <class T>
     static T decoded(Result<T> result) {
@@ -166,6 +187,7 @@ private:
     }
 
     Cursor cursor_;
+    detail::Direction direction_;
     bool begun_ = false;
     bool done_ = false;
 };
@@ -175,8 +197,8 @@ namespace detail {
 // The range of the cursor that make() returns. If the lifetime has ended, reading the range fails with Errc::closed.
 template <class Key, class Value, class Make>
 auto make_scan_range(const std::shared_ptr<Lifetime>& lifetime, Make make) {
-    using Cursor = LeasedCursor<decltype(make())>;
-    return ScanRange<Cursor, Key, Value>(Cursor(lifetime, std::move(make)));
+    using Leased = LeasedCursor<decltype(make())>;
+    return ScanRange<Leased, Key, Value>(Leased(lifetime, std::move(make)));
 }
 
 } // namespace detail

@@ -2,6 +2,7 @@
 #include <kvilt/etcd.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/laws/cursor.hpp>
 
 #include <doctest/doctest.h>
 
@@ -158,6 +159,8 @@ TEST_CASE("a store on etcd") {
         CHECK(next == 0);
         CHECK(config.scan(all()).begin() == std::default_sentinel);
     }
+
+    SUBCASE("has cursors that follow the laws") { CHECK(laws::check_scans(config, {.cursors = 8}) == ""); }
 
     SUBCASE("has maps and tables with indexes") {
         auto links = Map<std::string, int>::open(config, "links").value();

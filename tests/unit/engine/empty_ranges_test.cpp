@@ -8,6 +8,7 @@
 #include <kvilt/memtable/skip_list.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
@@ -109,6 +110,27 @@ TEST_CASE("scans are correct after any erases and puts around them") {
                          .value();
         play(store, seed);
     }
+}
+
+TEST_CASE("cursors over a memtable follow the laws, and skip the rows of maps") {
+    Store<memtable::SkipList<>> store;
+    auto map = Map<std::string, std::string>::open(store, "hidden").value();
+    map.put("row", "").value();
+    CHECK(laws::check_scans(store, {.seed = from_environment("KVILT_SEED", 1)}) == "");
+}
+
+TEST_CASE("cursors follow the laws while values expire in cached SSTables") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    auto store = Expiring::open("store", {}, world.environment()).value();
+    const std::vector<std::string> keys = laws::cursor_test_keys();
+    const auto disturb = [&](laws::TestRandom& random, laws::Entries& entries) {
+        world.clock().advance_us(1'000'000);
+        std::erase_if(entries, [](const auto& entry) { return entry.second == "expires"; });
+        for (std::size_t at = random.below(keys.size()); at < keys.size() && !random.one_in(30); ++at)
+            store.put(keys[at], entries[keys[at]] = "expires", {.expires_in = std::chrono::seconds(1)}).value();
+        (random.one_in(4) ? store.compact() : store.flush()).value();
+    };
+    CHECK(laws::check_scans(store, {.seed = from_environment("KVILT_SEED", 1), .disturb = disturb}) == "");
 }
 
 TEST_CASE("a scan that skips erased keys finds keys that other threads have put between them") {

@@ -5,6 +5,7 @@
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
@@ -140,6 +141,28 @@ TEST_CASE("a store in which ranges are erased answers as a map does") {
         play<Lsm>(number);
         play<Log>(number);
     }
+}
+
+TEST_CASE_TEMPLATE("cursors follow the laws during range erases, flushes and compactions", S, Lsm, Log) {
+    MemoryWorld world;
+    auto store = S::open(directory, small<S>(), world.environment()).value();
+    auto& backend = detail::BackendAccess::backend(store);
+    const std::vector<std::string> keys = laws::cursor_test_keys();
+    const auto disturb = [&](laws::TestRandom& random, laws::Entries& entries) {
+        const Range erased{keys[random.below(keys.size())], keys[random.below(keys.size())]};
+        if (!erased.empty() && *erased.to < row_marker) {
+            erase_by_tombstone(store, erased);
+            std::erase_if(entries, [&](const auto& entry) { return erased.contains(entry.first); });
+        }
+        if constexpr (has_tables<S>)
+            if (random.one_in(2)) store.flush().value();
+        if (random.one_in(6)) store.compact().value();
+    };
+    const auto write = [&](Bytes key, std::optional<Bytes> value) {
+        (value ? store.put(key, *value) : store.erase(key)).value();
+    };
+    const auto open = [&](const Range& range) { return backend.scan(range, std::nullopt, KeySpace::user); };
+    CHECK(laws::check_cursor(open, write, {.seed = seed(), .disturb = disturb}) == "");
 }
 
 TEST_CASE("a set of range tombstones hides what each of them hides, from all who may read") {

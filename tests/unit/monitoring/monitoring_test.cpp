@@ -7,6 +7,7 @@
 #include <kvilt/monitoring.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
@@ -241,6 +242,15 @@ TEST_CASE("filters let a read skip the tables without its key") {
     CHECK(metrics[TableSearch::found] == 100);
     CHECK(metrics[TableSearch::skipped] > 180);
     CHECK(metrics[TableSearch::skipped] + metrics[TableSearch::in_vain] <= 203);
+}
+
+TEST_CASE("monitored cursors follow the laws, and backward steps are timed") {
+    Watched<WatchedTree> watched(small);
+    auto& store = *watched.store;
+    store.put("key", "value").value();
+    CHECK(store.scan(all()).release().prev());
+    CHECK(metrics_of(store)[StoreCall::scan].count() != 0);
+    CHECK(laws::check_scans(store, {.seed = seeded()(), .cursors = 10, .entries = {{"key", "value"}}}) == "");
 }
 
 TEST_CASE("the age of the oldest snapshot or scan is known") {

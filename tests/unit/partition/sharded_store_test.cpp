@@ -9,6 +9,7 @@
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
 #include <kvilt/table/reads_cached.hpp>
+#include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
@@ -145,6 +146,13 @@ TEST_CASE("scans over hashed shards are merged in order, in both directions and 
     matches_a_map<partition::ScatterGather<partition::HashMod>>({}, 4);
 }
 
+TEST_CASE("cursors over shards follow the laws") {
+    InMemory<Merged> merged;
+    CHECK(laws::check_scans(merged, {.seed = seed()}) == "");
+    InMemory<partition::Range> concatenated({.partition = {.splits = {"A", "B", "C", "x", "\xf0"}}});
+    CHECK(laws::check_scans(concatenated, {.seed = seed()}) == "");
+}
+
 TEST_CASE("a merged scan stays at its end") {
     InMemory<Merged> store;
     store.put("a", "1").value();
@@ -185,6 +193,14 @@ TEST_CASE("a merged scan fails if one node fails, and does not return the rest")
         CHECK(seen < 300);
         world.clear_faults();
     }
+    auto cursor = store.scan(all()).release();
+    world.inject({.kind = CallKind::read, .for_ever = true});
+    while (cursor.next()) {
+    }
+    world.clear_faults();
+    cursor.seek("key1");
+    CHECK(!cursor.prev()); // the error is permanent
+    CHECK(!cursor.status());
     int seen = 0;
     CHECK(store.scan(all(), [&](Bytes, Bytes) { ++seen; }));
     CHECK(seen == 300);

@@ -1,4 +1,7 @@
 // Scans of rings, with partitions in key order and with merged shards.
+#include <kvilt/testing/laws/cursor.hpp>
+
+#include "../seed.hpp"
 #include "ring.hpp"
 #include <atomic>
 #include <map>
@@ -93,6 +96,25 @@ TEST_CASE("a scan over hashed shards merges them, and returns merged siblings") 
     CHECK(store.get("key-new").value() == "3");
     CHECK(store.fetch("key-new").value().values == std::vector<std::string>{"3"});
     for (auto [name, text] : store.scan(prefix("key-new"))) CHECK(text == "3");
+}
+
+TEST_CASE("cursors over rings follow the laws") {
+    const laws::CursorTest test{.seed = seed(), .cursors = 15, .snapshot = false};
+    MemoryWorld world;
+    Ranged::Options options = small<Ranged>(3);
+    options.partition.splits = {"A", "B", "C", "x", "\xf0"};
+    Ranged ranged = Ranged::open("ring", options, world.environment()).value();
+    CHECK(laws::check_scans(ranged, test) == "");
+
+    Gathered gathered{{.partition = {.nodes = 3}}};
+    const auto write = [&](Bytes name, std::optional<Bytes> text) {
+        const auto read = gathered.fetch(name).value();
+        if (text)
+            gathered.put(name, *text, {.context = read.context}).value();
+        else
+            gathered.erase(name, {.context = read.context}).value();
+    };
+    CHECK(laws::check_cursor([&](const Range& range) { return gathered.scan(range).release(); }, write, test) == "");
 }
 
 TEST_CASE("threads that write and scan notice nothing while shards are split and a node joins") {

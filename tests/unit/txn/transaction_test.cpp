@@ -10,6 +10,7 @@
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/table/lsm.hpp>
+#include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/testing/sim/random.hpp>
 #include <kvilt/transaction.hpp>
@@ -697,6 +698,7 @@ struct CountingNode {
     struct Cursor : Node::ScanCursor {
         std::size_t* steps;
         bool next() { return ++*steps, Node::ScanCursor::next(); }
+        bool prev() { return ++*steps, Node::ScanCursor::prev(); }
     };
     Cursor scan(Range range, std::optional<ReadPoint> at, KeySpace rows) const {
         return {node->scan(std::move(range), at, rows), &steps};
@@ -722,13 +724,72 @@ TEST_CASE("taking the entries of a queue within a transaction has constant cost 
                 TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
                     {&node, std::nullopt, &writes, WriteSet::Reader(writes)}, reads, {},
                     range(key<std::size_t>(0), key<std::size_t>(entries)));
-                if (reverse) scan.reverse();
-                if ((kept == 1 && !scan.next()) || !scan.next()) break;
+                const auto step = [&] { return reverse ? scan.prev() : scan.next(); };
+                if ((kept == 1 && !step()) || !step()) break;
                 writes.write(scan.key(), std::nullopt);
             }
             CHECK(taken == entries - kept);
             CHECK(node.steps < 8 * entries);
         }
+}
+
+TEST_CASE("the read set of a cursor covers exactly the keys that its steps have passed") {
+    const std::uint64_t seed = from_environment("KVILT_SEED", 1);
+    INFO("KVILT_SEED=", seed);
+    laws::TestRandom random(seed);
+    const std::vector<std::string> keys = laws::cursor_test_keys();
+    const auto index_of = [&](Bytes key) {
+        return static_cast<std::size_t>(std::lower_bound(keys.begin(), keys.end(), key) - keys.begin());
+    };
+    InMemory store;
+    WriteSet writes;
+    for (std::size_t n = 0; n < keys.size(); ++n) {
+        if (random.one_in(4)) store.put(keys[n], "stored").value();
+        if (n >= 50 && n < 90)
+            writes.write(keys[n], std::nullopt); // later cursors skip this run
+        else if (random.one_in(4))
+            writes.write(keys[n], random.one_in(2) ? std::optional<Bytes>("own") : std::nullopt);
+    }
+    const CountingNode node{&detail::BackendAccess::backend(store)};
+    for (int round = 0; round < 300; ++round) {
+        const std::size_t from = random.below(keys.size());
+        const std::size_t to = from + random.below(keys.size() - from);
+        engine::ReadSet reads;
+        TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
+            {&node, std::nullopt, &writes, WriteSet::Reader(writes)}, reads, {}, {keys[from], keys[to]});
+        std::vector<bool> passed(keys.size());
+        std::size_t above = from, below = to; // where next() and prev() begin to look
+        for (std::size_t moves = random.below(12); moves > 0; --moves) {
+            if (random.one_in(3)) {
+                const std::size_t sought = random.below(keys.size());
+                scan.seek(keys[sought]);
+                above = below = std::clamp(sought, from, to);
+                continue;
+            }
+            const bool forward = random.one_in(2);
+            const bool found = forward ? scan.next() : scan.prev();
+            const std::size_t low = found ? index_of(scan.key()) : forward ? to : from;
+            const std::size_t high = found ? low + 1 : low;
+            for (std::size_t n = forward ? above : low; n < (forward ? high : below); ++n) passed[n] = true;
+            below = low;
+            above = high;
+        }
+        reads.sort();
+        std::vector<bool> read;
+        for (const std::string& key : keys) read.push_back(reads.contains(key));
+        REQUIRE(read == passed);
+    }
+}
+
+TEST_CASE("the cursors of a transaction follow the laws") {
+    const auto check = [](auto store) {
+        laws::CursorTest test{.seed = from_environment("KVILT_SEED", 1)};
+        for (const std::string& key : laws::cursor_test_keys())
+            if (key.size() != 2) store.put(key, test.entries[key] = "stored").value();
+        CHECK(transact(store, [&](auto& t) { return laws::check_scans(t, test); }).value() == "");
+    };
+    check(InMemory());
+    check(Shards({.partition = {.shards = 3}}));
 }
 
 TEST_CASE("scans that skip what a transaction has erased are those of a std::map") {

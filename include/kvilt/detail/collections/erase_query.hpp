@@ -84,7 +84,7 @@ private:
             rows.clear();
             {
                 auto some = query.cursor(rest, std::min(left, part));
-                while (some.next()) {
+                while (detail::step(some, query.direction())) {
                     KVILT_TRY_ASSIGN(row, decode_value<Row>(some.value()));
                     rows.push_back(std::move(row));
                     (query.reverse_ ? *rest.to : rest.from) = some.key();

@@ -1,6 +1,7 @@
 // Reads the rows to which the entries of an index lead.
 #pragma once
 
+#include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/front/snapshot.hpp>
 
@@ -12,19 +13,29 @@
 
 namespace kvilt::collections {
 
-// Has the keys of the entries and the values of the rows, all as of one moment.
+// A detail::Cursor with the keys of the entries and the values of the rows, all as of one moment.
 template <class Backend, class Index, bool all>
 class IndexCursor {
 public:
     // `rows` is the beginning of the keys of all rows of the table. See scan_placed() for `placed` and `all`.
     IndexCursor(const Backend& backend, std::string rows, Bytes placed, Range entries)
         : backend_(&backend), rows_(std::move(rows)), moment_(backend),
-          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.mark())) {}
+          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.mark())) {
+        static_assert(detail::Cursor<IndexCursor>);
+    }
 
-    void reverse() { entries_.reverse(); }
+    void seek(Bytes key) { entries_.seek(key); }
+    bool next() { return status_ && load(entries_.next()); }
+    bool prev() { return status_ && load(entries_.prev()); }
+    Bytes key() const noexcept { return entries_.key(); }
+    Bytes value() const noexcept { return row_; }
+    Result<void> status() const { return status_; }
 
-    bool next() {
-        if (!entries_.next()) {
+private:
+    using Entries = decltype(scan_placed<all>(std::declval<const Backend&>(), {}, {}));
+
+    [[gnu::always_inline]] bool load(bool on_entry) {
+        if (!on_entry) {
             status_ = entries_.status();
             return false;
         }
@@ -41,13 +52,6 @@ public:
         return false;
     }
 
-    Bytes key() const noexcept { return entries_.key(); }
-    Bytes value() const noexcept { return row_; }
-    Result<void> status() const { return status_; }
-
-private:
-    using Entries = decltype(scan_placed<all>(std::declval<const Backend&>(), {}, {}));
-
     const Backend* backend_;
     std::string rows_;
     SnapshotGuard<Backend> moment_;
@@ -58,17 +62,40 @@ private:
 
 // The same for a store on other machines: asks for many rows with one request.
 template <class Backend, class Index, bool all>
-class ReadAheadIndexCursor {
+class ReadAheadIndexCursor : public detail::CursorBase<ReadAheadIndexCursor<Backend, Index, all>> {
 public:
     ReadAheadIndexCursor(const Backend& backend, std::string rows, Bytes placed, Range entries)
         : backend_(&backend), rows_(std::move(rows)), moment_(backend),
-          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.mark())) {}
+          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.mark())) {
+        static_assert(detail::Cursor<ReadAheadIndexCursor>);
+    }
 
-    void reverse() { entries_.reverse(); }
+    Bytes key() const noexcept { return found_[at_].entry; }
+    Bytes value() const noexcept { return *found_[at_].row; }
+    Result<void> status() const { return status_; }
 
-    bool next() {
+private:
+    friend detail::CursorBase<ReadAheadIndexCursor>;
+    using Entries = decltype(scan_placed<all>(std::declval<const Backend&>(), {}, {}));
+
+    static constexpr std::size_t rows_min = 16; // a query may want only some rows
+    static constexpr std::size_t rows_max = 128;
+
+    struct Found {
+        std::string entry{};
+        std::optional<std::string> row{};
+    };
+
+    bool start(detail::Direction direction, std::optional<Bytes> gap) {
+        if (gap) entries_.seek(*gap);
+        found_.clear();
+        ahead_ = rows_min;
+        return advance(direction);
+    }
+
+    bool advance(detail::Direction direction) {
         if (++at_ >= found_.size()) {
-            status_ = read();
+            status_ = read(direction);
             if (!status_ || found_.empty()) return false;
         }
         if (found_[at_].row) return true;
@@ -77,24 +104,11 @@ public:
         return false;
     }
 
-    Bytes key() const noexcept { return found_[at_].entry; }
-    Bytes value() const noexcept { return *found_[at_].row; }
-    Result<void> status() const { return status_; }
-
-private:
-    using Entries = decltype(scan_placed<all>(std::declval<const Backend&>(), {}, {}));
-
-    struct Found {
-        std::string entry{};
-        std::optional<std::string> row{};
-    };
-
-    Result<void> read() {
-        constexpr std::size_t rows_max = 128;
+    Result<void> read(detail::Direction direction) {
         found_.clear();
         at_ = 0;
         std::vector<std::string> keys;
-        while (keys.size() < ahead_ && entries_.next()) {
+        while (keys.size() < ahead_ && detail::step(entries_, direction)) {
             keys.push_back(rows_);
             if (!Index::append_row_key(keys.back(), entries_.key(), entries_.value())) keys.back() = rows_;
             found_.push_back({std::string(entries_.key()), std::nullopt});
@@ -109,7 +123,7 @@ private:
     std::string rows_;
     SnapshotGuard<Backend> moment_;
     Entries entries_;
-    std::size_t ahead_ = 16; // a query may want only some rows
+    std::size_t ahead_ = rows_min;
     std::vector<Found> found_{};
     std::size_t at_ = 0;
     Result<void> status_{};

@@ -1,6 +1,7 @@
 // Scans rows of which some were written with older types.
 #pragma once
 
+#include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/collections/collection.hpp>
 
 #include <memory>
@@ -10,46 +11,57 @@
 
 namespace kvilt::collections {
 
-// A cursor that returns all values as if they had been written with the present type.
+// A detail::Cursor that returns all values as if they had been written with the current type.
 template <class Cursor>
 class PresentCursor {
 public:
     // With the position of an `index`, the cursor fails if that index is no longer maintained.
     PresentCursor(Cursor cursor, std::shared_ptr<const Collection> collection, std::optional<std::size_t> index = {})
-        : cursor_(std::move(cursor)), collection_(std::move(collection)), unchecked_(index) {}
-
-    void reverse() { cursor_.reverse(); }
-    bool next() {
-        const bool more = cursor_.next();
-        if (unchecked_ && !check_index()) [[unlikely]]
-            return false;
-        upgraded_.clear();
-        return more && (collection_->is_plain(cursor_.value()) || upgrade());
+        : cursor_(std::move(cursor)), collection_(std::move(collection)), index_(index),
+          needs_check_(index.has_value()) {
+        static_assert(detail::Cursor<PresentCursor>);
     }
+
+    void seek(Bytes key) { cursor_.seek(key); }
+    bool next() { return load(cursor_.next()); }
+    bool prev() { return load(cursor_.prev()); }
     Bytes key() const noexcept { return cursor_.key(); }
     Bytes value() const noexcept { return upgraded_.empty() ? cursor_.value() : Bytes(upgraded_); }
     Result<void> status() const { return failed_ ? std::unexpected(*failed_) : cursor_.status(); }
 
 private:
-    // After the first read, because a transaction on etcd fixes its snapshot only then.
-    bool check_index() {
-        const std::size_t index = *std::exchange(unchecked_, std::nullopt);
-        if (auto usable = collection_->check_index(index); !usable) failed_ = std::move(usable).error();
-        return !failed_;
+    [[gnu::always_inline]] bool load(bool found) {
+        if (needs_check_ && !check()) [[unlikely]]
+            return false;
+        upgraded_.clear();
+        return found && (collection_->is_plain(cursor_.value()) || upgrade());
+    }
+
+    // The index is checked after the first read, because a transaction on etcd fixes its snapshot only then.
+    bool check() {
+        if (failed_) return false;
+        if (auto usable = collection_->check_index(*index_); !usable) return fail(std::move(usable).error());
+        needs_check_ = false;
+        return true;
     }
 
     bool upgrade() {
         auto upgraded = collection_->upgrade(cursor_.value());
-        if (upgraded)
-            upgraded_ = std::move(*upgraded);
-        else
-            failed_ = std::move(upgraded).error();
-        return !failed_;
+        if (!upgraded) return fail(std::move(upgraded).error());
+        upgraded_ = std::move(*upgraded);
+        return true;
+    }
+
+    bool fail(Error error) {
+        failed_ = std::move(error);
+        needs_check_ = true;
+        return false;
     }
 
     Cursor cursor_;
     std::shared_ptr<const Collection> collection_;
-    std::optional<std::size_t> unchecked_;
+    std::optional<std::size_t> index_;
+    bool needs_check_;       // the index is unchecked or the cursor has failed; one flag, so that a step has one test
     std::string upgraded_{}; // the value, if the row has an older type
     std::optional<Error> failed_{};
 };

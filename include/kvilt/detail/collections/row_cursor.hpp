@@ -1,28 +1,32 @@
 // Scans the rows of one map.
 #pragma once
 
-#include <kvilt/core/bytes.hpp>
-#include <kvilt/core/result.hpp>
+#include <kvilt/detail/backend/cursor.hpp>
 
+#include <string>
 #include <utility>
 
 namespace kvilt::collections {
 
-// The cursor of a backend, whose keys it returns without what all rows of the map begin with.
+// A detail::Cursor over the rows of a map, with keys that lack the prefix of the map.
 template <class Cursor>
 class RowCursor {
 public:
-    RowCursor(Cursor cursor, std::size_t prefix_bytes) : cursor_(std::move(cursor)), prefix_bytes_(prefix_bytes) {}
+    // All keys of `cursor` begin with `prefix`, which must live as long as `cursor`.
+    RowCursor(Cursor cursor, Bytes prefix) : cursor_(std::move(cursor)), prefix_(prefix) {
+        static_assert(detail::Cursor<RowCursor>);
+    }
 
-    void reverse() { cursor_.reverse(); }
+    void seek(Bytes key) { cursor_.seek(std::string(prefix_).append(key)); }
     bool next() { return cursor_.next(); }
-    Bytes key() const noexcept { return cursor_.key().substr(prefix_bytes_); }
+    bool prev() { return cursor_.prev(); }
+    Bytes key() const noexcept { return cursor_.key().substr(prefix_.size()); }
     Bytes value() const noexcept { return cursor_.value(); }
     Result<void> status() const { return cursor_.status(); }
 
 private:
     Cursor cursor_;
-    std::size_t prefix_bytes_;
+    Bytes prefix_;
 };
 
 } // namespace kvilt::collections

@@ -2,6 +2,7 @@
 // docs/decisions/0037-a-monitor-is-part-of-the-type.md
 #pragma once
 
+#include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/monitoring/monitor.hpp>
 #include <kvilt/detail/txn/optimistic_commit.hpp>
 #include <kvilt/monitoring/metrics.hpp>
@@ -16,15 +17,22 @@
 
 namespace kvilt::cluster {
 
-// A scan whose steps are timed.
+// A detail::Cursor whose steps are timed. A seek reads nothing, so its cost is part of the next step.
 template <class Cursor, class Monitor>
 class MonitoredScan : public Cursor {
 public:
-    MonitoredScan(Cursor cursor, Monitor& monitor) : Cursor(std::move(cursor)), monitor_(&monitor) {}
+    MonitoredScan(Cursor cursor, Monitor& monitor) : Cursor(std::move(cursor)), monitor_(&monitor) {
+        static_assert(kvilt::detail::Cursor<MonitoredScan>);
+    }
 
-    bool next() {
+    bool next() { return timed_step<kvilt::detail::Direction::forward>(); }
+    bool prev() { return timed_step<kvilt::detail::Direction::backward>(); }
+
+private:
+    template <kvilt::detail::Direction direction>
+    [[gnu::always_inline]] bool timed_step() {
         typename Monitor::Timer timer(monitor_->sampler(), std::exchange(call_, StoreCall::scan_step));
-        const bool more = Cursor::next();
+        const bool more = kvilt::detail::step<Cursor>(*this, direction);
         const bool waited = timer.finish();
         if (waited || !more) [[unlikely]] {
             if (const Result<void> status = Cursor::status(); !status) monitor_->count_error(status.error().code);
@@ -33,7 +41,6 @@ public:
         return more;
     }
 
-private:
     Monitor* monitor_;
     StoreCall call_ = StoreCall::scan;
 };

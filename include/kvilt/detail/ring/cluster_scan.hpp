@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/range.hpp>
+#include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/ring/cell_value.hpp>
 #include <kvilt/detail/ring/quorum/page_operation.hpp>
@@ -15,11 +16,11 @@
 
 namespace kvilt::cluster {
 
-// Not a snapshot: each page shows the replicas as they were when it was read. If the partition keeps keys in order, the
-// scan reads one shard after the other, else it merges all shards. Shards may be split and move meanwhile. Movable, for
-// one thread at a time. Must end before the store does.
+// A detail::Cursor, but not a snapshot: each page shows the replicas as they were when it was read, and each seek or
+// change of direction reads new pages. If the partition keeps keys in order, the scan reads one shard after the other,
+// else it merges all shards. Shards may be split and move meanwhile. Must end before the store does.
 template <class Ring>
-class ClusterScan {
+class ClusterScan : public kvilt::detail::CursorBase<ClusterScan<Ring>> {
 public:
     using Coordinator = typename Ring::Coordinator;
     using Page = KeyPage;
@@ -30,29 +31,18 @@ public:
     ClusterScan(Coordinator& coordinator, const RingNodes<Ring>& nodes, Range range, ConsistencyLevel level,
                 KeySpace rows, std::optional<ShardId> only = std::nullopt)
         : coordinator_(&coordinator), nodes_(&nodes), range_(std::move(range)), level_(level), rows_(rows), only_(only),
-          page_bytes_(only || !ordered ? page_bytes_min : page_bytes_max) {}
-
-    // Call it before the first next().
-    void reverse() noexcept { reverse_ = !reverse_; }
-
-    bool next() {
-        if (!begun_) begin();
-        if (present_ != nullptr) ++present_->at;
-        present_ = nullptr;
-        while (present_ == nullptr && status_) {
-            if (!load_all()) return false;
-            for (Cursor& cursor : cursors_)
-                if (cursor.at < cursor.page.pairs.size() && (present_ == nullptr || before(cursor, *present_)))
-                    present_ = &cursor;
-        }
-        return present_ != nullptr && status_.has_value() && inside();
+          page_bytes_(only || !ordered ? page_bytes_min : page_bytes_max) {
+        static_assert(kvilt::detail::Cursor<ClusterScan>);
     }
+    ClusterScan(ClusterScan&&) noexcept = default; // no copies: present_ would point into the original
+    ClusterScan& operator=(ClusterScan&&) noexcept = default;
 
     Bytes key() const noexcept { return present_->page.pairs[present_->at].first; }
     Bytes value() const noexcept { return present_->page.pairs[present_->at].second; }
     const Result<void>& status() const noexcept { return status_; }
 
 private:
+    friend kvilt::detail::CursorBase<ClusterScan>;
     using Gate = typename RingNodes<Ring>::Gate;
     static constexpr bool ordered = Ring::Partition::Map::ordered;
     static constexpr std::size_t page_bytes_min = 4 * 1024;
@@ -66,17 +56,35 @@ private:
         std::size_t at = 0;
     };
 
-    void begin() {
-        begun_ = true;
-        if (range_.empty()) return;
-        const std::string first = reverse_ ? range_.to.value_or("") : range_.from;
+    bool start(kvilt::detail::Direction direction, std::optional<Bytes> gap) {
+        reverse_ = direction == kvilt::detail::Direction::backward;
+        pass_ = kvilt::detail::remainder(range_, direction, gap);
+        cursors_.clear();
+        passed_.reset();
+        if (pass_.empty()) return false;
+        const std::string first = reverse_ ? pass_.to.value_or("") : pass_.from;
         if (ordered || only_) {
             cursors_.push_back({.shard = only_.value_or(0), .from = first});
-            return;
+        } else {
+            const typename Gate::Pass pass(nodes_->gate());
+            for (ShardId shard = 0; shard < coordinator_->placement().shards(); ++shard)
+                cursors_.push_back({.shard = shard, .from = first});
         }
-        const typename Gate::Pass pass(nodes_->gate());
-        for (ShardId shard = 0; shard < coordinator_->placement().shards(); ++shard)
-            cursors_.push_back({.shard = shard, .from = first});
+        return find_entry();
+    }
+
+    bool advance(kvilt::detail::Direction) {
+        ++present_->at;
+        return find_entry();
+    }
+
+    bool find_entry() {
+        present_ = nullptr;
+        if (!load_all()) return false;
+        for (Cursor& cursor : cursors_)
+            if (cursor.at < cursor.page.pairs.size() && (present_ == nullptr || before(cursor, *present_)))
+                present_ = &cursor;
+        return inside();
     }
 
     // Returns false at the end, and after an error.
@@ -136,8 +144,8 @@ private:
     // Chooses the shard of the next page. Returns false if there is none.
     bool find_shard(Cursor& cursor) const {
         const auto& placement = coordinator_->placement();
-        std::size_t first = placement.first_place(reverse_ ? range_.from : *cursor.from);
-        std::size_t last = placement.last_place(reverse_ ? *cursor.from : range_.to.value_or(""));
+        std::size_t first = placement.first_place(reverse_ ? pass_.from : *cursor.from);
+        std::size_t last = placement.last_place(reverse_ ? *cursor.from : pass_.to.value_or(""));
         if (passed_ && reverse_) last = std::min(last, placement.place_of(*passed_) - 1);
         if (passed_ && !reverse_) first = std::max(first, placement.place_of(*passed_));
         cursor.shard = placement.shard_at(reverse_ ? last : first);
@@ -164,7 +172,7 @@ private:
         const std::string& right = b.page.pairs[b.at].first;
         return reverse_ ? left > right : left < right;
     }
-    bool inside() const noexcept { return reverse_ ? key() >= range_.from : range_.before_end(key()); }
+    bool inside() const noexcept { return reverse_ ? key() >= pass_.from : pass_.before_end(key()); }
 
     Coordinator* coordinator_;
     const RingNodes<Ring>* nodes_;
@@ -174,7 +182,7 @@ private:
     std::optional<ShardId> only_;
     std::size_t page_bytes_;
     bool reverse_ = false;
-    bool begun_ = false;
+    Range pass_{}; // the part of range_ that the current pass covers
     std::vector<Cursor> cursors_{};
     std::optional<ShardId> passed_{}; // see find_shard()
     Cursor* present_ = nullptr;

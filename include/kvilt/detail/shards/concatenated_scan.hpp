@@ -1,46 +1,57 @@
 // Scans shards one after the other, where each shard holds greater keys than the one before.
 #pragma once
 
+#include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
 
+#include <optional>
 #include <utility>
 #include <vector>
 
 namespace kvilt::cluster {
 
+// A detail::Cursor over at least one shard. It does not know the boundaries of the shards, so a pass seeks in every
+// shard up to the one that has its first entry.
 template <class P>
-class ConcatenatedScan {
+class ConcatenatedScan : public kvilt::detail::CursorBase<ConcatenatedScan<P>> {
 public:
-    explicit ConcatenatedScan(std::vector<engine::Scan<P>> scans) : scans_(std::move(scans)) {}
-
-    // Call it before the first next().
-    void reverse() {
-        for (auto& scan : scans_) scan.reverse();
-        reverse_ = !reverse_;
+    explicit ConcatenatedScan(std::vector<engine::Scan<P>> scans) : scans_(std::move(scans)), current_(scans_.data()) {
+        static_assert(kvilt::detail::Cursor<ConcatenatedScan>);
     }
+    ConcatenatedScan(ConcatenatedScan&&) noexcept = default; // no copies: current_ would point into the original
+    ConcatenatedScan& operator=(ConcatenatedScan&&) noexcept = default;
 
-    bool next() {
-        for (; passed_ < scans_.size(); ++passed_) {
-            if (present().next()) return true;
-            if (!present().status()) return false;
-        }
-        return false;
-    }
-
-    Bytes key() const noexcept { return present().key(); }
-    Bytes value() const noexcept { return present().value(); }
-    Result<void> status() const {
-        if (passed_ < scans_.size()) return present().status();
-        return {};
-    }
+    Bytes key() const noexcept { return current_->key(); }
+    Bytes value() const noexcept { return current_->value(); }
+    Cell cell() const noexcept { return current_->cell(); }
+    Result<void> status() const { return current_->status(); }
 
 private:
-    auto& present() noexcept { return scans_[reverse_ ? scans_.size() - 1 - passed_ : passed_]; }
-    const auto& present() const noexcept { return scans_[reverse_ ? scans_.size() - 1 - passed_ : passed_]; }
+    friend kvilt::detail::CursorBase<ConcatenatedScan>;
+    using Direction = kvilt::detail::Direction;
+
+    // Without a gap, each scan is new or has run off the end at which this pass starts.
+    bool start(Direction direction, std::optional<Bytes> gap) {
+        if (gap)
+            for (auto& scan : scans_) scan.seek(*gap);
+        current_ = first_shard(direction);
+        return advance(direction);
+    }
+
+    bool advance(Direction direction) {
+        while (!kvilt::detail::step(*current_, direction)) {
+            if (current_ == first_shard(opposite(direction)) || !current_->status()) return false;
+            current_ += direction == Direction::forward ? 1 : -1;
+        }
+        return true;
+    }
+
+    engine::Scan<P>* first_shard(Direction direction) noexcept {
+        return direction == Direction::forward ? &scans_.front() : &scans_.back();
+    }
 
     std::vector<engine::Scan<P>> scans_;
-    std::size_t passed_ = 0;
-    bool reverse_ = false;
+    engine::Scan<P>* current_; // points into scans_
 };
 
 } // namespace kvilt::cluster

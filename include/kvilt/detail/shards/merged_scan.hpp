@@ -2,30 +2,22 @@
 // docs/policies/partition.md
 #pragma once
 
+#include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
 
+#include <optional>
 #include <utility>
 #include <vector>
 
 namespace kvilt::cluster {
 
-// A heap of scans that have no key in common. Each step takes at most 2 * log2(shards) comparisons. An error of one
-// scan ends the whole scan, because the result would otherwise have a gap.
+// A detail::Cursor over a heap of scans that have no key in common. Each step takes at most 2 * log2(shards)
+// comparisons. An error of one scan ends the whole scan, because the result would otherwise have a gap.
 template <class P>
-class MergedScan {
+class MergedScan : public kvilt::detail::CursorBase<MergedScan<P>> {
 public:
-    explicit MergedScan(std::vector<engine::Scan<P>> scans) : scans_(std::move(scans)) {}
-
-    // Call it before the first next().
-    void reverse() {
-        for (auto& scan : scans_) scan.reverse();
-        reverse_ = !reverse_;
-    }
-
-    bool next() {
-        if (!status_) return false;
-        const bool ready = std::exchange(started_, true) ? step() : start();
-        return ready && !heap_.empty();
+    explicit MergedScan(std::vector<engine::Scan<P>> scans) : scans_(std::move(scans)) {
+        static_assert(kvilt::detail::Cursor<MergedScan>);
     }
 
     Bytes key() const noexcept { return scans_[heap_.front()].key(); }
@@ -34,27 +26,33 @@ public:
     Result<void> status() const { return status_; }
 
 private:
-    bool start() {
+    friend kvilt::detail::CursorBase<MergedScan>;
+    using Direction = kvilt::detail::Direction;
+
+    // Without a gap, each scan is new or has run off the end at which this pass starts.
+    bool start(Direction direction, std::optional<Bytes> gap) {
+        reverse_ = direction == Direction::backward;
+        heap_.clear();
         for (std::size_t scan = 0; scan < scans_.size(); ++scan) {
-            if (scans_[scan].next())
+            if (gap) scans_[scan].seek(*gap);
+            if (kvilt::detail::step(scans_[scan], direction))
                 heap_.push_back(scan);
             else if (!ended_well(scan))
                 return false;
         }
         for (std::size_t at = heap_.size() / 2; at-- > 0;) sink(at);
-        return true;
+        return !heap_.empty();
     }
 
-    bool step() {
-        if (heap_.empty()) return true;
+    bool advance(Direction direction) {
         const std::size_t scan = heap_.front();
-        if (!scans_[scan].next()) {
+        if (!kvilt::detail::step(scans_[scan], direction)) {
             if (!ended_well(scan)) return false;
             heap_.front() = heap_.back();
             heap_.pop_back();
         }
         sink(0);
-        return true;
+        return !heap_.empty();
     }
 
     bool ended_well(std::size_t scan) {
@@ -77,10 +75,9 @@ private:
     }
 
     std::vector<engine::Scan<P>> scans_;
-    std::vector<std::size_t> heap_{}; // scans that have a present pair
+    std::vector<std::size_t> heap_{}; // scans that are on an entry
     Result<void> status_{};
     bool reverse_ = false;
-    bool started_ = false;
 };
 
 } // namespace kvilt::cluster

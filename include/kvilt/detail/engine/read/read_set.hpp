@@ -32,13 +32,18 @@ public:
         keys_.emplace_back(key);
     }
 
-    // Adds a range, which a scan changes as it goes on: range() returns it for this place and the returned number.
-    std::size_t add_range(const Place& place, Range range) {
+    // A range in the set, which a scan extends as it moves. Valid until sort().
+    struct RangeRef {
+        std::vector<Range>* ranges = nullptr;
+        std::size_t index = 0;
+        Range& get() const noexcept { return (*ranges)[index]; }
+    };
+
+    RangeRef add_range(const Place& place, Range range) {
         std::vector<Range>& ranges = ranges_[place];
         ranges.push_back(std::move(range));
-        return ranges.size() - 1;
+        return {&ranges, ranges.size() - 1};
     }
-    Range& range(const Place& place, std::size_t number) { return ranges_.find(place)->second[number]; }
 
     void sort() {
         sort_keys();

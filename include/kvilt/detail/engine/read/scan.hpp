@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/range.hpp>
+#include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/detail/core/row_key.hpp>
@@ -10,6 +11,7 @@
 
 #include <algorithm>
 #include <array>
+#include <memory>
 #include <mutex>
 #include <new>
 #include <string>
@@ -19,15 +21,16 @@
 namespace kvilt::engine {
 
 // Sees all commits up to one sequence as long as it lives, whatever is written, flushed or compacted meanwhile.
-// Movable, for one thread at a time. Destroy it before the store.
+// A detail::Cursor. Destroy it before the store.
 template <class P>
-class Scan {
+class Scan : public detail::CursorBase<Scan<P>> {
 public:
     using Mark = typename SnapshotsOf<P>::type::Mark;
 
     // Reads at sequence `at`, which is already registered as a snapshot, or at the present one.
     Scan(State<P>& state, Range range, std::optional<Mark> at, KeySpace rows = KeySpace::all)
         : state_(&state), range_(std::move(range)), rows_(rows) {
+        static_assert(detail::Cursor<Scan>);
         if (rows_ == KeySpace::user) checked_from_ = first_byte(row_marker);
         if (range_.to) checked_from_ = range_.to->empty() ? 0 : std::min(checked_from_, first_byte(*range_.to));
         snapshot_ = Registration(state, at);
@@ -48,18 +51,6 @@ public:
             if (view_->tables->runs() > 1) reads_ = ReadCounter(state);
     }
 
-    void reverse() noexcept { reverse_ = !reverse_; }
-
-    // Goes to the first pair, then to the next one with each call. Returns false at the end and after an error: see
-    // status(). The functions that each step calls are always inlined: in a file with several stores the compiler would
-    // otherwise run out of its budget for inlining.
-    [[gnu::always_inline]] bool next() {
-        reads_.step();
-        if (runs_forwards_) [[likely]]
-            return next_forwards();
-        return reverse_ ? next_backwards() : first_forwards();
-    }
-
     // Finds out how far erased and expired keys reach from one end of `range`. Stops at the first key that is present,
     // or after `keys_max` absent ones. Later scans skip what it has passed. TTLs are checked against `time`, which a
     // registered snapshot must hold, or else against the current time. `lock` says how to take the writer lock for a
@@ -71,17 +62,16 @@ public:
         if (!std::unique_lock(state.writer, lock...)) return false;
         Scan ahead(state, std::move(range), std::nullopt);
         if constexpr (P::expires) ahead.at_.now = time.value_or(ahead.at_.now);
-        ahead.reverse_ = reverse;
         ahead.bound_ = reverse ? *ahead.range_.to : ahead.range_.from;
         ahead.keys_to_explore_ = keys_max;
-        (void)ahead.next(); // a scan that reads here reports the error
+        (void)(reverse ? ahead.prev() : ahead.next()); // a scan that reads here reports the error
         watch.add_range(ahead.bound_, ahead.moment());
         return true;
     }
 
-    Bytes key() const noexcept { return reverse_ ? Bytes(key_) : record_->key; }
-    Bytes value() const noexcept { return reverse_ ? Bytes(value_) : record_->cell.value; }
-    Cell cell() const noexcept { return {Kind::put, reverse_ ? Bytes(stamp_) : record_->cell.stamp, value()}; }
+    Bytes key() const noexcept { return record_->key; }
+    Bytes value() const noexcept { return record_->cell.value; }
+    Cell cell() const noexcept { return record_->cell; }
     Result<void> status() const { return merge_.status(); }
 
     // The WAL frames and blocks that a scan has verified last. Neighbouring keys mostly share them.
@@ -95,7 +85,7 @@ public:
     // frame or block, unless that is in `verified`.
     Result<void> verify_current(Verified& verified) const {
         // In the WAL, the stamp follows the header directly, so no damaged length moves it into another frame.
-        const char* const address = (reverse_ ? reverse_source_ : record_->cell.stamp.data()) - 1;
+        const char* const address = (reverse_ ? saved_->source : record_->cell.stamp.data()) - 1;
         for (const Bytes known : verified.extents)
             if (reinterpret_cast<std::uintptr_t>(address) - reinterpret_cast<std::uintptr_t>(known.data()) <
                 known.size())
@@ -110,6 +100,8 @@ public:
     }
 
 private:
+    friend detail::CursorBase<Scan>;
+    using Direction = detail::Direction;
     using Ranges = EmptyRanges<typename P::Threads, typename SnapshotsOf<P>::type>;
     using Source = typename ScanSourceOf<P>::type;
 
@@ -125,6 +117,22 @@ private:
     }
     // Bytes that are needed after the next step of the merge.
     using Held = std::conditional_t<stable_records(), Bytes, std::string>;
+
+    // The current entry of a backward pass, which the merge has already left. It is on the heap so that record_ can
+    // point to it in a movable scan: key() and value() then need not test the direction.
+    struct Saved {
+        Record record{};
+        const char* source = nullptr; // where the stamp was; only its address is used
+        std::string key{};            // these three back `record` unless records are stable
+        std::string value{};
+        std::string stamp{};
+    };
+    [[gnu::always_inline]] static Bytes hold(Bytes bytes, [[maybe_unused]] std::string& buffer) {
+        if constexpr (stable_records())
+            return bytes;
+        else
+            return buffer = bytes;
+    }
 
     // Compares the ends of the keys first, because neighbours in key order mostly begin alike.
     static bool same(Bytes a, Bytes b) noexcept {
@@ -183,7 +191,7 @@ private:
         Mark at_{};
     };
 
-    // Adds to the count of reads what a scan of several runs has cost. For each further run, its first seek costs as
+    // Adds to the count of reads what a scan of several runs has cost. For each further run, a seek costs as
     // much as eight point reads, and eight steps cost as much as one.
     class ReadCounter {
     public:
@@ -200,6 +208,7 @@ private:
             if (state_ != nullptr) typename Epochs<typename P::Threads>::Pin(state_->epochs).count(8 + steps_ / 8);
         }
         void step() noexcept { ++steps_; }
+        void seek_again() noexcept { steps_ += 8 * 8; }
 
     private:
         State<P>* state_ = nullptr;
@@ -207,6 +216,7 @@ private:
     };
     struct NoReadCounter {
         void step() noexcept {}
+        void seek_again() noexcept {}
     };
 
     std::size_t sources_max() const {
@@ -235,28 +245,52 @@ private:
         opened_ = true;
     }
 
-    [[gnu::always_inline]] bool next_forwards() {
+    bool start(Direction direction, std::optional<Bytes> gap) {
+        if (opened_)
+            reads_.seek_again();
+        else
+            open_sources();
+        reads_.step();
+        reverse_ = direction == Direction::backward;
+        if (!reverse_) return first_forwards(gap ? std::max<Bytes>(*gap, range_.from) : range_.from);
+        return first_backwards(gap && range_.before_end(*gap) ? gap : std::optional<Bytes>(range_.to));
+    }
+
+    // The functions that each forward step calls are always inlined: in a file with several stores the compiler would
+    // otherwise run out of its budget for inlining.
+    [[gnu::always_inline]] bool advance(Direction direction) {
+        reads_.step();
+        if (direction == Direction::backward) return next_backwards();
         return pass(record_->key) && find_visible() && (shows(record_->cell) || skip_erased_keys());
     }
 
     // A queue asks for its first pair again and again. So a scan begins behind the empty range at its start, and
     // remembers how far that reaches now. The next scan passes only what was erased in between.
-    [[gnu::noinline]] bool first_forwards() {
-        open_sources();
-        runs_forwards_ = true;
+    bool first_forwards(Bytes from) {
         std::optional<std::string> bound;
-        if (state_->empty_ranges.any()) bound = state_->empty_ranges.skip(range_.from, moment(), false);
-        merge_.seek(bound ? *bound : range_.from);
-        return load() && (shows(record_->cell) || skip_erased_keys(true));
+        if (state_->empty_ranges.any()) bound = state_->empty_ranges.skip(from, moment(), false);
+        merge_.seek(bound ? Bytes(*bound) : from);
+        if (!load()) return false;
+        if (shows(record_->cell)) return true;
+        if (!skip_erased_keys()) return false;
+        remember_empty_start(from);
+        return true;
     }
 
-    // This scan has found that all keys before the current one are erased or expired.
-    void remember_empty_start() {
+    bool first_backwards(std::optional<Bytes> end) {
+        if (saved_ == nullptr) saved_ = std::make_unique<Saved>();
+        record_ = &saved_->record;
+        end ? merge_.seek_before(*end) : merge_.seek_last();
+        return next_backwards();
+    }
+
+    // This scan has found that all keys from `from` up to the current one are erased or expired.
+    void remember_empty_start(Bytes from) {
         if (rows_ == KeySpace::user && first_byte(record_->key) >= first_byte(row_marker)) return; // or are hidden
         const std::unique_lock lock(state_->writer, std::try_to_lock);
         if (!lock || state_->published.load(std::memory_order_relaxed) != at_) return; // there may be a newer key
         if (state_->view.load(std::memory_order_relaxed) != view_) return; // or one that is not in this view
-        KVILT_TRY_BLOCK { state_->empty_ranges.extend(range_.from, std::string(record_->key), moment()); }
+        KVILT_TRY_BLOCK { state_->empty_ranges.extend(std::string(from), std::string(record_->key), moment()); }
         KVILT_CATCH(const std::bad_alloc&) {} // then the next scan passes these keys again
     }
 
@@ -296,7 +330,7 @@ private:
         return true;
     }
 
-    [[gnu::noinline]] bool skip_erased_keys(bool at_start = false) {
+    [[gnu::noinline]] bool skip_erased_keys() {
         std::size_t erased = 0;
         do {
             if (record_ != &hidden_ || erased != 0 || !skip_erased_range()) {
@@ -305,7 +339,6 @@ private:
             }
             if (!load()) return false;
         } while (!shows(record_->cell));
-        if (at_start) remember_empty_start();
         return true;
     }
 
@@ -336,29 +369,25 @@ private:
     // In reverse, the versions of a key come oldest first. The last one at or below the snapshot counts, and the merge
     // has passed it by the time we know that. So key and value are copied.
     bool next_backwards() {
-        if (!opened_) {
-            open_sources();
-            if (range_.to)
-                merge_.seek_before(*range_.to);
-            else
-                merge_.seek_last();
-        }
+        Saved& saved = *saved_;
+        Record& entry = saved.record;
         for (std::size_t erased = 0; merge_.valid(); count_erased(erased)) {
-            key_ = merge_.record().key;
-            if (Bytes(key_) < range_.from) return false;
-            if (skip_rows(key_)) continue;
+            entry.key = hold(merge_.record().key, saved.key);
+            if (entry.key < range_.from) return false;
+            if (skip_rows(entry.key)) continue;
             bool live = false;
             do {
                 const Record& record = merge_.record();
                 if (record.sequence <= at_) {
                     live = shows(record.cell);
                     live = live && !is_erased(record);
-                    if (live) value_ = record.cell.value;
-                    reverse_source_ = record.cell.stamp.data();
-                    if (live && (P::Conflict::stamp_bytes != 0 || P::expires)) stamp_ = record.cell.stamp;
+                    if (live) entry.cell.value = hold(record.cell.value, saved.value);
+                    saved.source = record.cell.stamp.data();
+                    if (live && (P::Conflict::stamp_bytes != 0 || P::expires))
+                        entry.cell.stamp = hold(record.cell.stamp, saved.stamp);
                 }
                 merge_.previous();
-            } while (merge_.valid() && same(merge_.record().key, key_));
+            } while (merge_.valid() && same(merge_.record().key, entry.key));
             if (!merge_.status()) return false;
             if (live) return true;
         }
@@ -422,19 +451,16 @@ private:
     KeySpace rows_;
     unsigned checked_from_ = 256; // a key with a smaller first byte is before the end, and no hidden row
     Merge<Source> merge_{{}};
-    const Record* record_ = nullptr; // in merge_, until its next step
+    const Record* record_ = nullptr; // in merge_, until its next step; in a backward pass, in saved_
     Record hidden_{};                // stands for a record that a range tombstone hides
     Held key_{};
-    Held value_{};
-    Held stamp_{};
-    const char* reverse_source_ = nullptr; // where the stamp of value_ was; only its address is used
-    std::string bound_{};  // from the start of the present row of erased keys up to here, all are erased
-    bool skipped_ = false; // in the present row
+    std::unique_ptr<Saved> saved_{}; // allocated by the first backward pass
+    std::string bound_{};            // from the start of the present row of erased keys up to here, all are erased
+    bool skipped_ = false;           // in the present row
     bool explored_ = false;
     std::size_t keys_to_explore_ = 0; // if it only explores: how many more erased keys
     bool reverse_ = false;
     bool opened_ = false;
-    bool runs_forwards_ = false; // opened_ && !reverse_, so that a step tests only one flag
 };
 
 } // namespace kvilt::engine

@@ -1,6 +1,7 @@
 // The cursor of a scan over etcd: reads one page after the other, all at one revision.
 #pragma once
 
+#include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/remote/etcd/key_space.hpp>
 
 #include <algorithm>
@@ -12,29 +13,62 @@
 
 namespace kvilt::remote::etcd {
 
-// For one thread. Destroy it before the node.
-class Scan {
+// A detail::Cursor. Each seek or change of direction costs a request. Destroy it before the backend.
+class Scan : public kvilt::detail::CursorBase<Scan> {
 public:
-    Scan(const PrefixedKeys& keys, const Range& range, const std::optional<ReadPoint>& at, KeySpace rows)
-        : keys_(&keys), at_(at) {
-        visit_parts(keys.prefix(), range, rows, [this](StoredRange part) { ranges_.push_back(std::move(part)); });
-        std::reverse(ranges_.begin(), ranges_.end()); // the next one is the last
+    Scan(const PrefixedKeys& keys, Range range, const std::optional<ReadPoint>& at, KeySpace rows)
+        : keys_(&keys), range_(std::move(range)), rows_(rows), at_(at) {
         if (at_) return;
         at_.emplace();
         at_->now = keys_->now();
-        if (!ranges_.empty()) read_page(); // the scan shows the present moment
+        plan_pass(Direction::forward, std::nullopt);
+        if (!ranges_.empty()) read_page(); // fixes the revision, so that the scan shows the moment of its creation
+        has_first_page_ = true;
     }
 
-    void reverse() {
-        if (page_ != nullptr) { // nobody has seen anything of it
-            ranges_ = std::move(page_->ranges_before);
-            page_.reset();
-        }
-        reverse_ = !reverse_;
-        std::reverse(ranges_.begin(), ranges_.end());
+    Bytes key() const noexcept { return current_.key.substr(keys_->prefix().size()); }
+    Bytes value() const noexcept { return current_.value; }
+    const KeyValue& stored() const noexcept { return current_; }
+    // The value with its deadline. Valid until the next step.
+    Cell cell() {
+        stamp_ = DeadlineStamp(deadline_of(current_.lease));
+        return {.stamp = stamp_.bytes(), .value = current_.value};
+    }
+    const Result<void>& status() const noexcept { return status_; }
+
+private:
+    friend kvilt::detail::CursorBase<Scan>;
+    using Direction = kvilt::detail::Direction;
+
+    struct Page {
+        Slice reply{};
+        std::vector<KeyValue> pairs{}; // in `reply`
+        std::size_t at = 0;
+    };
+
+    // etcd limits pages by their number of pairs, whose sizes we learn from the pages before.
+    static constexpr std::size_t first_pairs = 64;
+    static constexpr std::size_t page_pairs_max = 8'192;
+    static constexpr std::size_t page_bytes = 512_KiB;
+    static constexpr std::size_t divided_pairs = 1'000;
+
+    void plan_pass(Direction direction, std::optional<Bytes> gap) {
+        reverse_ = direction == Direction::backward;
+        page_.reset();
+        ranges_.clear();
+        if (gap) page_pairs_ = first_pairs;
+        visit_parts(keys_->prefix(), kvilt::detail::remainder(range_, direction, gap), rows_,
+                    [this](StoredRange part) { ranges_.push_back(std::move(part)); });
+        if (!reverse_) std::reverse(ranges_.begin(), ranges_.end());
     }
 
-    bool next() {
+    bool start(Direction direction, std::optional<Bytes> gap) {
+        const bool planned = std::exchange(has_first_page_, false) && direction == Direction::forward && !gap;
+        if (!planned) plan_pass(direction, gap);
+        return advance(direction);
+    }
+
+    bool advance(Direction) {
         while (status_) {
             while (page_ != nullptr && page_->at < page_->pairs.size()) {
                 current_ = page_->pairs[page_->at++];
@@ -49,30 +83,6 @@ public:
         return false;
     }
 
-    Bytes key() const noexcept { return current_.key.substr(keys_->prefix().size()); }
-    Bytes value() const noexcept { return current_.value; }
-    const KeyValue& stored() const noexcept { return current_; }
-    // The value with its deadline. Valid until the next step.
-    Cell cell() {
-        stamp_ = DeadlineStamp(deadline_of(current_.lease));
-        return {.stamp = stamp_.bytes(), .value = current_.value};
-    }
-    const Result<void>& status() const noexcept { return status_; }
-
-private:
-    struct Page {
-        Slice reply{};
-        std::vector<KeyValue> pairs{}; // in `reply`
-        std::size_t at = 0;
-        std::vector<StoredRange> ranges_before{};
-    };
-
-    // etcd limits pages by their number of pairs, whose sizes we learn from the pages before.
-    static constexpr std::size_t first_pairs = 64;
-    static constexpr std::size_t page_pairs_max = 8'192;
-    static constexpr std::size_t page_bytes = 512_KiB;
-    static constexpr std::size_t divided_pairs = 1'000;
-
     void read_page() {
         if (auto read = try_read_page(); !read) status_ = std::unexpected(std::move(read).error());
     }
@@ -80,7 +90,6 @@ private:
         // For each page in descending order, etcd sorts all pairs of the range.
         if (reverse_ && page_ != nullptr && pairs_left_ > 4 * divided_pairs) KVILT_TRY(divide_range());
         auto page = std::make_unique<Page>();
-        if (page_ == nullptr) page->ranges_before = ranges_;
         KVILT_TRY_ASSIGN(revision, at_->revision_to_read());
         const auto write = [&](pbf_writer& to) {
             write_range(
@@ -136,15 +145,20 @@ private:
     }
 
     const PrefixedKeys* keys_;
+    Range range_;
+    KeySpace rows_;
     std::optional<ReadPoint> at_;
+    bool has_first_page_ = false; // the constructor has begun a forward pass, and no step has used it yet
     bool reverse_ = false;
     std::size_t page_pairs_ = first_pairs;
     std::size_t pairs_left_ = 0;        // in the range of the last page
-    std::vector<StoredRange> ranges_{}; // what is still to be read
+    std::vector<StoredRange> ranges_{}; // what this pass has still to read; the next one is the last
     std::unique_ptr<Page> page_{};
     KeyValue current_{};
     DeadlineStamp stamp_{};
     Result<void> status_{};
 };
+
+static_assert(kvilt::detail::Cursor<Scan>);
 
 } // namespace kvilt::remote::etcd

@@ -183,8 +183,8 @@ public:
         Range range = reverse ? range_below(shard, from) : range_from(shard, from);
         if (range.empty()) return {};
         auto scan = engine_.scan(std::move(range), std::nullopt);
-        if (reverse) scan.reverse();
-        for (typename engine::Scan<P>::Verified verified; scan.next();) {
+        const auto direction = reverse ? kvilt::detail::Direction::backward : kvilt::detail::Direction::forward;
+        for (typename engine::Scan<P>::Verified verified; kvilt::detail::step(scan, direction);) {
             if (purpose == WalkFor::copy) KVILT_TRY(scan.verify_current(verified));
             if (!visit(StoredKey::key_of_data(scan.key()), scan.cell())) return {};
         }
