@@ -407,4 +407,49 @@ inline std::vector<std::string> links_of(Text page) {
     return links;
 }
 
+// ---- References to headers.
+
+// Whether `name` is the end of one of `paths` or of a folder that contains one, in whole components.
+inline bool names_existing(Text name, const std::vector<std::string>& paths) {
+    const std::string tail = std::string("/").append(name);
+    return std::any_of(paths.begin(), paths.end(), [&](const std::string& path) {
+        const std::string whole = std::string("/").append(path);
+        return name.ends_with('/') ? whole.contains(tail) : whole.ends_with(tail);
+    });
+}
+
+// Checks the headers, and the folders under include/kvilt/, that `text` names. The compiler checks #include lines.
+// Patterns such as "*_of.hpp" and one-letter placeholders such as "x.hpp" are skipped.
+inline Violations check_headers_named(Text path, Text text, const std::vector<std::string>& paths) {
+    constexpr Text path_characters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_./*";
+    Violations violations;
+    const std::vector<Text> lines = lines_of(text);
+    for (std::size_t i = 0; i < lines.size(); ++i) {
+        if (lines[i].starts_with("#include") && !(path.ends_with(".md") && lines[i].contains("<kvilt/"))) continue;
+        for (std::size_t end = 0, begin; (begin = lines[i].find_first_of(path_characters, end)) != Text::npos;) {
+            end = lines[i].find_first_not_of(path_characters, begin);
+            Text name = lines[i].substr(begin, end - begin);
+            while (name.ends_with('.')) name.remove_suffix(1);
+            while (name.starts_with("../")) name.remove_prefix(3);
+            const bool header = (name.ends_with(".hpp") || name.ends_with(".ipp")) &&
+                                name.substr(name.rfind('/') + 1).size() > Text("x.hpp").size();
+            const bool folder = name.starts_with("include/kvilt/") && name.ends_with('/');
+            if (name.contains('*') || name.starts_with("boost/") || name.starts_with('/')) continue;
+            if ((header || folder) && !names_existing(name, paths))
+                violations.push_back(at(path, i + 1, std::string("names ").append(name) + ", which does not exist"));
+        }
+    }
+    return violations;
+}
+
+// Finds text that sends users to a private header. The library's own #include lines are exempt.
+inline Violations check_no_private_header(Text path, Text text) {
+    Violations violations;
+    const std::vector<Text> lines = lines_of(text);
+    for (std::size_t i = 0; i < lines.size(); ++i)
+        if (lines[i].contains("<kvilt/detail/") && !(path.starts_with("include/") && lines[i].starts_with("#include")))
+            violations.push_back(at(path, i + 1, "asks users to include a header under detail/"));
+    return violations;
+}
+
 } // namespace tidy

@@ -250,6 +250,24 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_snippets("x", "\n```sh\n```\n```cpp\nfourth();\n```\n", programs)[0].starts_with("x:4: "));
     }
 
+    TEST_CASE("a reference to a missing header or folder is found") {
+        const auto missing = [](const char* text) {
+            return tidy::check_headers_named("x", text, {"include/kvilt/detail/engine/state.hpp"}).size();
+        };
+        CHECK(missing("See state.hpp, `engine/state.hpp` and (../include/kvilt/detail/engine/state.hpp).") == 0);
+        CHECK(missing("See core/state.hpp and tate.hpp.") == 2);
+        CHECK(missing("Include <kvilt/engine/state.hpp>") == 1);
+        CHECK(missing("`include/kvilt/detail/`, but `include/kvilt/engine/`") == 1);
+        CHECK(missing("x.hpp, `*_of.hpp` and `laws/<slot>.hpp`") == 0);
+    }
+
+    TEST_CASE("advice to include a private header is found") {
+        CHECK(tidy::check_no_private_header("examples/a.cpp", "#include <kvilt/map.hpp>").empty());
+        CHECK(tidy::check_no_private_header("examples/a.cpp", "#include <kvilt/detail/a/b.hpp>").size() == 1);
+        CHECK(tidy::check_no_private_header("include/a.hpp", "#include <kvilt/detail/a/b.hpp>").empty());
+        CHECK(tidy::check_no_private_header("include/a.hpp", "\"Include <kvilt/detail/a/b.hpp>.\"").size() == 1);
+    }
+
     TEST_CASE("the links of a page are found") {
         CHECK(tidy::links_of("[a](b/c.md) and [d](https://e) and [f](g.md#h), [](auto a) {}") ==
               std::vector<std::string>{"b/c.md", "g.md"});
@@ -357,6 +375,29 @@ TEST_SUITE("the repository follows the rules") {
                     violations.push_back(file.path + ": links to " + link + ", which does not exist");
             }
             return violations;
+        });
+    }
+
+    TEST_CASE("the headers that pages, comments and diagnostics name exist") {
+        std::vector<std::string> paths;
+        for (const File& file : files())
+            if (file.is_cpp()) paths.push_back(file.path);
+        expect_none([&paths](const File& file, std::size_t& checked) {
+            if (file.path == "CHANGELOG.md" || file.path.starts_with("tests/tidy/")) return tidy::Violations{};
+            if (!file.is_cpp() && !file.path.ends_with(".md") && !file.path.ends_with(".def"))
+                return tidy::Violations{};
+            ++checked;
+            return tidy::check_headers_named(file.path, file.text, paths);
+        });
+    }
+
+    TEST_CASE("no example, page or diagnostic asks for a private header") {
+        expect_none([](const File& file, std::size_t& checked) {
+            const bool example = file.path.starts_with("examples/") && !file.path.starts_with("examples/tool/");
+            const bool page = file.path.ends_with(".md") && file.path != "CHANGELOG.md";
+            if (!example && !page && !file.is_header()) return tidy::Violations{};
+            ++checked;
+            return tidy::check_no_private_header(file.path, file.text);
         });
     }
 

@@ -34,7 +34,7 @@ struct LogPosition {
 enum class FrameKind : std::uint8_t {
     records = 0,
     seal = 1, // no records: the log was closed here, and everything before is durable and complete
-    part = 2, // one shard's part of a batch over shards; the value of its first record names all parts (see cluster/)
+    part = 2, // one shard's part of a batch over shards; the value of its first record names all parts (see shards/)
     copy = 3, // live records that the cleaner copied, with their old sequences
 };
 inline constexpr std::uint8_t frame_kinds = 4;
