@@ -121,7 +121,8 @@ void print(const char* what, double measured, const char* formula, double expect
 // A node tells news at once and then in each round, to f nodes each time. So after r rounds about e^(-f r) of the nodes
 // have not heard it, which is less than one node after log(n) / f rounds.
 double spread_seconds(double nodes) {
-    return std::log(nodes) / static_cast<double>(protocol.gossip_nodes) * static_cast<double>(protocol.gossip_us) / 1e6;
+    return std::log(nodes) / static_cast<double>(protocol.gossip_nodes) *
+           static_cast<double>(to_us(protocol.gossip_interval)) / 1e6;
 }
 
 void measure_failures(Ring& ring, std::uint32_t nodes, std::uint32_t failures) {
@@ -133,7 +134,7 @@ void measure_failures(Ring& ring, std::uint32_t nodes, std::uint32_t failures) {
         dead.push_back(detection.dead);
     }
     // About one node probes the failed one in each period T, at random times, and waits T for an ack.
-    const double period = static_cast<double>(protocol.probe_us) / 1e6;
+    const double period = static_cast<double>(to_us(protocol.probe_interval)) / 1e6;
     const double half = period * (1 + std::log(2.0));
     const double most = period * (1 + std::log(100.0));
     const double spread = spread_seconds(nodes);
@@ -158,7 +159,8 @@ void measure_quiet(Ring& ring, std::uint32_t nodes, double hours) {
     const double direct = 1 - std::pow(1 - loss, 2);
     const double helped = 1 - std::pow(1 - loss, 4);
     const auto helpers = static_cast<double>(protocol.helpers);
-    const double expected_packets = 2 + 4 * helpers * direct + 1e6 / static_cast<double>(protocol.exchange_us);
+    const double expected_packets =
+        2 + 4 * helpers * direct + 1e6 / static_cast<double>(to_us(protocol.exchange_interval));
     print("packets a second and node", packets, "(2 + 4 k p) / T + 1 / X", expected_packets);
     print("bytes a second and node", (after.bytes - before.bytes) / node_seconds + header_bytes * packets,
           "39 for each packet", (header_bytes + 11) * expected_packets);
@@ -166,7 +168,7 @@ void measure_quiet(Ring& ring, std::uint32_t nodes, double hours) {
     print("false suspicions an hour, of all nodes", static_cast<double>(ring.suspicions - suspicions) / hours,
           "3600 n p r^k / T", expected);
     const double pings = static_cast<double>(protocol.suspicion_us(nodes, protocol.confirmations)) /
-                         static_cast<double>(protocol.probe_us);
+                         static_cast<double>(to_us(protocol.probe_interval));
     print("false deaths an hour, of all nodes", static_cast<double>(ring.deaths - deaths) / hours,
           "that, times q^(4 log10 n)", expected * std::pow(loss, pings));
 }

@@ -17,16 +17,17 @@ int main() {
     Shop shop = Shop::open("shop", {}, world.environment()).value();
     for (int item = 0; item < 1'000; ++item) shop.put(std::to_string(item), "in stock").value();
 
-    Autoscaler<Shop> scaler(shop, {.requests_per_node_s = 1, .nodes_max = 8, .steps_to_grow = 1, .steps_to_shrink = 2});
+    Autoscaler<Shop> scaler(
+        shop, {.requests_per_second_per_node = 1, .nodes_max = 8, .steps_to_grow = 1, .steps_to_shrink = 2});
     std::size_t nodes_max = 0;
     for (int hour = 7; hour < 31; ++hour) {
-        const double requests_s = 3.3 - 2.7 * std::cos((hour - 7) * 3.14159 / 12); // from 0.6 at 7 to 6 at 19 o'clock
-        for (int n = 0; n < requests_s * 3'600; ++n) shop.get(std::to_string(n % 1'000)).value();
-        world.clock().sleep_us(3'600'000'000);
+        const double rate = 3.3 - 2.7 * std::cos((hour - 7) * 3.14159 / 12); // from 0.6 at 7 to 6 at 19 o'clock
+        for (int n = 0; n < rate * 3'600; ++n) shop.get(std::to_string(n % 1'000)).value();
+        world.clock().sleep_for(1h);
 
         const ScalingReport report = scaler.step().value();
         const std::size_t nodes = shop.cluster().nodes().size();
-        std::printf("%2d:00  %3.1f requests/s  %zu nodes\n", hour % 24, report.requests_s, nodes);
+        std::printf("%2d:00  %3.1f requests/s  %zu nodes\n", hour % 24, report.requests_per_second, nodes);
         nodes_max = std::max(nodes_max, nodes);
     }
     expect(nodes_max == 6, "the ring grows with the traffic");

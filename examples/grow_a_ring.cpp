@@ -25,7 +25,7 @@ int main() {
         {.directory = "disks/1/orders"}, {.directory = "disks/2/orders"}, {.directory = "disks/3/orders"}};
     Orders orders = Orders::open("disks/1/ring", options).value(); // this directory has the list of the nodes
     // Ten times a second. In earnest, give a lost disk some minutes to come back.
-    orders.cluster().maintain_every(100'000, {.rebuild_after_us = 100'000});
+    orders.cluster().maintain_every(100ms, {.rebuild_after = 100ms});
     for (int order = 0; order < 10'000; ++order) orders.put("order " + std::to_string(order), "open").value();
 
     std::filesystem::remove_all("disks/2/orders"); // somebody replaces the disk by an empty one

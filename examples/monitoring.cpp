@@ -37,9 +37,9 @@ void import_orders(Orders& orders, int count, bool in_bulk) {
 // What has happened between two looks at the metrics, in a line.
 void print(std::int64_t ms, const Metrics& before, const Metrics& now) {
     const Histogram puts = now[StoreCall::put].since(before[StoreCall::put]);
-    const auto waited_ms = [&](StallCause cause) { return (now[cause].sum_ns - before[cause].sum_ns) / 1'000'000; };
+    const auto waited_ms = [&](StallCause cause) { return (now[cause].sum - before[cause].sum) / 1ms; };
     std::cout << std::setw(7) << ms << std::setw(8) << puts.count();
-    for (const double share : {0.5, 0.99, 1.0}) std::cout << std::setw(8) << puts.percentile_ns(share) / 1000;
+    for (const double share : {0.5, 0.99, 1.0}) std::cout << std::setw(8) << puts.percentile(share) / 1us;
     for (const auto cause : {StallCause::memtables_full, StallCause::compaction_behind, StallCause::log_file})
         std::cout << std::setw(18) << waited_ms(cause);
     std::cout << std::endl;

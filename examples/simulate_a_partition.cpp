@@ -28,7 +28,7 @@ SimulationResult simulate(const char* name, std::uint64_t seed) {
     options.seed = seed;
     options.setting.engine.log.sync = Sync::every_write;
     options.setting.partition.nodes = 3;
-    options.clients = {.clients = 3, .operations = 6, .keys = 1, .think_us_max = 20'000};
+    options.clients = {.clients = 3, .operations = 6, .keys = 1, .think_time_max = 20ms};
     options.faults = {
         {.kind = sim::Fault::Kind::split, .start_us = 20'000, .end_us = 90'000, .node = no_node, .group = 0b001}};
     sim::RingSimulation<Ring> simulation(options);

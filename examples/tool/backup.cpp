@@ -18,7 +18,7 @@ using kvilt::Errc;
 using kvilt::Result;
 
 std::string time_of(const Backup& backup) {
-    const auto seconds = static_cast<std::time_t>(backup.made_s);
+    const auto seconds = static_cast<std::time_t>(backup.time.time_since_epoch() / std::chrono::seconds(1));
     char text[32];
     std::strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S", std::gmtime(&seconds));
     return text;

@@ -24,7 +24,7 @@ namespace kvilt {
 
 struct Backup {
     std::uint64_t number = 0;
-    std::uint64_t made_s = 0;         // when, in seconds since 1970
+    WallTime time{};                  // when it was made, in whole seconds
     std::uint64_t bytes = 0;          // of all its files
     std::uint64_t written_bytes = 0;  // of those that no earlier backup had
     bool readable = true;             // false: its list of files is damaged
@@ -197,7 +197,7 @@ public:
         KVILT_TRY_ASSIGN(numbers, find_numbers());
         Place next{.number = numbers.empty() ? 1 : numbers.back() + 1};
         next.directory = path_of(next.number) + incomplete;
-        next.list.made_s = environment_.clock->wall_us() / 1'000'000;
+        next.list.made_s = to_us(environment_.clock->wall_time()) / 1'000'000;
         KVILT_TRY(files.create_directory(next.directory));
         engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
         if (auto written = write_all(writer, engines, root, hold, nodes, source); !written) {
@@ -324,7 +324,9 @@ private:
     }
 
     Backup describe(const Place& one) const {
-        Backup backup{.number = one.number, .made_s = one.list.made_s, .readable = !one.list.files.empty()};
+        Backup backup{.number = one.number,
+                      .time = WallTime(std::chrono::duration<std::uint64_t>(one.list.made_s)),
+                      .readable = !one.list.files.empty()};
         if (const auto source = engine::BackupSource::of_backup(*environment_.files, one.directory))
             backup.source = source->directory;
         for (const engine::BackupFile& file : one.list.files) {

@@ -79,9 +79,9 @@ private:
 
     // The time of the store: if the wall clock is behind, it goes on with the monotonic clock, but slower.
     Deadline now() {
-        const std::uint64_t ticks = clock().monotonic_us();
+        const std::uint64_t ticks = to_us(clock().monotonic_time());
         const std::uint64_t passed = ticks - ticks_;
-        exact_ = std::max(clock().wall_us(), exact_ + passed - passed / 20);
+        exact_ = std::max(to_us(clock().wall_time()), exact_ + passed - passed / 20);
         ticks_ = ticks;
         return exact_ - exact_ % 1'000;
     }
@@ -104,7 +104,7 @@ private:
         case 0:
             return {};
         case 1:
-            deadline = std::max<Deadline>(clock().wall_us() + in, 1);
+            deadline = std::max<Deadline>(to_us(clock().wall_time()) + in, 1);
             return {.expires_at = time_point(deadline)};
         default:
             deadline = now() + in;
@@ -175,11 +175,11 @@ private:
     // Every change is seen by the store, which is asked for the time.
     void move_clock(RandomNumbers& draw) {
         if (draw.one_in(8))
-            clock().set_wall_us(clock().wall_us() - draw.below(7'200) * 1'000'000);
+            clock().set_wall_time(clock().wall_time() - from_us(draw.below(7'200) * 1'000'000));
         else if (draw.one_in(8))
-            clock().set_wall_us(clock().wall_us() + draw.below(9'000) * 1'000);
+            clock().set_wall_time(clock().wall_time() + from_us(draw.below(9'000) * 1'000));
         else
-            clock().advance_us(draw.below(400) * 20'000); // of which a twentieth is whole milliseconds
+            clock().advance(from_us(draw.below(400) * 20'000)); // of which a twentieth is whole milliseconds
         expire();
         expect(time_of_store() == now(), "the store has another time");
         if constexpr (on_disk)
@@ -229,15 +229,15 @@ private:
             if (options_.loses_time)
                 for (const char* file : {"store/CLOCK", "store/shard-0/CLOCK"})
                     static_cast<void>(world_->files().remove(file));
-            if (draw.one_in(2)) clock().set_wall_us(clock().wall_us() - draw.below(100) * 1'000'000);
-            ticks_ = clock().monotonic_us();
+            if (draw.one_in(2)) clock().set_wall_time(clock().wall_time() - from_us(draw.below(100) * 1'000'000));
+            ticks_ = to_us(clock().monotonic_time());
             open();
             if (options_.loses_time) return;
             const Deadline after = time_of_store();
             expect(after >= before, "the time of the store went back");
             // After a power loss, a kill while the time was slower, and a clean close.
             const Deadline ahead = way == 2 ? 10'001'000 : way == 1 ? 600'000 : 2'000;
-            expect(after <= std::max<Deadline>(before + ahead, clock().wall_us()),
+            expect(after <= std::max<Deadline>(before + ahead, to_us(clock().wall_time())),
                    "the time of the store went forwards");
             exact_ = after;
             expire();

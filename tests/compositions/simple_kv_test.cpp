@@ -218,11 +218,11 @@ TEST_CASE("tables that are flushed within one millisecond do not overwrite each 
         ++created;
         tables.insert(call.path);
     });
-    const std::uint64_t began_us = world.clock().wall_us();
+    const WallTime began = world.clock().wall_time();
     SimpleKv store = open_in(world);
     for (std::size_t n = 0; n < 300; ++n) store.put(numbered("key", n), std::to_string(n)).value();
 
-    CHECK(world.clock().wall_us() == began_us);
+    CHECK(world.clock().wall_time() == began);
     CHECK(store.stats().flushes == 100);
     CHECK(created >= 100);
     CHECK(tables.size() == created);

@@ -243,7 +243,7 @@ inline Pairs write_expiring(MemoryWorld& world) {
     put("log", 1, 12);
     store.put("table011", "replaced", {.expires_in = std::chrono::hours(3)}).value();
     pairs.erase("table011");
-    world.clock().advance_us(5 * std::uint64_t{3'600'000'000});
+    world.clock().advance(5h);
     store.close().value();
     return pairs;
 }

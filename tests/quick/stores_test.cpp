@@ -72,7 +72,7 @@ TEST_CASE("conflict::Expiring hides a value once its TTL has passed") {
     auto store = assemble<log::Written, conflict::Expiring>::open("store", {}, world.environment()).value();
     store.put("session", "token", {.expires_in = 1s}).value();
     CHECK(store.get("session").value() == "token");
-    world.clock().advance_us(2'000'000);
+    world.clock().advance(2s);
     CHECK(store.get("session").value() == std::nullopt);
 }
 

@@ -36,9 +36,9 @@ public:
                         store.sync().value();
                         synced_ = number;
                     }
-                    if (number % 3 == 0) world.clock().advance_us(mix(number) % 4 * seconds);
+                    if (number % 3 == 0) world.clock().advance(from_us(mix(number) % 4 * seconds));
                     if (number % 7 == 0)
-                        world.clock().set_wall_us(world.clock().wall_us() + mix(number) % 4 * seconds / 2);
+                        world.clock().set_wall_time(world.clock().wall_time() + from_us(mix(number) % 4 * seconds / 2));
                     seen_ = std::max(seen_, time_of(store));
                     crashes.point(world, "after a write");
                 }
@@ -59,7 +59,7 @@ private:
             writes.push_back({number, no_deadline});
             store.put(key, value).value();
         } else {
-            writes.push_back({number, world.clock().wall_us() + in});
+            writes.push_back({number, to_us(world.clock().wall_time()) + in});
             store.put(key, value, {.expires_in = std::chrono::microseconds(in)}).value();
         }
     }
@@ -75,7 +75,8 @@ private:
     std::string check(const sim::CrashState& crash) const {
         const auto world = crash.world();
         if (loses_time_) static_cast<void>(world->files().remove("store/CLOCK"));
-        if (crash.draw % 2 == 0) world->clock().set_wall_us(world->clock().wall_us() - crash.draw / 2 % 60 * seconds);
+        if (crash.draw % 2 == 0)
+            world->clock().set_wall_time(world->clock().wall_time() - from_us(crash.draw / 2 % 60 * seconds));
         auto store = S::open("store", options_, world->environment());
         if (!store) return store.error().message();
         const Deadline now = time_of(*store);

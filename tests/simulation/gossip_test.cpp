@@ -43,7 +43,7 @@ struct Simulation {
         SwimOptions made{.ring = seed};
         if (bug == Bug::kills_without_suspicion) made.suspicion_periods = 0;
         if (bug == Bug::suspects_for_ever) made.suspicion_periods = 1'000'000;
-        if (bug == Bug::tells_no_news) made.exchange_us = ~std::uint64_t{0} >> 1;
+        if (bug == Bug::tells_no_news) made.exchange_interval = Duration::max();
         return made;
     }
 
@@ -62,10 +62,10 @@ struct Simulation {
         const sim::Faults faults =
             sim::Nemesis({.seed = seed,
                           .nodes = count,
-                          .duration_us = faults_us,
+                          .duration = from_us(faults_us),
                           .faults = 10,
-                          .fault_us_min = second / 10,
-                          .fault_us_max = 60 * second,
+                          .fault_duration_min = 100ms,
+                          .fault_duration_max = 60s,
                           .down_max = 3,
                           .kinds = {sim::Fault::Kind::cut_one_way, sim::Fault::Kind::cut_both, sim::Fault::Kind::split,
                                     sim::Fault::Kind::pause, sim::Fault::Kind::crash, sim::Fault::Kind::slow}})

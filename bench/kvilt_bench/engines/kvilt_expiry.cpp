@@ -20,15 +20,17 @@ using ExpiringStore = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, k
 // The clock of the system, which can be turned forward.
 class TurnedClock final : public kvilt::Clock {
 public:
-    void turn(std::chrono::microseconds forward) { added_us_ += static_cast<std::uint64_t>(forward.count()); }
+    void turn(std::chrono::microseconds forward) { added_us_ += forward.count(); }
 
-    std::uint64_t monotonic_us() const override { return system_.monotonic_us() + added_us_; }
-    std::uint64_t wall_us() const override { return system_.wall_us() + added_us_; }
-    void sleep_us(std::uint64_t duration_us) override { system_.sleep_us(duration_us); }
+    std::chrono::microseconds monotonic_time() const override { return system_.monotonic_time() + added(); }
+    kvilt::WallTime wall_time() const override { return system_.wall_time() + added(); }
+    void sleep_for(kvilt::Duration duration) override { system_.sleep_for(duration); }
 
 private:
+    std::chrono::microseconds added() const { return std::chrono::microseconds(added_us_.load()); }
+
     kvilt::PosixClock system_{};
-    std::atomic<std::uint64_t> added_us_{0};
+    std::atomic<std::int64_t> added_us_{0};
 };
 
 TurnedClock& turned_clock() {

@@ -4,6 +4,7 @@
 
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/detail/compose/facts.hpp>
+#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/log/concept.hpp>
 #include <kvilt/memtable/concept.hpp>
@@ -90,9 +91,9 @@ struct Composition {
         bool read_only = false;
         /// Creates the store if it does not exist. Ignored if `read_only` is set.
         bool create = true;
-        /// How long open() waits for another store to release the directory lock, in microseconds. With 0, open()
-        /// fails immediately.
-        std::uint64_t lock_wait_us = 0;
+        /// How long open() waits for another store to release the directory lock before it fails with
+        /// Errc::locked. By default it does not wait.
+        Duration lock_timeout{};
     };
 
     /// Validates the options of each policy in slot order, then the constraints that span several policies.

@@ -25,7 +25,7 @@ enum class Errc : std::uint8_t {
     unavailable,      // not enough replicas can be reached
     unknown,          // a write whose outcome is not known (timed out)
     conflict,         // the write names a version that is not the current one, or transact() gave up
-    clock_ahead,      // a stamp is further ahead of this node's clock than drift_us_max allows
+    clock_ahead,      // a stamp is further ahead of this node's clock than drift_max allows
     gap,              // the store no longer has the changes that a follower asks for: see <kvilt/changes.hpp>
 };
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/duration.hpp>
 
 #include <algorithm>
 #include <array>
@@ -41,34 +42,35 @@ struct Buckets {
 // How long many calls have taken. A plain value: later calls do not change it.
 struct Histogram {
     std::array<std::uint64_t, detail::Buckets::count> buckets{};
-    std::uint64_t sum_ns = 0;
+    std::chrono::nanoseconds sum{}; // of all durations
 
     std::uint64_t count() const noexcept {
-        std::uint64_t sum = 0;
-        for (const std::uint64_t one : buckets) sum += one;
-        return sum;
+        std::uint64_t calls = 0;
+        for (const std::uint64_t one : buckets) calls += one;
+        return calls;
     }
 
-    // The duration that a part `share` of all calls did not exceed: percentile_ns(0.99) is the 99th percentile. At most
+    // The duration that a part `share` of all calls did not exceed: percentile(0.99) is the 99th percentile. At most
     // an eighth too high. 0 if there were no calls.
-    std::uint64_t percentile_ns(double share) const noexcept {
+    std::chrono::nanoseconds percentile(double share) const noexcept {
         const std::uint64_t all = count();
         const auto rank = static_cast<std::uint64_t>(std::ceil(std::clamp(share, 0.0, 1.0) * static_cast<double>(all)));
         std::uint64_t seen = 0;
         for (std::size_t bucket = 0; bucket < buckets.size(); ++bucket) {
             seen += buckets[bucket];
-            if (seen != 0 && seen >= rank) return detail::Buckets::end(bucket);
+            if (seen != 0 && seen >= rank) return std::chrono::nanoseconds(detail::Buckets::end(bucket));
         }
-        return 0;
+        return {};
     }
-    std::uint64_t longest_ns() const noexcept { return percentile_ns(1); }
+    std::chrono::nanoseconds longest() const noexcept { return percentile(1); }
 
-    // The number of calls that did not take longer than `ns`, which must be a power of two.
-    std::uint64_t count_within(std::uint64_t ns) const noexcept {
-        std::uint64_t sum = 0;
+    // The number of calls that did not take longer than `limit`. Exact if that is a power of two of nanoseconds.
+    std::uint64_t count_within(Saturated<std::chrono::nanoseconds> limit) const noexcept {
+        const auto ns = static_cast<std::uint64_t>(std::max<std::int64_t>(limit.count(), 0));
+        std::uint64_t calls = 0;
         for (std::size_t bucket = 0; bucket < buckets.size() && detail::Buckets::end(bucket) <= ns; ++bucket)
-            sum += buckets[bucket];
-        return sum;
+            calls += buckets[bucket];
+        return calls;
     }
 
     // Only the calls after `earlier`, which is a former value of the same histogram.
@@ -76,7 +78,7 @@ struct Histogram {
         Histogram later = *this;
         for (std::size_t bucket = 0; bucket < buckets.size(); ++bucket)
             later.buckets[bucket] -= earlier.buckets[bucket];
-        later.sum_ns -= earlier.sum_ns;
+        later.sum -= earlier.sum;
         return later;
     }
 };
@@ -95,7 +97,7 @@ public:
         Histogram copy;
         for (std::size_t bucket = 0; bucket < buckets_.size(); ++bucket)
             copy.buckets[bucket] = buckets_[bucket].load(std::memory_order_relaxed);
-        copy.sum_ns = sum_ns_.load(std::memory_order_relaxed);
+        copy.sum = std::chrono::nanoseconds(sum_ns_.load(std::memory_order_relaxed));
         return copy;
     }
 

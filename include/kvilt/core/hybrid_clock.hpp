@@ -4,6 +4,7 @@
 
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/duration.hpp>
 
 #include <algorithm>
 #include <atomic>
@@ -21,17 +22,18 @@ namespace clocks {
 struct Options {
     // How far the stamp of a new write may be ahead of this node's clock and of all times that the clock has seen. The
     // node refuses a stamp beyond that: otherwise one wrong clock would win over all other writes until their clocks
-    // catch up.
-    std::uint64_t drift_us_max = 500'000;
+    // catch up. From zero to drift_limit.
+    Duration drift_max = 500ms;
 };
 
-inline constexpr std::uint64_t drift_us_limit = 86'400'000'000; // a day: no working clock is that wrong
+inline constexpr std::chrono::microseconds drift_limit = 24h; // no working clock is that wrong
 
 inline Result<void> validate_options(const Options& options) {
-    if (options.drift_us_max <= drift_us_limit) return {};
+    if (options.drift_max.count() < 0) return failure(Errc::invalid_option, "open", "drift_max must not be negative");
+    if (options.drift_max.count() <= drift_limit.count()) return {};
     return failure(Errc::invalid_option, "open",
-                   "drift_us_max is " + std::to_string(options.drift_us_max) +
-                       ", more than a day; correct the clocks of the nodes instead");
+                   "drift_max is " + std::to_string(options.drift_max.count()) +
+                       " us, more than a day; correct the clocks of the nodes instead");
 }
 
 } // namespace clocks
@@ -43,7 +45,7 @@ public:
     // All times that the clock gives are greater than `floor`. After a restart `floor` must be at least the greatest
     // time that was given before it: so the node stores a bound above last() before it uses times up to that bound.
     explicit HybridClock(const clocks::Options& options = {}, std::uint64_t floor = 0) noexcept
-        : drift_us_max_(options.drift_us_max), last_(floor) {}
+        : drift_us_max_(to_us(options.drift_max)), last_(floor) {}
 
     // Returns a time that is greater than all times that the clock has given or seen, and not before `wall_us` (since
     // 1970).
@@ -84,9 +86,9 @@ private:
     std::unexpected<Error> too_far_ahead(std::uint64_t by_us) const {
         return failure(
             Errc::clock_ahead, "observe time",
-            "a stamp is " + std::to_string(by_us) + " us ahead of this node's clock, and drift_us_max is " +
+            "a stamp is " + std::to_string(by_us) + " us ahead of this node's clock, and drift_max is " +
                 std::to_string(drift_us_max_) +
-                "; correct the clocks of the nodes, then call repair(): all nodes continue from the latest stamp");
+                " us; correct the clocks of the nodes, then call repair(): all nodes continue from the latest stamp");
     }
 
     std::uint64_t drift_us_max_;

@@ -1,11 +1,13 @@
 // The clock interface that stores use, so that tests can replace the clock.
 #pragma once
 
+#include <kvilt/detail/core/duration.hpp>
+
 #include <cstdint>
 
 namespace kvilt {
 
-// Thread-safe.
+/// The source of time for a store; see Environment. Implementations must be thread-safe.
 class Clock {
 public:
     Clock() = default;
@@ -13,12 +15,15 @@ public:
     Clock& operator=(const Clock&) = delete;
     virtual ~Clock() = default;
 
-    virtual std::uint64_t monotonic_us() const = 0; // monotonic; starts at an arbitrary value
-    virtual std::uint64_t wall_us() const = 0;      // microseconds since 1970; may jump
-    virtual void sleep_us(std::uint64_t duration_us) = 0;
+    /// Returns the time since an arbitrary point in the past. It never decreases.
+    virtual std::chrono::microseconds monotonic_time() const = 0;
+    /// Returns the wall-clock time, which may jump in either direction. Stores treat an earlier time than 1970 as 1970.
+    virtual WallTime wall_time() const = 0;
+    /// Blocks the calling thread for at least `duration`.
+    virtual void sleep_for(Duration duration) = 0;
 
-    // The same number in two processes means that monotonic_us() goes on from one to the other, because the machine has
-    // not restarted in between. 0 if that is unknown.
+    /// Identifies the current boot of the machine, or returns 0 if it is unknown. Two processes that get the same
+    /// number can compare their monotonic_time().
     virtual std::uint64_t boot_id() const { return 0; }
 };
 

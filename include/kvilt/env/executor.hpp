@@ -1,7 +1,8 @@
 // The interface for background work, so that tests can control when it runs.
 #pragma once
 
-#include <cstdint>
+#include <kvilt/detail/core/duration.hpp>
+
 #include <functional>
 #include <memory>
 
@@ -17,8 +18,8 @@ public:
     virtual ~Worker() = default;
 
     virtual void wake() = 0; // thread-safe, never blocks, never runs the task in the call
-    // Also calls the task every `interval_us`, even if nothing calls wake(); 0 turns this off.
-    virtual void tick_every(std::uint64_t interval_us) = 0;
+    /// Also calls the task once per `interval`, even if nothing calls wake(). Zero or less turns this off.
+    virtual void tick_every(Duration interval) = 0;
 };
 
 // Thread-safe.

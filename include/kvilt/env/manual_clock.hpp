@@ -7,24 +7,33 @@
 
 namespace kvilt {
 
+/// A Clock for tests. Thread-safe.
 class ManualClock final : public Clock {
 public:
-    explicit ManualClock(std::uint64_t wall_us = 1'700'000'000'000'000) noexcept : wall_offset_us_(wall_us) {}
+    /// Starts at monotonic time 0 and wall-clock time `start`, by default in November 2023.
+    explicit ManualClock(WallTime start = WallTime(1'700'000'000s)) noexcept : wall_offset_us_(to_us(start)) {}
 
-    std::uint64_t monotonic_us() const override { return now_us_; }
-    std::uint64_t wall_us() const override { return now_us_ + wall_offset_us_; }
-    void sleep_us(std::uint64_t duration_us) override { advance_us(duration_us); } // returns at once
+    std::chrono::microseconds monotonic_time() const override { return from_us(now_us_); }
+    WallTime wall_time() const override { return WallTime(from_us(now_us_ + wall_offset_us_)); }
+    /// Advances the clock and returns immediately.
+    void sleep_for(Duration duration) override { advance(duration); }
 
-    void advance_us(std::uint64_t duration_us) noexcept { now_us_ += duration_us; }
-    // Sets the wall clock, forwards or backwards, without moving the monotonic clock.
-    void set_wall_us(std::uint64_t wall_us) noexcept { wall_offset_us_ = wall_us - now_us_; }
+    /// Moves both the monotonic and the wall-clock time forward. They stop at `Duration::max()`.
+    void advance(Duration duration) noexcept {
+        std::uint64_t now_us = now_us_;
+        while (!now_us_.compare_exchange_weak(now_us, to_us(from_us(now_us + to_us(duration))))) {
+        }
+    }
+    /// Sets the wall clock, forwards or backwards, without moving the monotonic clock.
+    void set_wall_time(WallTime time) noexcept { wall_offset_us_ = to_us(time) - now_us_; }
 
     std::uint64_t boot_id() const override { return boot_id_; }
-    // Goes on as `other` does: in a new process, or after the machine has restarted.
+    /// Continues where `other` stands, as the clock of a new process would. If the machine has `restarted`, the
+    /// monotonic time starts again at 0.
     void continue_from(const ManualClock& other, bool restarted) noexcept {
-        now_us_ = restarted ? 0 : other.monotonic_us();
+        now_us_ = restarted ? 0 : other.now_us_.load();
         boot_id_ = other.boot_id_ + (restarted ? 1 : 0);
-        set_wall_us(other.wall_us());
+        set_wall_time(other.wall_time());
     }
 
 private:

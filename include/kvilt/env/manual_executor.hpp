@@ -71,7 +71,7 @@ private:
         std::vector<std::shared_ptr<Job>> ready() const {
             std::vector<std::shared_ptr<Job>> found;
             for (const auto& job : jobs) {
-                const bool due = job->interval_us != 0 && clock.monotonic_us() >= job->due_us;
+                const bool due = job->interval_us != 0 && to_us(clock.monotonic_time()) >= job->due_us;
                 if ((job->woken || due) && !job->running) found.push_back(job);
             }
             return found;
@@ -80,7 +80,7 @@ private:
         void run(Job& job, std::unique_lock<std::mutex>& lock) {
             job.woken = false;
             job.running = true;
-            job.due_us = clock.monotonic_us() + job.interval_us;
+            job.due_us = to_us(clock.monotonic_time()) + job.interval_us;
             lock.unlock();
             KVILT_TRY_BLOCK { job.task(); }
             KVILT_CATCH(...) { // ignored, as ThreadWorker does
@@ -113,10 +113,10 @@ private:
             while (state_->mode == Mode::at_once && job_->woken && !job_->running) state_->run(*job_, lock);
         }
 
-        void tick_every(std::uint64_t interval_us) override {
+        void tick_every(Duration interval) override {
             const std::lock_guard lock(state_->mutex);
-            job_->interval_us = interval_us;
-            job_->due_us = state_->clock.monotonic_us() + interval_us;
+            job_->interval_us = to_us(interval);
+            job_->due_us = to_us(state_->clock.monotonic_time()) + to_us(interval);
         }
 
     private:

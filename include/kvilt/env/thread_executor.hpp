@@ -36,11 +36,11 @@ public:
         changed_.notify_one();
     }
 
-    void tick_every(std::uint64_t interval_us) override {
+    void tick_every(Duration interval) override {
         {
             const std::lock_guard lock(mutex_);
             constexpr std::uint64_t century_us = std::uint64_t{100} * 365 * 24 * 3600 * 1'000'000;
-            interval_ = std::chrono::microseconds(std::min(interval_us, century_us)); // the clock counts nanoseconds
+            interval_ = from_us(std::min(to_us(interval), century_us)); // the clock counts nanoseconds
             ticks_changed_ = true;
         }
         changed_.notify_one();

@@ -18,7 +18,7 @@ namespace kvilt {
 // When an acknowledged write is on the device. {.sync = true} asks for more safety for a single call.
 enum class Sync : std::uint8_t {
     never,       // when the operating system writes it; whether it survives a killed process depends on the log policy
-    interval,    // at least every interval_us; needs threads::Many
+    interval,    // at least every sync_interval; needs threads::Many
     every_write, // before the call returns; many threads share one device sync
 };
 

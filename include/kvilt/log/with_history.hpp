@@ -16,14 +16,14 @@ namespace kvilt::log {
 // As Options, and how much is kept.
 struct HistoryOptions {
     Sync sync = Sync::never;
-    std::uint64_t sync_interval_us = 10'000;
+    Duration sync_interval = 10ms;
     std::size_t segment_bytes_min = 64_KiB;
     std::size_t segment_bytes_max = 64_MiB;
     std::size_t spare_bytes_max = 64_MiB;
     std::size_t history_bytes_max = 1_GiB; // of each shard; beyond it, the oldest changes go
 
     Options rest() const noexcept {
-        return {sync, sync_interval_us, segment_bytes_min, segment_bytes_max, spare_bytes_max};
+        return {sync, sync_interval, segment_bytes_min, segment_bytes_max, spare_bytes_max};
     }
 };
 

@@ -2,6 +2,7 @@
 // docs/operating.md
 #pragma once
 
+#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/core/activity.hpp>
 
 #include <array>
@@ -16,7 +17,7 @@ enum class EventKind : std::uint8_t {
     flush,      // a memtable was written to tables; `bytes` is the size of these
     compaction, // tables were merged; `bytes` is the size of the new ones
     cleaning,   // segments of the log were freed in a store without tables
-    load,       // a bulk load was committed; `duration_us` is the time for which writers waited
+    load,       // a bulk load was committed; `duration` is the time for which writers waited
     stall,      // a call had to wait because of `cause`
     error,      // background work has failed, and will be tried again; `message` says why
     read_only,  // the store takes no more writes; `message` says why
@@ -58,9 +59,9 @@ using TableSearches = std::array<std::uint64_t, search_names.size()>;
 
 struct Event {
     EventKind kind = EventKind::opened;
-    StallCause cause{};            // of a stall
-    std::uint64_t wall_us = 0;     // when it ended: microseconds since 1970
-    std::uint64_t duration_us = 0; // of a flush, compaction or cleaning: only the time in which a thread worked on it
+    StallCause cause{};                   // of a stall
+    WallTime time{};                      // when it ended
+    std::chrono::microseconds duration{}; // of a flush, compaction or cleaning: only while a thread worked on it
     std::uint64_t bytes = 0;
     std::string directory{}; // of the store, or of the shard; empty if the store is in memory
     std::string message{};   // a sentence, if there is something to say
@@ -69,11 +70,11 @@ struct Event {
     std::string to_string() const {
         std::string text(name_of(kind));
         if (kind == EventKind::stall) text.append(" ").append(name_of(cause));
-        if (duration_us != 0)
+        if (duration.count() != 0)
             text.append(" ")
-                .append(std::to_string(duration_us / 1000))
+                .append(std::to_string(duration.count() / 1000))
                 .append(".")
-                .append(std::to_string(duration_us / 100 % 10))
+                .append(std::to_string(duration.count() / 100 % 10))
                 .append(" ms");
         if (bytes != 0) text.append(" ").append(std::to_string(bytes)).append(" bytes");
         if (!directory.empty()) text.append(" in ").append(directory);

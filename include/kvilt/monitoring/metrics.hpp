@@ -51,14 +51,14 @@ public:
     }
     // With a bucket for every power of two between a quarter of a microsecond and 17 seconds.
     void histogram(std::string_view label, std::string_view content, const Histogram& histogram) {
-        for (std::uint64_t ns = 256; ns <= std::uint64_t{1} << 34; ns *= 2)
-            count({{label, content}, {"le", number(seconds(ns))}}, histogram.count_within(ns), "_bucket");
+        for (std::chrono::nanoseconds limit = 256ns; limit < 20s; limit *= 2)
+            count({{label, content}, {"le", number(seconds(limit))}}, histogram.count_within(limit), "_bucket");
         count({{label, content}, {"le", "+Inf"}}, histogram.count(), "_bucket");
-        sample({{label, content}}, seconds(histogram.sum_ns), "_sum");
+        sample({{label, content}}, seconds(histogram.sum), "_sum");
         count({{label, content}}, histogram.count(), "_count");
     }
 
-    static double seconds(std::uint64_t ns) noexcept { return static_cast<double>(ns) / 1e9; }
+    static double seconds(std::chrono::duration<double> time) noexcept { return time.count(); }
 
     std::string take() noexcept { return std::move(text_); }
 
@@ -84,7 +84,7 @@ struct Metrics {
     std::array<std::uint64_t, task_names.size()> task_bytes{};
     std::array<std::uint64_t, error_codes> errors{}; // that calls have returned, and those of background work
     TableSearches searches{};                        // of get(), in single tables
-    std::uint64_t oldest_snapshot_us = 0;            // age of the oldest snapshot or scan; 0 if there is none
+    std::chrono::microseconds oldest_snapshot_age{}; // of the oldest snapshot or scan; 0 if there is none
     std::uint64_t lost_events = 0;                   // because the hook was too slow
     Stats stats{};
     std::vector<Stats> shards{}; // of each shard; empty if the store has none
@@ -109,16 +109,16 @@ struct Metrics {
             }
             text.append("\n");
         };
-        const auto us = [](std::uint64_t ns) {
-            return std::to_string(ns / 1000) + "." + std::to_string(ns / 100 % 10);
+        const auto us = [](std::chrono::nanoseconds time) {
+            return std::to_string(time.count() / 1000) + "." + std::to_string(time.count() / 100 % 10);
         };
         const auto part = [&](std::string title, const auto& names, const auto& histograms) {
             for (std::size_t n = 0; n < names.size(); ++n) {
                 const Histogram& one = histograms[n];
                 if (one.count() == 0) continue;
                 if (!title.empty()) row({std::exchange(title, {}), "count", "p50 us", "p99 us", "p99.9 us", "max us"});
-                row({std::string(names[n]), std::to_string(one.count()), us(one.percentile_ns(0.5)),
-                     us(one.percentile_ns(0.99)), us(one.percentile_ns(0.999)), us(one.longest_ns())});
+                row({std::string(names[n]), std::to_string(one.count()), us(one.percentile(0.5)),
+                     us(one.percentile(0.99)), us(one.percentile(0.999)), us(one.longest())});
             }
         };
         part("call", call_names, calls);
@@ -169,7 +169,7 @@ private:
         text.begin("lost_events_total", "counter", "Events that the hook was too slow to take.");
         text.count({}, lost_events);
         text.begin("oldest_snapshot_age_seconds", "gauge", "Age of the oldest snapshot or scan; 0 if there is none.");
-        text.sample({}, detail::PrometheusText::seconds(oldest_snapshot_us * 1000));
+        text.sample({}, detail::PrometheusText::seconds(oldest_snapshot_age));
     }
 
     // These have a label for the shard, if there are several.

@@ -43,7 +43,6 @@ struct Quorum {
     struct Options {
         ReadRepair read_repair = ReadRepair::after; // Mode::linearizable always repairs before it returns
         std::size_t hint_bytes_max = 64_MiB;        // on each node, for all nodes that are down
-        std::uint64_t hint_age_s_max = 0;           // ignored: a hint of any age may be the only copy of a write
     };
 
     static constexpr Slot slot = Slot::replication;

@@ -151,13 +151,13 @@ public:
     // tombstones, and checks files. Call it periodically, or let maintain_every() do that.
     MaintainReport maintain(const MaintainOptions& options = {}) { return maintenance().run(options); }
 
-    // From now on a thread of the ring calls maintain() at this interval, until the store is closed. 0 ends that.
-    void maintain_every(std::uint64_t interval_us, const MaintainOptions& options = {}) {
+    // From now on a thread of the ring calls maintain() at this interval, until the store is closed. Zero stops it.
+    void maintain_every(Duration interval, const MaintainOptions& options = {}) {
         static_assert(
             Ring::Threads::many && Ring::P::on_disk,
             "kvilt: only a ring on disk with threads::Many has a thread for maintenance: call maintain() from "
             "time to time instead.");
-        maintenance().run_every(interval_us, options);
+        maintenance().run_every(interval, options);
     }
 
     // Reads and checks every byte of every running node, and rebuilds damaged nodes. Returns how many.

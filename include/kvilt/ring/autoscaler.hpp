@@ -14,9 +14,9 @@
 namespace kvilt {
 
 struct AutoscalerOptions {
-    double requests_per_node_s = 0; // what one node should get at most
-    std::size_t nodes_min = 0;      // 0: as many as there are replicas
-    std::size_t nodes_max = 16;     // no node joins if there are so many
+    double requests_per_second_per_node = 0; // what one node should get at most
+    std::size_t nodes_min = 0;               // 0: as many as there are replicas
+    std::size_t nodes_max = 16;              // no node joins if there are so many
     // How many steps in a row must want more nodes, or fewer, before the number changes. To shrink takes longer, so
     // that a short pause in the traffic does not move data twice.
     unsigned steps_to_grow = 2;
@@ -33,9 +33,9 @@ public:
 
     // Call it once for each step, with the requests a second since the last one. Returns the number of nodes to have
     // now. Grows to what the traffic needs at once, but shrinks by one node.
-    std::size_t nodes_for(double requests_s, std::size_t nodes) noexcept {
-        const std::size_t needed = nodes_needed(requests_s, 1, options_.nodes_max);
-        const std::size_t enough = nodes_needed(requests_s, shrunk_load_max, nodes);
+    std::size_t nodes_for(double requests_per_second, std::size_t nodes) noexcept {
+        const std::size_t needed = nodes_needed(requests_per_second, 1, options_.nodes_max);
+        const std::size_t enough = nodes_needed(requests_per_second, shrunk_load_max, nodes);
         grows_ = needed > nodes ? grows_ + 1 : 0;
         shrinks_ = enough < nodes ? shrinks_ + 1 : 0;
         if (nodes < options_.nodes_min) return options_.nodes_min;
@@ -49,10 +49,10 @@ private:
     // does not swing between two values.
     static constexpr double shrunk_load_max = 0.75;
 
-    std::size_t nodes_needed(double requests_s, double load_max, std::size_t limit) const noexcept {
-        const double most = options_.requests_per_node_s * load_max;
+    std::size_t nodes_needed(double requests_per_second, double load_max, std::size_t limit) const noexcept {
+        const double most = options_.requests_per_second_per_node * load_max;
         std::size_t nodes = options_.nodes_min;
-        while (nodes < limit && requests_s > most * static_cast<double>(nodes)) ++nodes;
+        while (nodes < limit && requests_per_second > most * static_cast<double>(nodes)) ++nodes;
         return nodes;
     }
     std::size_t begin_anew(std::size_t nodes) noexcept {
@@ -68,7 +68,7 @@ private:
 
 // What a step has found and done.
 struct ScalingReport {
-    double requests_s = 0; // since the last step
+    double requests_per_second = 0; // since the last step
     std::vector<NodeId> joined{};
     std::vector<NodeId> left{};
 };
@@ -90,12 +90,12 @@ public:
         KVILT_TRY(store_.check());
         auto cluster = store_->cluster();
         RingLoad load = cluster.load();
-        ScalingReport report{.requests_s = rate(last_, load)};
+        ScalingReport report{.requests_per_second = rate(last_, load)};
         last_ = std::move(load);
         if (unfinished_) KVILT_TRY(cluster.continue_moves());
         unfinished_ = true;
         std::vector<NodeStatus> nodes = cluster.nodes();
-        const std::size_t wanted = rule_.nodes_for(report.requests_s, nodes.size());
+        const std::size_t wanted = rule_.nodes_for(report.requests_per_second, nodes.size());
         for (std::size_t count = nodes.size(); count < wanted; ++count) {
             KVILT_TRY_ASSIGN(spec, options_.new_node());
             KVILT_TRY_ASSIGN(moved, cluster.join(spec));
@@ -115,8 +115,8 @@ private:
     static Result<AutoscalerOptions> checked(AutoscalerOptions options) {
         const auto refuse = [](const char* why) { return failure(Errc::invalid_option, "scale ring", why); };
         options.nodes_min = std::max(options.nodes_min, copies);
-        if (!(options.requests_per_node_s > 0))
-            return refuse("requests_per_node_s must be above 0: measure what one node should take");
+        if (!(options.requests_per_second_per_node > 0))
+            return refuse("requests_per_second_per_node must be above 0: measure what one node should take");
         if (options.nodes_max < options.nodes_min)
             return refuse("nodes_max is below nodes_min, or below the number of replicas");
         if (!options.new_node) return refuse("new_node is no function");
@@ -124,9 +124,9 @@ private:
     }
 
     static double rate(const RingLoad& from, const RingLoad& to) noexcept {
-        if (to.time_us == from.time_us) return 0;
+        if (to.time == from.time) return 0;
         return static_cast<double>(to.requests() - from.requests()) * 1e6 /
-               static_cast<double>(to.time_us - from.time_us);
+               static_cast<double>((to.time - from.time).count());
     }
 
     detail::Lease<S> store_;

@@ -1,6 +1,8 @@
 // The request load of a ring, by shard and by key.
 #pragma once
 
+#include <kvilt/detail/core/duration.hpp>
+
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -22,7 +24,7 @@ struct HotKey {
 struct RingLoad {
     std::vector<ShardLoad> shards{}; // by number
     std::vector<HotKey> hot_keys{};  // the hottest first; those with a share below 2 % may be missing
-    std::uint64_t time_us = 0;       // when it was read, by a clock that never goes back
+    std::chrono::microseconds time{}; // Clock::monotonic_time() when it was read
 
     std::uint64_t requests() const noexcept {
         std::uint64_t sum = 0;

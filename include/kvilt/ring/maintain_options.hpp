@@ -3,28 +3,34 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/detail/core/duration.hpp>
 
 #include <cstdint>
 
 namespace kvilt {
 
-inline constexpr std::uint64_t never = ~std::uint64_t{0};
+/// Turns off a task in MaintainOptions. Any longer duration, such as `std::chrono::hours::max()`, means the same.
+inline constexpr Duration never = Duration::max();
 
-// One call of maintain() begins no other piece of work when it has used its time, or its bytes of messages between
-// nodes. Most pieces take milliseconds. Those that may take long are the copy of a rebuilt node, the check of one large
-// table, and the comparison of one large shard.
+/// The budget and the schedule of ClusterAdmin::maintain(). Negative durations count as zero.
+///
+/// A call starts no further task once it has used `time_max` or `bytes_max`. Most tasks take milliseconds. Copying the
+/// data of a rebuilt node, checking one large SSTable and comparing one large shard can take much longer.
 struct MaintainOptions {
-    std::uint64_t time_us = 50'000;
-    std::uint64_t bytes = 4_MiB;
-    // A node that has lost its data gets a new copy of them in its directory when that was so for so long. Only you
-    // know whether the disk may come back, and what lies in the directory without it.
-    std::uint64_t rebuild_after_us = never;
-    // A node that is down, and cannot be started or refilled for so long, leaves the ring, and others get copies of its
-    // keys: for disks that nobody replaces. Only where nodes can leave, and if enough others are left. A node that is
-    // running stays, although its files are gone: it can still read them, and may have the only copy of a write.
-    std::uint64_t remove_after_us = never;
-    std::uint64_t compare_every_us = std::uint64_t{24} * 3600 * 1'000'000; // all replicas, also if nothing is in doubt
-    std::uint64_t check_every_us = std::uint64_t{30} * 24 * 3600 * 1'000'000; // all files of each node
+    Duration time_max = 50ms;        ///< With zero, each call runs one task.
+    std::uint64_t bytes_max = 4_MiB; ///< Of messages between nodes.
+    /// How long to wait after a node loses its data before rebuilding it in place. Off by default, because only you
+    /// know whether the disk may come back, and what the directory contains without it.
+    Duration rebuild_after = never;
+    /// How long a node may be down, and impossible to start or rebuild, before it is removed from the ring and its keys
+    /// are re-replicated. Meant for disks that nobody replaces. It applies only where nodes can leave and enough others
+    /// remain. A running node stays even if its files are gone: it can still read them, and may have the only copy of
+    /// a write.
+    Duration remove_after = never;
+    /// The interval of anti-entropy between all replicas, including those that are not known to have missed a write.
+    Duration compare_every = 24h;
+    /// The interval at which all files of a node are scrubbed.
+    Duration check_every = 30 * 24h;
 };
 
 // What one call of maintain() has done.

@@ -73,8 +73,8 @@ TEST_CASE(
         const auto nodes = ring.cluster().nodes();
         return std::all_of(nodes.begin(), nodes.end(), [](const NodeStatus& node) { return node.lives; });
     };
-    const MaintainOptions maintenance{.compare_every_us = 0, .check_every_us = 0};
-    ring.cluster().maintain_every(100, maintenance);
+    const MaintainOptions maintenance{.compare_every = 0s, .check_every = 0s};
+    ring.cluster().maintain_every(100us, maintenance);
     std::atomic<int> running{clients};
     std::atomic<int> wrong{0};
     std::vector<std::jthread> threads;

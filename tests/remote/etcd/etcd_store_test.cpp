@@ -101,12 +101,12 @@ TEST_CASE("a store on etcd") {
 
     SUBCASE("grants another lease if one ends before the value is written") {
         struct Hooked : Clock {
-            std::uint64_t monotonic_us() const override { return 0; }
-            std::uint64_t wall_us() const override {
+            std::chrono::microseconds monotonic_time() const override { return {}; }
+            WallTime wall_time() const override {
                 if (meanwhile) meanwhile();
-                return 1'900'000'000'000'000;
+                return WallTime(1'900'000'000s);
             }
-            void sleep_us(std::uint64_t) override {}
+            void sleep_for(Duration) override {}
             std::function<void()> meanwhile{};
         } clock;
         Config leased =
@@ -115,7 +115,7 @@ TEST_CASE("a store on etcd") {
                 .value();
         leased.put("a", "1", {.expires_in = 2h}).value(); // the first request expects no lease
         char lease[20];
-        const auto number = remote::etcd::lease_of(clock.wall_us() + 3'600'000'000);
+        const auto number = remote::etcd::lease_of(to_us(clock.wall_time()) + 3'600'000'000);
         *std::to_chars(lease, std::end(lease), number, 16).ptr = '\0';
         int calls = 0;
         clock.meanwhile = [&] {
@@ -199,11 +199,11 @@ TEST_CASE("a store on etcd") {
         CHECK(timed.ttl("a").value() == 10h);
         CHECK(timed.ttl("b").value() == forever);
         CHECK(timed.compare_and_set("a", "1", "2").value()); // the deadline stays
-        clock.advance_us(36'000'000'000 - 1);
+        clock.advance(10h - 1us);
         CHECK(timed.get("a").value() == "2");
         CHECK(timed.ttl("a").value() == 1us);
         const auto before = timed.snapshot();
-        clock.advance_us(1);
+        clock.advance(1us);
         CHECK(!timed.get("a").value());
         CHECK(!timed.compare_and_set("a", "2", "3").value());
         for (const auto& [key, value] : timed.scan(all())) CHECK(key == "b");

@@ -91,7 +91,7 @@ TEST_CASE("a transaction on etcd") {
     SUBCASE("runs again if a value that it has read expires") {
         using namespace std::chrono_literals;
         bank.put("a", "1", {.expires_in = 1h}).value();
-        CHECK(runs_with(get_a, [&] { clock.advance_us(3'600'000'000); }) == 2);
+        CHECK(runs_with(get_a, [&] { clock.advance(1h); }) == 2);
     }
 }
 

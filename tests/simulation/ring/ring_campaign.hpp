@@ -67,7 +67,7 @@ sim::RingOptions<Ring> without_faults(std::uint64_t seed, std::size_t nodes = 3)
     options.setting.partition.nodes = nodes;
     options.setting.engine.log.sync = Sync::every_write;
     options.setting.engine.log.segment_bytes_min = 4_KiB;
-    if constexpr (requires { typename Ring::Conflict::Clock; }) options.setting.conflict.drift_us_max = 2'000'000;
+    if constexpr (requires { typename Ring::Conflict::Clock; }) options.setting.conflict.drift_max = 2s;
     return options;
 }
 
@@ -76,8 +76,8 @@ template <class Ring>
 sim::RingOptions<Ring> with_faults(std::uint64_t seed, std::size_t nodes = 4) {
     sim::RingOptions<Ring> options = without_faults<Ring>(seed, nodes);
     options.clients.keys = 2;
-    options.skew_us_max = 40'000;
-    options.maintenance_us = 3'000;
+    options.skew_max = 40ms;
+    options.maintenance_interval = 3ms;
     options.link.loss_ppm = 20'000;
     options.link.duplicate_ppm = 20'000;
     options.bit_flips = seed % 2 == 0 ? 0 : 4;
@@ -96,14 +96,14 @@ sim::RingOptions<Ring> wide(std::uint64_t seed, std::vector<double> weights) {
     options.setting.partition.nodes = NodeList(std::move(nodes));
     options.clients.operations = static_cast<std::uint32_t>(10 * length);
     options.clients.keys = 3;
-    options.clock_reset_us_max = 600'000'000;
+    options.clock_reset_max = 10min;
     options.reads_during_sync = {.reads_percent = 20, .power_lost_percent = 10};
     options.faults = sim::Nemesis({.seed = seed,
                                    .nodes = weights.size(),
-                                   .duration_us = 200'000 * length,
+                                   .duration = 200ms * length,
                                    .faults = 12 * length,
-                                   .fault_us_min = 1'000,
-                                   .fault_us_max = 60'000,
+                                   .fault_duration_min = 1ms,
+                                   .fault_duration_max = 60ms,
                                    .down_max = 2,
                                    .lost_disks_max = seed % 2 == 0 ? 3 * length : 0})
                          .schedule();

@@ -28,32 +28,32 @@ struct Shape {
 // clocks are set again.
 template <class Ring>
 sim::RingOptions<Ring> with_faults(std::uint64_t seed, const Shape& shape = {}) {
-    constexpr std::uint64_t duration_us = 400'000;
+    constexpr Duration duration = 400ms;
     auto options = ring::with_faults<Ring>(seed, shape.nodes);
     const bool calm = seed % 3 == 0;
     options.joins_max = joins;
-    options.clients = {.operations = 15, .keys = shape.keys, .think_us_max = 40'000};
+    options.clients = {.operations = 15, .keys = shape.keys, .think_time_max = 40ms};
     if (calm) {
         options.clients.write_percent = options.clients.erase_percent = 30;
-        options.maintenance_us = 1'000;
+        options.maintenance_interval = 1ms;
         options.moves_max = 12;
     }
     if (seed % 4 == 1) {
-        options.clock_reset_us_max = 600'000'000;
+        options.clock_reset_max = 10min;
         options.reads_during_sync = {.reads_percent = 20, .power_lost_percent = 10};
     }
     options.faults = sim::Nemesis({.seed = seed,
                                    .nodes = shape.nodes + joins,
-                                   .duration_us = duration_us,
+                                   .duration = duration,
                                    .faults = calm ? 4u : 10u,
-                                   .fault_us_min = 1'000,
-                                   .fault_us_max = 40'000,
+                                   .fault_duration_min = 1ms,
+                                   .fault_duration_max = 40ms,
                                    .down_max = 2,
                                    .lost_disks_max = seed % 2 == 0 ? 2u : 0u})
                          .schedule();
     const sim::Faults changes = sim::churn({.seed = seed,
                                             .nodes = shape.nodes,
-                                            .duration_us = duration_us * 3 / 4,
+                                            .duration = duration * 3 / 4,
                                             .changes = 4,
                                             .joins_max = joins,
                                             .replacements = seed % 2,

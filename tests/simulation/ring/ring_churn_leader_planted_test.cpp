@@ -61,10 +61,10 @@ Options busy(std::uint64_t seed) {
     using enum sim::Fault::Kind;
     Options options = churn::with_faults<Ring>(seed);
     const NodeId lost{static_cast<std::uint32_t>(seed % churn::first_nodes)};
-    options.clients = {.operations = 40, .keys = 4, .think_us_max = 10'000, .write_percent = 50};
+    options.clients = {.operations = 40, .keys = 4, .think_time_max = 10ms, .write_percent = 50};
     options.link = {.loss_ppm = 100'000};
     options.bit_flips = 0;
-    options.maintenance_us = 0;
+    options.maintenance_interval = 0s;
     options.moves_max = 12;
     options.faults = {{.kind = join, .start_us = 20'000, .node = no_node, .amount = 3},
                       {.kind = lose_disk, .start_us = 40'000 + seed % 97 * 1'000, .end_us = 180'000, .node = lost},

@@ -44,10 +44,10 @@ void expect_bug_found(std::uint64_t seeds, Change change) {
 // erased and purged.
 void shards_come_and_go(Options& options) {
     using enum sim::Fault::Kind;
-    options.clients = {.operations = 40, .keys = 4, .think_us_max = 20'000, .write_percent = 30, .erase_percent = 30};
+    options.clients = {.operations = 40, .keys = 4, .think_time_max = 20ms, .write_percent = 30, .erase_percent = 30};
     options.link = {};
     options.bit_flips = 0;
-    options.maintenance_us = 700;
+    options.maintenance_interval = 700us;
     options.moves_max = 12;
     options.faults = {{.kind = join, .start_us = 80'000, .node = no_node, .amount = 3},
                       {.kind = leave, .start_us = 200'000, .node = {churn::first_nodes}}};
@@ -96,7 +96,7 @@ TEST_CASE("a receiver that asks one replica only, although the source is dead, i
         const NodeId dead{static_cast<std::uint32_t>(seed % churn::first_nodes)};
         options.clients.operations = 30;
         options.link.loss_ppm = 100'000;
-        options.maintenance_us = 0;
+        options.maintenance_interval = 0s;
         options.moves_max = 12;
         options.bit_flips = 0;
         options.faults = {{.kind = sim::Fault::Kind::join, .start_us = 20'000, .node = no_node, .amount = 1},
@@ -234,10 +234,10 @@ TEST_CASE("hints that are dropped when the members change are found") {
             using enum sim::Fault::Kind;
             const NodeId dead{static_cast<std::uint32_t>(seed % churn::first_nodes)};
             const NodeId other{static_cast<std::uint32_t>((seed + 1) % churn::first_nodes)};
-            options.clients = {.operations = 30, .keys = 6, .think_us_max = 15'000, .write_percent = 80};
+            options.clients = {.operations = 30, .keys = 6, .think_time_max = 15ms, .write_percent = 80};
             options.link = {.loss_ppm = 300'000};
             options.bit_flips = 0;
-            options.maintenance_us = 0;
+            options.maintenance_interval = 0s;
             options.faults = {{.kind = join, .start_us = 1'000, .node = no_node, .amount = 1},
                               {.kind = crash, .start_us = 100'000, .end_us = 250'000, .node = other},
                               {.kind = remove, .start_us = 101'000, .node = dead}};

@@ -17,18 +17,18 @@ sim::RingOptions<Ring> with_expiry(std::uint64_t seed) {
     auto options = ring::with_faults<Ring>(seed);
     options.clients.operations = 15;
     options.clients.erase_percent = 5;
-    options.clients.lifetime_us_max = 10'000;
-    options.maintenance_us = 1'500;
+    options.clients.ttl_max = 10ms;
+    options.maintenance_interval = 1'500us;
     return options;
 }
 
 // Purges run all the time, and some clocks are far behind: they show values that have expired for others.
 sim::RingOptions<Strict> with_many_purges(std::uint64_t seed) {
     auto options = ring::without_faults<Strict>(seed, 4);
-    options.clients = {.operations = 60, .keys = 3, .think_us_max = 3'000, .write_percent = 15, .erase_percent = 0};
-    options.clients.lifetime_us_max = 10'000;
-    options.skew_us_max = 200'000;
-    options.maintenance_us = 500;
+    options.clients = {.operations = 60, .keys = 3, .think_time_max = 3ms, .write_percent = 15, .erase_percent = 0};
+    options.clients.ttl_max = 10ms;
+    options.skew_max = 200ms;
+    options.maintenance_interval = 500us;
     return options;
 }
 

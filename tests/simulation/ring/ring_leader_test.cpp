@@ -67,7 +67,7 @@ TEST_CASE(
     const auto make = [](std::uint64_t seed) {
         auto options = ring::without_faults<Majority>(seed);
         options.link.tail_ppm = 0;
-        options.clients = {.clients = 6, .operations = 3, .think_us_max = 500};
+        options.clients = {.clients = 6, .operations = 3, .think_time_max = 500us};
         return options;
     };
     const sim::RingTally tally =

@@ -26,8 +26,8 @@ TEST_CASE("single keys are linearizable whichever nodes a heartbeat detector sus
         {.make =
              [](std::uint64_t seed) {
                  auto options = ring::with_faults<Ring>(seed);
-                 options.heartbeat_us = 5'000;
-                 options.detector = {.phi_max = seed % 4 == 0 ? 8 : 0.3, .interval_us = 5'000, .deviation_us_min = 500};
+                 options.heartbeat_interval = 5ms;
+                 options.detector = {.phi_max = seed % 4 == 0 ? 8 : 0.3, .interval = 5ms, .deviation_min = 500us};
                  return options;
              },
          .promise = ring::linearizable,
@@ -45,7 +45,7 @@ TEST_CASE("single keys are linearizable while the nodes learn from one another w
     const auto tally = ring::expect_no_violation<Ring>({.make =
                                                             [](std::uint64_t seed) {
                                                                 auto options = ring::with_faults<Ring>(seed);
-                                                                options.gossip = cluster::SwimOptions::every(2'000);
+                                                                options.gossip = cluster::SwimOptions::every(2ms);
                                                                 return options;
                                                             },
                                                         .promise = ring::linearizable,
@@ -55,7 +55,7 @@ TEST_CASE("single keys are linearizable while the nodes learn from one another w
 
 TEST_CASE("the nodes of a ring tell one another that one is down, and that it is back") {
     sim::RingOptions<Ring> options = ring::without_faults<Ring>(1, 3);
-    options.gossip = cluster::SwimOptions::every(2'000);
+    options.gossip = cluster::SwimOptions::every(2ms);
     options.faults = {{.kind = sim::Fault::Kind::crash, .start_us = 20'000, .end_us = 200'000, .node = {1}},
                       {.kind = sim::Fault::Kind::clock_skew, .start_us = 380'000, .end_us = 400'000, .node = {0}}};
     sim::RingSimulation<Ring> simulation(options);

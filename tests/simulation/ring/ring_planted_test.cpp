@@ -29,8 +29,8 @@ void expect_bug_found(
 void many_tombstones(Options& options) {
     options.clients.erase_percent = 40;
     options.clients.write_percent = 30;
-    options.maintenance_us = 1'500;
-    options.link.tail_us = 8'000;
+    options.maintenance_interval = 1'500us;
+    options.link.tail_delay = 8ms;
 }
 
 // Loses one disk, and soon another one, while writes are in flight for a long time.
@@ -40,9 +40,9 @@ void lose_two_disks(Options& options) {
                        .end_us = 5'500 + options.seed % 16 * 1'000,
                        .node = {static_cast<std::uint32_t>(options.seed % 4)}}};
     options.bit_flips = 0;
-    options.maintenance_us = 0;
+    options.maintenance_interval = 0s;
     options.clients = {.clients = 6, .operations = 8, .keys = 1, .write_percent = 60};
-    options.link = {.tail_ppm = 300'000, .tail_us = 4'000, .loss_ppm = 50'000};
+    options.link = {.tail_ppm = 300'000, .tail_delay = 4ms, .loss_ppm = 50'000};
 }
 
 } // namespace

@@ -37,7 +37,7 @@ TEST_CASE("a network that duplicates updates is found") {
     ring::expect_violation<Ring>({.make =
                                       [](std::uint64_t seed) {
                                           auto options = with_faults(seed);
-                                          options.link.tail_us = 8'000;
+                                          options.link.tail_delay = 8ms;
                                           options.tamper = [](sim::OwnedMessage& sent) {
                                               const bool update = sent.message().kind == MessageKind::update;
                                               return update ? Fate::duplicate : Fate::send;

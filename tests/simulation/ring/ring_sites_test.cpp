@@ -26,9 +26,9 @@ Options cut_off(std::uint64_t seed) {
     const NodeSpec here{.site = "bern"}, there{.site = "oslo"};
     options.setting.partition.nodes = {here, here, here, there, there, there, there};
     options.clients.operations = 15;
-    options.clients.think_us_max = 20'000;
+    options.clients.think_time_max = 20ms;
     options.clients.every_site_percent = 20;
-    options.heartbeat_us = seed % 4 < 2 ? 0 : 5'000;
+    options.heartbeat_interval = seed % 4 < 2 ? 0ms : 5ms;
     options.faults.push_back({.kind = sim::Fault::Kind::split, .start_us = 10'000, .end_us = 160'000, .group = 0b111});
     return options;
 }
@@ -71,7 +71,7 @@ TEST_CASE("the campaign notices if a write counts acknowledgements of the other 
         options.faults.clear();
         options.bit_flips = 0;
         options.clients = {.clients = 6, .keys = 1};
-        options.link = {.tail_ppm = 300'000, .tail_us = 4'000};
+        options.link = {.tail_ppm = 300'000, .tail_delay = 4ms};
         options.tamper = [](sim::OwnedMessage& sent) {
             Message& reply = sent.message();
             const bool to_first = reply.to.number < 3;

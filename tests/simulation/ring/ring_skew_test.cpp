@@ -11,7 +11,7 @@ TEST_CASE("with different clocks, a repair before each read returns does not mak
                                       [](std::uint64_t seed) {
                                           auto options = ring::without_faults<Ring>(seed);
                                           options.setting.replication.read_repair = ReadRepair::before;
-                                          options.skew_us_max = 40'000;
+                                          options.skew_max = 40ms;
                                           return options;
                                       },
                                   .promise = ring::only_linearizable,

@@ -10,14 +10,14 @@ namespace {
 
 sim::RingOptions<Ring> cut(std::uint64_t seed) {
     auto options = ring::without_faults<Ring>(seed, 5);
-    options.maintenance_us = 3'000;
+    options.maintenance_interval = 3ms;
     using enum sim::Fault::Kind;
     options.faults = sim::Nemesis({.seed = seed,
                                    .nodes = 5,
-                                   .duration_us = 200'000,
+                                   .duration = 200ms,
                                    .faults = 8,
-                                   .fault_us_min = 5'000,
-                                   .fault_us_max = 60'000,
+                                   .fault_duration_min = 5ms,
+                                   .fault_duration_max = 60ms,
                                    .kinds = {cut_both, cut_one_way, split}})
                          .schedule();
     return options;

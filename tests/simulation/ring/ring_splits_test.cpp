@@ -99,7 +99,7 @@ TEST_CASE("a node that serves the new half of a shard without having fetched it 
     expect_bug_found([](Options& options) {
         options.setting.partition.splits.clear();
         options.link.loss_ppm = 100'000;
-        options.maintenance_us = 0; // nothing repairs the nodes meanwhile
+        options.maintenance_interval = 0s; // nothing repairs the nodes meanwhile
         options.moves_max = 12;
     });
     churn::change_fetched = nullptr;

@@ -430,14 +430,14 @@ TEST_CASE("a row and its entries expire at the same moment") {
     CHECK(orders.ttl("ann", 3).value() == 30s);
     CHECK(orders.put({"bob", 1, "open", 1}).error() == Errc::exists);
     CHECK(orders.verify().value() == 3);
-    clock.advance_us(10'000'000);
+    clock.advance(10s);
     CHECK(ids_in(orders.by<&Order::status>("paid")) == "");
     CHECK(orders.verify().value() == 2);
     orders.put({"bob", 1, "open", 1}).value(); // its place in the unique index is free again
     orders.put({"ann", 2, "open", 2}).value(); // no longer expires
-    clock.advance_us(15'000'000);
+    clock.advance(15s);
     CHECK(ids_in(orders.by<&Order::status>("open")) == "bob1 ann2 ann3 ");
-    clock.advance_us(15'000'000);
+    clock.advance(15s);
     CHECK(ids_in(orders.by<&Order::status>("open")) == "bob1 ann2 ");
     orders.erase("ann", 2).value();
     CHECK(orders.take("bob", 1).value());
@@ -450,6 +450,6 @@ TEST_CASE("a row and its entries expire at the same moment") {
         plain.erase("ann", 2).value();
     }
     CHECK(Orders::open(store, "plain").value().verify().value() == 1); // the entries of old rows expire, too
-    clock.advance_us(10'000'000);
+    clock.advance(10s);
     CHECK(Orders::open(store, "plain").value().verify().value() == 0);
 }

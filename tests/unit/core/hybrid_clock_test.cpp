@@ -34,7 +34,7 @@ TEST_CASE("a full counter overflows into the microseconds, and times still grow"
 }
 
 TEST_CASE_TEMPLATE("every later time is greater than an observed one", Threads, threads::One, threads::Many) {
-    HybridClock<Threads> clock({.drift_us_max = 100});
+    HybridClock<Threads> clock({.drift_max = 100us});
     const std::uint64_t ahead = (1'100 << 12) + 7;
     REQUIRE(clock.observe(ahead, 1'000));
     CHECK(clock.now(1'000) == ahead + 1);
@@ -44,12 +44,12 @@ TEST_CASE_TEMPLATE("every later time is greater than an observed one", Threads, 
 
 TEST_CASE_TEMPLATE("a time beyond the allowed clock drift is refused and changes nothing", Threads, threads::One,
                    threads::Many) {
-    HybridClock<Threads> clock({.drift_us_max = 100});
+    HybridClock<Threads> clock({.drift_max = 100us});
     CHECK(clock.now(1'000) == 1'000 << 12);
     const auto refused = clock.observe(1'101 << 12, 1'000);
     REQUIRE_FALSE(refused);
     CHECK(refused.error().message() ==
-          "observe time: clock ahead: a stamp is 101 us ahead of this node's clock, and drift_us_max is 100; correct "
+          "observe time: clock ahead: a stamp is 101 us ahead of this node's clock, and drift_max is 100 us; correct "
           "the clocks of the nodes, then call repair(): all nodes continue from the latest stamp");
     CHECK_FALSE(clock.observe(std::numeric_limits<std::uint64_t>::max(), 1'000));
     CHECK(clock.last() == 1'000 << 12);
@@ -58,7 +58,7 @@ TEST_CASE_TEMPLATE("a time beyond the allowed clock drift is refused and changes
 
 TEST_CASE_TEMPLATE("after the wall clock is set back, times near the last seen one are still accepted", Threads,
                    threads::One, threads::Many) {
-    HybridClock<Threads> clock({.drift_us_max = 100}, 5'000 << 12);
+    HybridClock<Threads> clock({.drift_max = 100us}, 5'000 << 12);
     CHECK(clock.observe(5'100 << 12, 1'000));
     CHECK_FALSE(clock.observe(5'201 << 12, 1'000));
     clock.adopt(9'000 << 12); // times that a node has already stored are always accepted
@@ -119,5 +119,7 @@ TEST_CASE("the type of a clock defines whether coordinators share it") {
     CHECK_FALSE(clocks::Hybrid::shared);
     CHECK(clocks::ProcessWide::shared);
     CHECK(clocks::validate_options({}));
-    CHECK_FALSE(clocks::validate_options({.drift_us_max = clocks::drift_us_limit + 1}));
+    CHECK_FALSE(clocks::validate_options({.drift_max = clocks::drift_limit + 1us}));
+    CHECK_FALSE(clocks::validate_options({.drift_max = std::chrono::hours::max()}));
+    CHECK_FALSE(clocks::validate_options({.drift_max = -1ms}));
 }

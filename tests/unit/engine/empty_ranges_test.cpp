@@ -186,7 +186,7 @@ TEST_CASE("a scan that passes expired keys does not hide them from an older snap
     store.put("a", "", {.expires_in = std::chrono::seconds(1)}).value();
     store.put("b", "").value();
     const auto snapshot = store.snapshot();
-    world.clock().advance_us(1'000'000);
+    world.clock().advance(1s);
     CHECK(some_of(store.scan(all())).front().first == "b");
     CHECK(some_of(snapshot.scan(all())).front().first == "a");
 }
@@ -276,14 +276,14 @@ TEST_CASE("only the first scan walks over expired keys") {
     SUBCASE("if no key is left") { any_left = false; }
     store.flush().value();
     const auto before = store.snapshot();
-    world.clock().advance_us(1'000'000);
+    world.clock().advance(1s);
     for (const bool reverse : {false, true}) {
         const auto first = [&] {
             auto scan = reverse ? store.scan(all()).reverse() : store.scan(all());
             CHECK((scan.begin() != scan.end()) == any_left);
         };
         if (any_left || !reverse) CHECK(blocks_read(store, first) > 100);
-        world.clock().advance_us(1'000);
+        world.clock().advance(1ms);
         CHECK(blocks_read(store, first) < 10);
     }
     CHECK(some_of(before.scan(from(key_of(100)))).front().first == key_of(100));
@@ -313,7 +313,7 @@ TEST_CASE("scans and snapshots are correct while runs of keys expire, are erased
             for (std::uint64_t key = at; key < at + 50; ++key)
                 store.erase(key_of(key)).value(), model.erase(key_of(key));
         } else if (action < 17) {
-            world.clock().advance_us(1'000'000);
+            world.clock().advance(1s);
             std::erase_if(model, [now = std::to_string(++second)](const auto& entry) { return entry.second == now; });
         } else if (action < 18) {
             store.flush().value();

@@ -69,7 +69,7 @@ TEST_CASE("a timed sync does not wait for a compaction") {
     ThreadedWorld world;
     auto options = small;
     options.log.sync = Sync::interval;
-    options.log.sync_interval_us = 1000;
+    options.log.sync_interval = 1ms;
     auto store = Many::open("store", options, world.environment()).value();
     fill(store, 0, 1000);
     std::atomic<int> syncs = 0;

@@ -153,7 +153,7 @@ TEST_CASE("short runs reclaim the space of expired values") {
         CleanedWithTtl store = open<CleanedWithTtl>(world, small_segments<CleanedWithTtl>());
         store.put(std::to_string(run), std::string(1'500, 'v'), {.expires_in = 1s}).value();
         store.close().value();
-        world.clock().sleep_us(2'000'000);
+        world.clock().sleep_for(2s);
         most.measure(world);
     }
     CHECK(most.files <= 16);

@@ -53,11 +53,11 @@ TEST_CASE("with Sync::every_write a write is safe when it returns") {
 TEST_CASE("with Sync::interval a write is safe after the interval") {
     MemoryWorld world;
     auto store =
-        Many::open("store", {.log = {.sync = Sync::interval, .sync_interval_us = 5000}}, world.environment()).value();
+        Many::open("store", {.log = {.sync = Sync::interval, .sync_interval = 5ms}}, world.environment()).value();
     store.put("key", "x").value();
     world.run_pending();
     CHECK(!after_power_loss<Many>(world, "key"));
-    world.clock().advance_us(5000);
+    world.clock().advance(5ms);
     world.run_pending();
     CHECK(after_power_loss<Many>(world, "key") == "x");
 }

@@ -63,12 +63,12 @@ TEST_CASE("a worker thread runs periodically while a period is set") {
     ThreadExecutor executor;
     std::atomic<int> runs{0};
     const auto worker = executor.start([&] { ++runs; });
-    worker->tick_every(3'600'000'000);
+    worker->tick_every(1h);
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
     CHECK(runs == 0);
-    worker->tick_every(500); // takes effect immediately, although the next run was an hour away
+    worker->tick_every(500us); // takes effect immediately, although the next run was an hour away
     CHECK(eventually([&] { return runs > 3; }));
-    worker->tick_every(0);
+    worker->tick_every(0s);
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
     const int stopped_at = runs;
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
@@ -149,16 +149,16 @@ TEST_CASE("periodic tasks of a manual executor follow the manual clock") {
     ManualExecutor executor(clock);
     int runs = 0;
     const auto worker = executor.start([&] { ++runs; });
-    worker->tick_every(100);
+    worker->tick_every(100us);
     CHECK(executor.run_pending() == 0);
-    clock.advance_us(99);
+    clock.advance(99us);
     CHECK(executor.run_pending() == 0);
-    clock.advance_us(1);
+    clock.advance(1us);
     CHECK(executor.run_pending() == 1);
-    clock.sleep_us(1'000);
+    clock.sleep_for(1ms);
     CHECK(executor.run_pending() == 1);
-    worker->tick_every(0);
-    clock.advance_us(1'000);
+    worker->tick_every(0s);
+    clock.advance(1ms);
     CHECK(executor.run_pending() == 0);
     CHECK(runs == 2);
 }
@@ -218,15 +218,15 @@ TEST_CASE("Mode::at_once runs a task inside wake(), but never inside itself") {
 }
 
 TEST_CASE("a manual clock advances only on demand, and its wall clock can jump") {
-    ManualClock clock(5'000);
-    CHECK(clock.wall_us() == 5'000);
-    CHECK(clock.monotonic_us() == clock.monotonic_us());
-    clock.advance_us(10);
-    CHECK(clock.wall_us() == 5'010);
-    const std::uint64_t before_us = clock.monotonic_us();
-    clock.set_wall_us(1);
-    CHECK(clock.wall_us() == 1);
-    CHECK(clock.monotonic_us() == before_us);
+    ManualClock clock(WallTime(5ms));
+    CHECK(clock.wall_time() == WallTime(5ms));
+    CHECK(clock.monotonic_time() == 0s);
+    clock.advance(10us);
+    CHECK(clock.wall_time() == WallTime(5'010us));
+    const auto before = clock.monotonic_time();
+    clock.set_wall_time(WallTime(1us));
+    CHECK(clock.wall_time() == WallTime(1us));
+    CHECK(clock.monotonic_time() == before);
 }
 
 TEST_CASE("the same seed gives the same numbers") {
@@ -239,3 +239,18 @@ TEST_CASE("the same seed gives the same numbers") {
         CHECK(number != other.next());
     }
 }
+
+TEST_CASE("a manual clock saturates, and never runs backwards") {
+    ManualClock clock(WallTime(5ms));
+    clock.advance(-1s);
+    CHECK(clock.monotonic_time() == 0s);
+    clock.set_wall_time(WallTime(-1s));
+    CHECK(clock.wall_time() == WallTime());
+    clock.set_wall_time(WallTime(1h));
+    for (int times = 0; times < 3; ++times) clock.advance(std::chrono::hours::max());
+    CHECK(clock.monotonic_time() == Duration::max());
+    CHECK(clock.wall_time() == WallTime::max());
+}
+
+static_assert(!std::is_convertible_v<int, Duration> && !std::is_convertible_v<std::uint64_t, Duration> &&
+              !std::is_convertible_v<double, Duration> && !std::is_convertible_v<std::uint64_t, WallTime>);

@@ -241,10 +241,10 @@ TEST_CASE("a closed file refuses all calls, and closes only once") {
 
 TEST_CASE("the system's clock advances, and its random numbers differ") {
     const Environment system = Environment::system();
-    const std::uint64_t before_us = system.clock->monotonic_us();
-    system.clock->sleep_us(2'000);
-    CHECK(system.clock->monotonic_us() - before_us >= 2'000);
-    CHECK(system.clock->wall_us() > 1'700'000'000'000'000);
+    const auto before = system.clock->monotonic_time();
+    system.clock->sleep_for(2ms);
+    CHECK(system.clock->monotonic_time() - before >= 2ms);
+    CHECK(system.clock->wall_time() > WallTime(1'700'000'000s));
     CHECK(system.clock->boot_id() == PosixClock().boot_id());
     CHECK(system.random->next() != system.random->next());
     CHECK(Environment::system().files == system.files);

@@ -21,17 +21,15 @@ using InMemory = assemble<Hashed, conflict::Expiring>;
 using Tree = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, Hashed, conflict::Expiring>;
 using PlainTree = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, Hashed>;
 
-constexpr std::uint64_t hour_us = 3'600'000'000;
-
 // Moves on by a millisecond whenever somebody looks at it.
 class HastyClock final : public Clock {
 public:
-    std::uint64_t monotonic_us() const override { return now_us_; }
-    std::uint64_t wall_us() const override { return now_us_ += 1'000; }
-    void sleep_us(std::uint64_t) override {}
+    std::chrono::microseconds monotonic_time() const override { return now_; }
+    WallTime wall_time() const override { return WallTime(now_ += 1ms); }
+    void sleep_for(Duration) override {}
 
 private:
-    mutable std::uint64_t now_us_ = 1'700'000'000'000'000;
+    mutable std::chrono::microseconds now_ = 1'700'000'000s;
 };
 
 // Whether all these reads were made at one time: n is absent if n + 1 is.
@@ -47,11 +45,11 @@ bool one_time(std::size_t keys, Get get) {
 TEST_CASE("all shards have one time, also if only one of them has seen a clock that was ahead") {
     ManualClock clock;
     InMemory store({.partition = {.shards = 8}, .conflict = {.clock = &clock}});
-    const std::uint64_t before = clock.wall_us();
+    const WallTime before = clock.wall_time();
     for (int n = 0; n < 50; ++n) store.put(std::to_string(n), "", {.expires_in = 1h}).value();
-    clock.advance_us(hour_us);
+    clock.advance(1h);
     CHECK(!store.get("0").value());
-    clock.set_wall_us(before);
+    clock.set_wall_time(before);
     for (int n = 0; n < 50; ++n) CHECK(!store.get(std::to_string(n)).value());
 }
 
@@ -59,7 +57,7 @@ TEST_CASE("a snapshot or a transaction over shards reads at one time") {
     HastyClock clock;
     InMemory store({.partition = {.shards = 8}, .conflict = {.clock = &clock}});
     constexpr std::size_t keys = 400;
-    const std::uint64_t begin = clock.wall_us();
+    const std::uint64_t begin = to_us(clock.wall_time());
     for (std::size_t n = 0; n < keys; ++n) {
         const auto deadline = std::chrono::microseconds(begin + (keys * 3 + n) * 1'000);
         store.put(std::to_string(n), "", {.expires_at = std::chrono::system_clock::time_point(deadline)}).value();
@@ -90,7 +88,7 @@ TEST_CASE("a transaction over shards runs again if a value that it has read expi
             else
                 locked = t.get("lock").value().has_value();
             CHECK((locked != 0) == (runs == 0));
-            if (++runs == 1) clock.advance_us(60'000'000);
+            if (++runs == 1) clock.advance(1min);
             t.put("written", locked != 0 ? "with the lock" : "without it", {.expires_in = 1h});
         }).value();
         CHECK(runs == 2);
@@ -119,7 +117,7 @@ TEST_CASE("maps and tables with indexes over shards expire") {
         CHECK(rows.ttl(name).value() == std::chrono::minutes(n + 1));
     }
     CHECK(rows.verify().value() == 20);
-    clock.advance_us(hour_us / 6);
+    clock.advance(10min);
     CHECK(rows.verify().value() == 10); // the entries have gone with the rows
     std::size_t left = 0;
     for (const auto& pair : visits.scan()) left += pair.second > 10 ? 1 : 0;
@@ -148,7 +146,7 @@ TEST_CASE("shards are readable without the policy until there is a deadline, in 
         const auto store = Tree::open("store", {}, environment).value();
         CHECK(store.get("old").value() == "1");
         CHECK(store.ttl(name).value() == 1min);
-        world.clock().advance_us(60'000'000);
+        world.clock().advance(1min);
         CHECK(!store.get(name).value());
     }
 }
@@ -165,7 +163,7 @@ TEST_CASE("the space of expired values returns to shards that nobody calls") {
     }
     const Stats before = store.stats();
     for (int hour = 0; hour < 24; ++hour) {
-        world.clock().advance_us(hour_us);
+        world.clock().advance(1h);
         world.run_pending();
     }
     const Stats after = store.stats();
@@ -177,7 +175,7 @@ TEST_CASE("without a maintenance thread, batches for one shard also sweep the ot
     ManualClock clock;
     InMemory store({.partition = {.shards = 4}, .conflict = {.clock = &clock}});
     for (int n = 0; n < 1'000; ++n) store.put(std::to_string(n), std::string(4_KiB, 'v'), {.expires_in = 1h}).value();
-    clock.advance_us(2 * hour_us);
+    clock.advance(2h);
     Batch batch;
     batch.put("one key", std::string(4_KiB, 'v'));
     for (int n = 0; n < 500; ++n) store.apply(batch).value();
@@ -198,7 +196,7 @@ TEST_CASE("expired values make room for batches in full shards") {
     };
     const std::size_t first = fill("a");
     CHECK(first > 1'000);
-    clock.advance_us(hour_us);
+    clock.advance(1h);
     CHECK(fill("b") > first * 8 / 10);
 }
 
@@ -220,6 +218,6 @@ TEST_CASE("several threads may write the first deadline, while others take snaps
     for (const auto& pair : store.scan(all())) found += pair.second.empty() ? 1 : 0;
     CHECK(found == 150);
     CHECK(!store.get("missed").value());
-    world.clock().advance_us(hour_us);
+    world.clock().advance(1h);
     CHECK(store.scan(all()).begin() == std::default_sentinel);
 }

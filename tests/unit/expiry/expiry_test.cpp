@@ -46,7 +46,7 @@ void fill_and_wait(S& store, MemoryWorld& world) {
 }
 void pass_a_day(MemoryWorld& world) {
     for (int hour = 0; hour < 24; ++hour) {
-        world.clock().advance_us(3'600'000'000);
+        world.clock().advance(1h);
         world.run_pending();
     }
 }
@@ -63,7 +63,7 @@ std::size_t count(const S& store) {
 TEST_CASE("a deadline is counted from now on, or is a time") {
     ManualClock clock;
     Expires<> store({.conflict = {.clock = &clock}});
-    const auto now = std::chrono::system_clock::time_point(std::chrono::microseconds(clock.wall_us()));
+    const auto now = clock.wall_time();
     store.put("in", "", {.expires_in = 2s}).value();
     store.put("at", "", {.expires_at = now + 3s}).value();
     store.put("both", "", {.expires_in = 5s, .expires_at = now + 4s}).value();
@@ -77,9 +77,9 @@ TEST_CASE("a deadline is counted from now on, or is a time") {
     CHECK(store.ttl("never").value() == forever);
     CHECK(store.ttl("plain").value() == forever);
     for (const char* absent : {"past", "negative", "other"}) CHECK(store.ttl(absent).value() == std::nullopt);
-    clock.advance_us(1'999'000);
+    clock.advance(1'999ms);
     CHECK(store.get("in").value() == "");
-    clock.advance_us(1'000);
+    clock.advance(1ms);
     CHECK(store.get("in").value() == std::nullopt);
 }
 
@@ -109,13 +109,13 @@ TEST_CASE("pairs of a map expire") {
     Batch batch;
     visits.put_in(batch, "bob", 1, {.expires_in = 2min}).value();
     store.apply(batch).value();
-    clock.advance_us(60'000'000);
+    clock.advance(1min);
     CHECK(!visits.contains("ann").value());
     CHECK(!visits.update("ann", [](int& count) { ++count; }).value());
     CHECK(visits.take("ann").value() == std::nullopt);
     CHECK(visits.put_if_absent("ann", 7, {.expires_in = 1h}).value());
     CHECK(visits.update("bob", [](int&) {}, {.expires_in = 1h}).value()); // a session that is used goes on
-    clock.advance_us(180'000'000);
+    clock.advance(3min);
     CHECK(visits.pop_first().value() == std::pair<std::string, int>("ann", 7));
     CHECK(visits.ttl("bob").value() == 57min);
 }
@@ -140,7 +140,7 @@ TEST_CASE("a transaction writes deadlines, and keeps those of values that it cha
     CHECK(store.ttl("key").value() == 3min);
     CHECK(store.ttl("old").value() == forever);
     CHECK(store.get("past").value() == std::nullopt);
-    clock.advance_us(60'000'000);
+    clock.advance(1min);
     transact(store, [&](auto& t) {
         CHECK(t.get(visits, "ann").value() == std::nullopt);
         std::size_t all = 0;
@@ -162,7 +162,7 @@ TEST_CASE("a transaction runs again if a value that it has read expires before t
             else
                 locked = t.get("lock").value().has_value();
             CHECK(locked == (runs == 0));
-            if (++runs == 1) clock.advance_us(60'000'000);
+            if (++runs == 1) clock.advance(1min);
             CHECK((t.get("lock").value().has_value() || scans) == (locked || scans)); // one time for all reads
             t.put("written", locked ? "with the lock" : "without it");
         }).value();
@@ -212,7 +212,7 @@ TEST_CASE("tables with indexes work beside values that expire") {
     CHECK(transact(store, [&](auto& t) { return t.in(rows).update("bob", [](Row& row) { ++row.age; }); }).value());
     CHECK(rows.ttl("bob").value() == 1min);
     CHECK(rows.verify().value() == 1);
-    clock.advance_us(60'000'000);
+    clock.advance(1min);
     CHECK(rows.verify().value() == 0); // the entry has gone with the row
 }
 
@@ -253,14 +253,14 @@ TEST_CASE("a store whose file CLOCK was removed keeps its time again") {
     MemoryWorld world;
     Log::open("store", {}, world.environment()).value().put("session", "1", {.expires_in = 1h}).value();
     world.files().remove("store/CLOCK").value();
-    const std::uint64_t before = world.clock().wall_us();
+    const WallTime before = world.clock().wall_time();
     {
         const auto store = Log::open("store", {}, world.environment()).value();
         CHECK(store.get("session").value() == "1");
-        world.clock().advance_us(3'600'000'000);
+        world.clock().advance(1h);
         CHECK(!store.get("session").value());
     }
-    world.clock().set_wall_us(before);
+    world.clock().set_wall_time(before);
     CHECK(!Log::open("store", {}, world.environment()).value().get("session").value());
 }
 
@@ -268,13 +268,13 @@ TEST_CASE("after a kill the time goes on, also if a clock was set forwards and b
     MemoryWorld world;
     auto store = Log::open("store", {}, world.environment()).value();
     store.put("lock", "mine", {.expires_in = 1h, .sync = true}).value();
-    const std::uint64_t before = world.clock().wall_us();
-    world.clock().set_wall_us(before + 5'000'000);
+    const WallTime before = world.clock().wall_time();
+    world.clock().set_wall_time(before + 5s);
     CHECK(store.ttl("lock").value() == 1h - 5s);
     const auto killed = world.kill(), off = world.crash(CrashChoice::nothing_unsynced());
     const auto ttl = [&](MemoryWorld& next) {
-        next.clock().set_wall_us(before);
-        next.clock().advance_us(2'000'000);
+        next.clock().set_wall_time(before);
+        next.clock().advance(2s);
         return Log::open("store", {}, next.environment()).value().ttl("lock").value().value();
     };
     CHECK(ttl(*killed) <= 1h - 7s);
@@ -292,19 +292,19 @@ TEST_CASE("the time of a store that is ahead meets that of the system again") {
     MemoryWorld world;
     auto store = Log::open("store", {}, world.environment()).value();
     store.put("session", "1", {.expires_in = 1h}).value();
-    world.clock().set_wall_us(world.clock().wall_us() - 10'000'000);
+    world.clock().set_wall_time(world.clock().wall_time() - 10s);
     const auto left = [&] {
-        const auto now = std::chrono::system_clock::time_point(std::chrono::microseconds(world.clock().wall_us()));
+        const auto now = world.clock().wall_time();
         store.put("until", "", {.expires_at = now + 1min}).value();
         return store.ttl("until").value();
     };
     CHECK(left() == 50s);
     for (int second = 0; second < 100; ++second) {
-        world.clock().advance_us(1'000'000);
+        world.clock().advance(1s);
         CHECK(store.get("session").value() == "1");
     }
     CHECK(left() == 55s);
-    world.clock().advance_us(100'000'000);
+    world.clock().advance(100s);
     CHECK(left() == 60s);
 }
 
@@ -320,7 +320,7 @@ TEST_CASE("in a checkpoint, a value expires whose deadline was the first one and
     world.on_call({});
     const auto copy = Log::open("copy", {}, world.environment()).value();
     CHECK(copy.get("session").value() == "1");
-    world.clock().advance_us(3'600'000'000);
+    world.clock().advance(1h);
     CHECK(!copy.get("session").value());
 }
 
@@ -361,7 +361,7 @@ TEST_CASE("without a worker, writers return the space of expired values") {
     for (std::size_t n = 0; n < pairs; ++n)
         store.put(std::to_string(n), std::string(value_bytes, 'v'), {.expires_in = 1h}).value();
     const Stats before = store.stats();
-    clock.advance_us(3'600'000'000);
+    clock.advance(1h);
     for (std::size_t n = 0; n < pairs; ++n) store.put("one", std::string(value_bytes, 'w')).value();
     const Stats after = store.stats();
     CHECK(after.memtable_keys < pairs / 10);
@@ -378,7 +378,7 @@ TEST_CASE("expired values make room in a full store") {
     };
     const std::size_t first = fill("a");
     CHECK(first > 1'000);
-    clock.advance_us(3'600'000'000);
+    clock.advance(1h);
     CHECK(fill("b") > first * 8 / 10);
 }
 
@@ -411,7 +411,7 @@ TEST_CASE("threads write and read values that expire beside maintenance") {
         threads.emplace_back([&, thread] {
             for (int n = 0; n < 3'000; ++n) {
                 const std::string key = std::to_string(n % 500);
-                if (thread == 3) world.clock().advance_us(1'000);
+                if (thread == 3) world.clock().advance(1ms);
                 if (thread == 2)
                     for (auto [one, value] : store.scan({"1", "2"})) (void)value.size();
                 if (n % 10 != 0 || thread == 2) continue;
@@ -420,7 +420,7 @@ TEST_CASE("threads write and read values that expire beside maintenance") {
             }
         });
     for (std::thread& thread : threads) thread.join();
-    world.clock().advance_us(60'000'000);
+    world.clock().advance(1min);
     CHECK(store.scan(all()).begin() == std::default_sentinel);
     CHECK(store.stats().last_error == "");
 }
@@ -449,7 +449,7 @@ TEST_CASE("a TTL or an expiry time of any unit saturates instead of overflowing"
     Expires<> store({.conflict = {.clock = &clock}});
     const sys_days far = year(2500) / 1 / 1;
     store.put("far", "v", {.expires_at = far}).value();
-    CHECK(store.ttl("far").value() == far.time_since_epoch() - microseconds(clock.wall_us()));
+    CHECK(store.ttl("far").value() == far - clock.wall_time());
     Batch batch;
     store.put_in(batch, "batch", "v", {.expires_at = far}).value();
     CHECK(Commit(batch).begin()->expires_at == system_clock::time_point::max());
@@ -461,7 +461,7 @@ TEST_CASE("a copy that was made with hard links keeps its own clock") {
     namespace fs = std::filesystem;
     const TemporaryDirectory root;
     const auto has_key_at = [&](const char* name, std::uint64_t wall_us) {
-        ManualClock clock(wall_us);
+        ManualClock clock{WallTime(from_us(wall_us))};
         Environment environment = Environment::system();
         environment.clock = &clock;
         Log store = Log::open(root / name, {}, environment).value();
@@ -471,7 +471,7 @@ TEST_CASE("a copy that was made with hard links keeps its own clock") {
     };
     Log::open(root / "original").value().put("key", "value", {.expires_in = 720h}).value();
     fs::copy(root / "original", root / "copy", fs::copy_options::recursive | fs::copy_options::create_hard_links);
-    const std::uint64_t now_us = Environment::system().clock->wall_us();
+    const std::uint64_t now_us = to_us(Environment::system().clock->wall_time());
     CHECK_FALSE(has_key_at("original", now_us + std::uint64_t{365} * 86'400'000'000));
     CHECK(has_key_at("copy", now_us));
 }

@@ -377,7 +377,7 @@ TEST_CASE("a copy has the maps and deadlines of the original, and maps show thei
     (void)copy_and_follow(store, [&](const Commit& commit) { load.add(commit.records()); }).value();
     load.commit().value();
     CHECK(loaded.get("short").value() == "1");
-    world.clock().advance_us(3'600'000'000);
+    world.clock().advance(1h);
     CHECK(!loaded.get("short").value());
     CHECK(!copy.get("short").value());
     CHECK(copy.get("long").value() == "1");

@@ -194,7 +194,7 @@ TEST_CASE("a store of version 0.1.0 gets a map, and keeps its pairs") {
 
 TEST_CASE("the golden store with deadlines is readable, and knows how late it was") {
     const auto world = copy_of(by_today, "expiring");
-    world->clock().set_wall_us(0);
+    world->clock().set_wall_time(WallTime(0s));
     const auto store = golden::ExpiringTree::open("expiring", {}, world->environment()).value();
     CHECK(pairs_of(store) == expected("expiring"));
     CHECK(store.ttl("table006").value() == std::chrono::hours(1));

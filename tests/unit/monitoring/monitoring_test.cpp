@@ -49,7 +49,7 @@ struct Watched {
     // From now on each sync takes that long.
     void make_syncs_slow(std::uint64_t us) {
         world.on_call([this, us](const Call& call) {
-            if (call.kind == CallKind::sync && call.done) world.clock().advance_us(us);
+            if (call.kind == CallKind::sync && call.done) world.clock().advance(from_us(us));
         });
     }
     std::vector<Event> of(EventKind kind) const {
@@ -60,7 +60,7 @@ struct Watched {
     }
     bool stalled(StallCause cause) const {
         return std::any_of(events.begin(), events.end(), [&](const Event& event) {
-            return event.kind == EventKind::stall && event.cause == cause && event.duration_us >= 1000;
+            return event.kind == EventKind::stall && event.cause == cause && event.duration >= 1ms;
         });
     }
 
@@ -95,12 +95,12 @@ TEST_CASE("percentiles are those of the sorted durations, at most an eighth high
         CHECK(histogram.count() == all.size());
         for (const double share : {0.0, 0.001, 0.5, 0.9, 0.99, 0.999, 1.0}) {
             const auto rank = static_cast<std::size_t>(std::ceil(share * static_cast<double>(all.size())));
-            const std::uint64_t exact = all[std::max<std::size_t>(rank, 1) - 1];
+            const std::chrono::nanoseconds exact(all[std::max<std::size_t>(rank, 1) - 1]);
             CHECK(histogram.percentile_ns(share) >= exact);
-            CHECK(histogram.percentile_ns(share) <= exact + exact / 8 + 1);
+            CHECK(histogram.percentile_ns(share) <= exact + exact / 8 + 1ns);
         }
         const std::uint64_t bound = std::uint64_t{1} << random() % 40;
-        CHECK(histogram.count_within(bound) ==
+        CHECK(histogram.count_within(std::chrono::nanoseconds(bound)) ==
               static_cast<std::uint64_t>(std::upper_bound(all.begin(), all.end(), bound) - all.begin()));
     }
 }
@@ -144,7 +144,7 @@ TEST_CASE("a tree reports its opening, flushes, compactions and the stalls of it
     CHECK(watched.of(EventKind::flush).size() == store.stats().flushes);
     REQUIRE(watched.of(EventKind::compaction).size() == store.stats().compactions);
     CHECK(watched.of(EventKind::compaction).back().bytes == store.stats().table_bytes);
-    CHECK(watched.of(EventKind::compaction).back().duration_us >= 3000);
+    CHECK(watched.of(EventKind::compaction).back().duration >= 3ms);
     store.close().value();
 }
 
@@ -255,20 +255,20 @@ TEST_CASE("monitored cursors follow the laws, and backward steps are timed") {
 
 TEST_CASE("the age of the oldest snapshot or scan is known") {
     Watched<WatchedTree> watched;
-    const auto age = [&] { return metrics_of(*watched.store).oldest_snapshot_us; };
-    CHECK(age() == 0);
+    const auto age = [&] { return metrics_of(*watched.store).oldest_snapshot_age; };
+    CHECK(age() == 0us);
     {
         auto old = std::optional(watched.store->snapshot());
-        watched.world.clock().advance_us(5000);
+        watched.world.clock().advance(5ms);
         watched.store->put("key", "value").value();
         const auto young = watched.store->snapshot();
         auto scan = old->scan(all());
-        watched.world.clock().advance_us(100);
-        CHECK(age() == 5100);
+        watched.world.clock().advance(100us);
+        CHECK(age() == 5100us);
         old.reset();
-        CHECK(age() == 100);
+        CHECK(age() == 100us);
     }
-    CHECK(age() == 0);
+    CHECK(age() == 0us);
 }
 
 TEST_CASE("the hook may use the store, but not close it") {
@@ -408,7 +408,7 @@ TEST_CASE("the text for Prometheus has all metrics in its form") {
     CHECK(samples.at(puts + "+Inf\"}") == all);
     CHECK(samples.at("kvilt_call_duration_seconds_count{call=\"put\"}") == all);
     CHECK(samples.at("kvilt_call_duration_seconds_sum{call=\"put\"}") ==
-          doctest::Approx(static_cast<double>(metrics[StoreCall::put].sum_ns) / 1e9));
+          doctest::Approx(static_cast<double>(metrics[StoreCall::put].sum.count()) / 1e9));
     CHECK(samples.at("kvilt_wait_duration_seconds_count{cause=\"sync\"}") > 0);
     CHECK(samples.at("kvilt_errors_total{kind=\"corruption\"}") == 0);
     CHECK(samples.at("kvilt_memtable_keys{shard=\"0\"}") == static_cast<double>(metrics.shards[0].memtable_keys));
@@ -434,7 +434,7 @@ TEST_CASE_TEMPLATE("the hook may open maps while the program opens maps or runs 
     store = &opened;
     const auto stall_next_sync = [&] {
         world.on_call([&](const Call& call) {
-            if (call.kind == CallKind::sync && call.done) world.clock().advance_us(200'000);
+            if (call.kind == CallKind::sync && call.done) world.clock().advance(200ms);
         });
     };
 

@@ -23,7 +23,7 @@ using Led = Store<memtable::Art<>, log::Written, table::None, partition::Slots<5
 } // namespace
 
 TEST_CASE("a ring has the nodes that a day's traffic needs, and their number does not swing") {
-    AutoscalerOptions options{.requests_per_node_s = 1'000, .nodes_min = 3, .nodes_max = 12};
+    AutoscalerOptions options{.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 12};
     ScalingRule rule(options);
     std::size_t nodes = 3;
     std::size_t changes = 0;
@@ -32,12 +32,12 @@ TEST_CASE("a ring has the nodes that a day's traffic needs, and their number doe
     sim::DeterministicRandom random(7);
     for (int minute = 0; minute < 24 * 60; ++minute) {
         const double noise = 0.9 + static_cast<double>(random.below(200)) / 1'000;
-        const double requests_s = (5'500 - 4'500 * std::cos(minute * 2 * 3.14159265 / (24 * 60))) * noise;
+        const double requests_per_second = (5'500 - 4'500 * std::cos(minute * 2 * 3.14159265 / (24 * 60))) * noise;
         const std::size_t before = nodes;
-        nodes = rule.nodes_for(requests_s, nodes);
+        nodes = rule.nodes_for(requests_per_second, nodes);
         changes += nodes != before;
         most = std::max(most, nodes);
-        overloaded_minutes += requests_s > 1'000 * static_cast<double>(nodes);
+        overloaded_minutes += requests_per_second > 1'000 * static_cast<double>(nodes);
     }
     CHECK(most >= 10);
     CHECK(most <= 12);
@@ -47,7 +47,7 @@ TEST_CASE("a ring has the nodes that a day's traffic needs, and their number doe
 }
 
 TEST_CASE("a sudden burst gets its nodes at once, and a short pause takes none away") {
-    ScalingRule rule({.requests_per_node_s = 1'000, .nodes_min = 3, .nodes_max = 8});
+    ScalingRule rule({.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 8});
     CHECK(rule.nodes_for(2'000, 3) == 3);
     CHECK(rule.nodes_for(6'500, 3) == 3); // one step alone changes nothing
     CHECK(rule.nodes_for(6'500, 3) == 7);
@@ -60,7 +60,7 @@ TEST_CASE("a sudden burst gets its nodes at once, and a short pause takes none a
 }
 
 TEST_CASE("a busy ring with more than the greatest number of nodes keeps them") {
-    ScalingRule rule({.requests_per_node_s = 1'000, .nodes_min = 3, .nodes_max = 8, .steps_to_shrink = 1});
+    ScalingRule rule({.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 8, .steps_to_shrink = 1});
     CHECK(rule.nodes_for(10'000, 12) == 12);
     CHECK(rule.nodes_for(5'000, 12) == 11);
 }
@@ -70,15 +70,15 @@ TEST_CASE("nodes join and leave a ring with its traffic, and no key is lost") {
     Slotted store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
     for (int n = 0; n < 500; ++n) store.put(key(n), value(n)).value();
     int disks = 0;
-    Autoscaler<Slotted> scaler(store,
-                               {.requests_per_node_s = 1'000, .nodes_max = 5, .steps_to_shrink = 2, .new_node = [&] {
-                                    return Result<NodeSpec>({.directory = "disk-" + std::to_string(disks++)});
-                                }});
-    const auto run = [&](int requests_s) {
-        for (int n = 0; n < 60 * requests_s; ++n) REQUIRE(store.get(key(n % 500)).value() == value(n % 500));
-        world.clock().sleep_us(60'000'000);
+    Autoscaler<Slotted> scaler(
+        store, {.requests_per_second_per_node = 1'000, .nodes_max = 5, .steps_to_shrink = 2, .new_node = [&] {
+                    return Result<NodeSpec>({.directory = "disk-" + std::to_string(disks++)});
+                }});
+    const auto run = [&](int requests_per_second) {
+        for (int n = 0; n < 60 * requests_per_second; ++n) REQUIRE(store.get(key(n % 500)).value() == value(n % 500));
+        world.clock().sleep_for(1min);
         const ScalingReport report = scaler.step().value();
-        CHECK(report.requests_s == doctest::Approx(requests_s).epsilon(0.2));
+        CHECK(report.requests_per_second == doctest::Approx(requests_per_second).epsilon(0.2));
         return store.cluster().nodes().size();
     };
     CHECK(run(100) == 3);
@@ -97,7 +97,7 @@ TEST_CASE("a step continues what the last one could not finish") {
     MemoryWorld world;
     Slotted store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
     for (int n = 0; n < 500; ++n) store.put(key(n), value(n)).value();
-    Autoscaler<Slotted> scaler(store, {.requests_per_node_s = 1, .nodes_min = 4, .new_node = [] {
+    Autoscaler<Slotted> scaler(store, {.requests_per_second_per_node = 1, .nodes_min = 4, .new_node = [] {
                                            return Result<NodeSpec>({.directory = "disk"});
                                        }});
     bool is_member = false;
@@ -125,8 +125,8 @@ TEST_CASE("an autoscaler refuses options that make no sense") {
         return false;
     };
     CHECK(refuses({}));
-    CHECK(refuses({.requests_per_node_s = 1, .nodes_max = 2}));
-    CHECK(refuses({.requests_per_node_s = 1, .new_node = nullptr}));
+    CHECK(refuses({.requests_per_second_per_node = 1, .nodes_max = 2}));
+    CHECK(refuses({.requests_per_second_per_node = 1, .new_node = nullptr}));
 }
 
 TEST_CASE_TEMPLATE("nodes exchange hot shards for cool ones until each gets about the same, and then no more", Ring,

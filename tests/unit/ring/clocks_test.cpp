@@ -13,7 +13,7 @@ constexpr std::int64_t steps_us[] = {-10 * second_us, year_us,       0,         
                                      40 * year_us,    -40 * year_us, -second_us, 5 * second_us};
 
 void step(MemoryWorld& world, std::int64_t by_us) {
-    world.clock().set_wall_us(world.clock().wall_us() + static_cast<std::uint64_t>(by_us));
+    world.clock().set_wall_time(world.clock().wall_time() + Duration(by_us));
 }
 
 template <class Clock>
@@ -72,12 +72,12 @@ Errc put(manual_delivery::ManualDeliveryRing& ring, std::uint32_t via, Bytes val
 // With a separate clock for each node, as in several processes.
 TEST_CASE("other nodes refuse a clock that is far ahead, until it is corrected and the nodes are repaired") {
     manual_delivery::ManualDeliveryRing ring;
-    const std::uint64_t right_us = ring.clock(0).wall_us();
+    const WallTime right = ring.clock(0).wall_time();
     REQUIRE(ring.put(0, "key", "right"));
-    ring.clock(0).set_wall_us(right_us + static_cast<std::uint64_t>(year_us));
+    ring.clock(0).set_wall_time(right + Duration(year_us));
     CHECK(put(ring, 0, "ahead") == Errc::unknown);
     CHECK(ring.at(1, "key") == "right");
-    ring.clock(0).set_wall_us(right_us);
+    ring.clock(0).set_wall_time(right);
     CHECK(put(ring, 0, "still ahead") == Errc::unknown); // a clock never returns times before the ones it has given
     for (const std::uint32_t other : {1u, 2u}) {
         auto repair = ring[0].repair_with(NodeId{other});

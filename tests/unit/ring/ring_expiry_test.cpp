@@ -16,9 +16,7 @@ struct Session {
 };
 using Sessions = Table<Session, PrimaryKey<&Session::token>>;
 
-constexpr std::uint64_t hour_us = 3'600'000'000;
-
-void turn_back(MemoryWorld& world) { world.clock().set_wall_us(world.clock().wall_us() - hour_us); }
+void turn_back(MemoryWorld& world) { world.clock().set_wall_time(world.clock().wall_time() - 1h); }
 
 std::string keys_of(const Ring& store) {
     std::string keys;
@@ -40,7 +38,7 @@ TEST_CASE("a value on a ring is absent from its deadline on, in every call") {
     MemoryWorld world;
     auto store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
     auto sessions = Sessions::open(store, "sessions").value();
-    const auto at = std::chrono::system_clock::time_point(std::chrono::microseconds(world.clock().wall_us() + hour_us));
+    const auto at = world.clock().wall_time() + 1h;
     store.put("cart", "tea", {.expires_in = 1h}).value();
     store.put("offer", "jam", {.expires_at = at, .level = ConsistencyLevel::all}).value();
     store.via(NodeId{1}).put("lock", "ann", {.expires_in = 1h}).value();
@@ -50,7 +48,7 @@ TEST_CASE("a value on a ring is absent from its deadline on, in every call") {
     sessions.put({"t2", 6}).value();
 
     CHECK(keys_of(store) == "cart lock offer user ");
-    world.clock().advance_us(hour_us - 1);
+    world.clock().advance(1h - 1us);
     CHECK(store.get("cart").value() == "tea");
     CHECK(store.ttl("cart").value() == 1us);
     CHECK(store.ttl("user").value() == forever);
@@ -58,7 +56,7 @@ TEST_CASE("a value on a ring is absent from its deadline on, in every call") {
     CHECK(sessions.get("t1").value()->requests == 5);
     CHECK_FALSE(store.get("past").value());
 
-    world.clock().advance_us(1);
+    world.clock().advance(1us);
     CHECK(store.get_many({"cart", "offer", "lock", "user"}).value() ==
           std::vector<std::optional<std::string>>{std::nullopt, std::nullopt, std::nullopt, "ann"});
     CHECK(store.fetch("cart").value().values.empty());
@@ -69,7 +67,7 @@ TEST_CASE("a value on a ring is absent from its deadline on, in every call") {
     CHECK(keys_of(store) == "user ");
 
     store.put("cart", "milk").value(); // without a deadline
-    world.clock().advance_us(hour_us);
+    world.clock().advance(1h);
     CHECK(store.get("cart").value() == "milk");
 }
 
@@ -77,7 +75,7 @@ TEST_CASE("what a read or a scan of a ring has found expired stays absent when t
     MemoryWorld world;
     auto store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
     for (const char* key : {"read", "scanned", "unseen"}) store.put(key, "value", {.expires_in = 30min}).value();
-    world.clock().advance_us(hour_us);
+    world.clock().advance(1h);
     SUBCASE("by a read") {
         CHECK_FALSE(store.get("read").value());
         turn_back(world);
@@ -107,7 +105,7 @@ TEST_CASE("the space of expired values returns with a repair, without a read") {
     store.compact().value();
     const std::uint64_t full_bytes = store.stats().live_bytes;
     CHECK(store.cluster().repair().value().purged_keys == 0);
-    world.clock().advance_us(hour_us);
+    world.clock().advance(1h);
     CHECK(store.cluster().repair().value().purged_keys == 300);
     CHECK(store.cluster().repair().value().purged_keys == 0);
     store.compact().value();
@@ -123,7 +121,7 @@ TEST_CASE("a node that was down does not bring back what an expired value had re
     store.put("key", "old").value();
     store.cluster().stop(NodeId{2}).value();
     store.put("key", "new", {.expires_in = 30min}).value();
-    world.clock().advance_us(hour_us);
+    world.clock().advance(1h);
     CHECK(store.cluster().repair().value().purged_keys == 0); // the node may have an older value
     CHECK_FALSE(store.get("key").value());
     store.cluster().start(NodeId{2}).value();
@@ -137,7 +135,7 @@ TEST_CASE("a read that finds an expired value needs as many replicas as an erase
     MemoryWorld world;
     auto store = Ring::open("ring", ring::small<Ring>(3), world.environment()).value();
     for (const char* key : {"a", "b"}) store.put(key, "value", {.expires_in = 30min}).value();
-    world.clock().advance_us(hour_us);
+    world.clock().advance(1h);
     store.cluster().stop(NodeId{2}).value();
     CHECK_FALSE(store.get("a").value());
     store.cluster().stop(NodeId{1}).value();

@@ -453,7 +453,7 @@ TEST_CASE("salvage keeps TTLs, and reports a commit over shards of which a part 
     CHECK(report.losses[1].shard != report.losses[0].shard);
     const Shards saved = open<Shards>(world, "saved").value();
     CHECK(saved.get("session").value() == "open");
-    world.clock().advance_us(std::uint64_t{2} * 3'600'000'000);
+    world.clock().advance(2h);
     CHECK_FALSE(saved.get("session").value());
 }
 

@@ -597,7 +597,7 @@ TEST_CASE("a transaction commits although one of the rows that it scans expires 
         int sum = 0;
         for (const auto& [key, value] : t.template scan<int, int>(range(kvilt::key<int>(0), kvilt::key<int>(101))))
             sum += value;
-        clock.advance_us(1'000'000);
+        clock.advance(1s);
         t.put("sum", sum);
         return sum;
     });
@@ -616,7 +616,7 @@ TEST_CASE("a row that expires during a transaction keeps its index entries until
         auto own = t.in(sessions);
         own.put({2, 7}, {.expires_in = std::chrono::seconds(1)}).value();
         own.put({3, 7}, {.expires_in = std::chrono::seconds(0)}).value();
-        clock.advance_us(2'000'000);
+        clock.advance(2s);
         for (const int id : {1, 2}) own.update(id, [](Session& session) { ++session.hits; }).value();
         found.push_back(own.by<&Session::user>(7).count().value());
         CHECK(own.verify().value() == found.back());

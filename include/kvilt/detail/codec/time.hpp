@@ -11,7 +11,7 @@
 namespace kvilt::typed {
 
 template <class T>
-concept Duration = requires(const T& duration) {
+concept DurationLike = requires(const T& duration) {
     requires Scalar<typename T::rep>;
     { duration.count() } -> std::same_as<typename T::rep>;
     T::period::num;
@@ -21,16 +21,16 @@ concept Duration = requires(const T& duration) {
 // so its times mean nothing to a later process.
 template <class T>
 concept TimePoint = requires(const T& time) {
-    { time.time_since_epoch() } -> Duration;
+    { time.time_since_epoch() } -> DurationLike;
     T::clock::from_time_t(0);
 };
 
 template <class T>
-concept Time = Duration<T> || TimePoint<T>;
+concept Time = DurationLike<T> || TimePoint<T>;
 
 template <Time T>
 constexpr auto count_of(const T& time) noexcept {
-    if constexpr (Duration<T>)
+    if constexpr (DurationLike<T>)
         return time.count();
     else
         return time.time_since_epoch().count();
@@ -41,7 +41,7 @@ using CountOf = decltype(count_of(std::declval<const T&>()));
 
 template <Time T>
 constexpr T from_count(CountOf<T> count) noexcept {
-    if constexpr (Duration<T>)
+    if constexpr (DurationLike<T>)
         return T(count);
     else
         return T(typename T::duration(count));

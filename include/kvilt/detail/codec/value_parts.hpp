@@ -133,7 +133,7 @@ struct ValuePart<T> {
     using Count = ValuePart<CountOf<T>>;
     static constexpr std::size_t bytes_min = Count::bytes_min;
     static constexpr void shape(auto& to) {
-        to += Duration<T> ? "duration(" : "time(";
+        to += DurationLike<T> ? "duration(" : "time(";
         append_decimal(to, static_cast<std::size_t>(T::period::num));
         to += '/';
         append_decimal(to, static_cast<std::size_t>(T::period::den));

@@ -43,21 +43,47 @@ private:
     }
 };
 
+/// The type of every option and argument that is a length of time. It accepts any std::chrono::duration, but no bare
+/// number: `{.lock_timeout = 100ms}`.
+///
+/// The resolution is one microsecond, and the range is 292,000 years in either direction. Unless the option says
+/// otherwise, a negative value counts as zero.
+using Duration = Saturated<std::chrono::microseconds>;
+
 /// A time to live (TTL). Anything beyond 292,000 years is `forever`.
-using Ttl = Saturated<std::chrono::microseconds>;
+using Ttl = Duration;
 
 /// The longest time that a call may take. At most 100 years, so that a clock in nanoseconds can add two of them.
 using Timeout = Saturated<std::chrono::milliseconds, std::int64_t{100} * 365 * 24 * 3600 * 1000>;
 
-/// The time at which a value expires. Any time point of std::chrono::system_clock converts to it implicitly, also one
-/// after the year 2262, where system_clock::time_point ends.
-struct ExpiryTime : std::chrono::time_point<std::chrono::system_clock, std::chrono::microseconds> {
-    ExpiryTime() = default;
-    constexpr explicit ExpiryTime(Ttl since_epoch) noexcept : time_point(duration(since_epoch.count())) {}
-    template <class Duration>
-    constexpr ExpiryTime(std::chrono::time_point<std::chrono::system_clock, Duration> time) noexcept // NOLINT: as above
-        : ExpiryTime(Ttl(time.time_since_epoch())) {}
+/// A wall-clock time. Any time point of std::chrono::system_clock converts to it implicitly, also one after the year
+/// 2262, where system_clock::time_point ends.
+struct WallTime : std::chrono::time_point<std::chrono::system_clock, std::chrono::microseconds> {
+    WallTime() = default;
+    constexpr explicit WallTime(Duration since_epoch) noexcept : time_point(duration(since_epoch.count())) {}
+    template <class Unit>
+    constexpr WallTime(std::chrono::time_point<std::chrono::system_clock, Unit> time) noexcept // NOLINT: as above
+        : WallTime(Duration(time.time_since_epoch())) {}
 };
+
+/// The time at which a value expires.
+using ExpiryTime = WallTime;
+
+inline namespace literals {
+using namespace std::chrono_literals; // 100ms comes with 64_MiB
+} // namespace literals
+
+// Inside the library, and on disk, times are unsigned microseconds. These functions convert at the public interface.
+// No result exceeds 2^63 - 1, so the sum of two never wraps; negative times become 0.
+constexpr std::uint64_t to_us(std::chrono::microseconds time) noexcept {
+    const std::int64_t us = time.count();
+    return us < 0 ? 0 : static_cast<std::uint64_t>(us);
+}
+constexpr std::uint64_t to_us(WallTime time) noexcept { return to_us(time.time_since_epoch()); }
+constexpr Duration from_us(std::uint64_t us) noexcept {
+    constexpr std::uint64_t us_max = std::numeric_limits<std::int64_t>::max();
+    return Duration(static_cast<std::int64_t>(us < us_max ? us : us_max));
+}
 
 // The deadline of a value with this TTL at `now`. Every deadline but no_deadline fits into std::chrono::microseconds.
 constexpr Deadline deadline_after(Ttl ttl, Deadline now) noexcept {

@@ -74,13 +74,13 @@ inline Result<void> compare_formats(const StoreDirectory& disk, const Formats& w
 inline Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
                                                              std::uint64_t wait_us) {
     constexpr std::uint64_t pause_us = 1'000;
-    const std::uint64_t begin_us = disk.environment.clock->monotonic_us();
+    const std::uint64_t begin_us = to_us(disk.environment.clock->monotonic_time());
     for (;;) {
         auto lock = disk.files->lock(disk.directory, mode);
         if (lock || lock.error() != Errc::locked) return lock;
-        const std::uint64_t waited_us = disk.environment.clock->monotonic_us() - begin_us;
+        const std::uint64_t waited_us = to_us(disk.environment.clock->monotonic_time()) - begin_us;
         if (waited_us >= wait_us) return lock;
-        disk.environment.clock->sleep_us(std::min(pause_us, wait_us - waited_us));
+        disk.environment.clock->sleep_for(from_us(std::min(pause_us, wait_us - waited_us)));
     }
 }
 

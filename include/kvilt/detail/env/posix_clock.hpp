@@ -13,14 +13,14 @@ namespace kvilt {
 
 class PosixClock final : public Clock {
 public:
-    std::uint64_t monotonic_us() const override { return now_us(CLOCK_MONOTONIC); }
-    std::uint64_t wall_us() const override { return now_us(CLOCK_REALTIME); }
+    std::chrono::microseconds monotonic_time() const override { return now(CLOCK_MONOTONIC); }
+    WallTime wall_time() const override { return WallTime(now(CLOCK_REALTIME)); }
 
-    void sleep_us(std::uint64_t duration_us) override {
-        const std::uint64_t end_us = monotonic_us() + duration_us;
+    void sleep_for(Duration duration) override {
+        const std::uint64_t end_us = to_us(monotonic_time()) + to_us(duration);
         // A signal ends a sleep early.
-        for (std::uint64_t now = monotonic_us(); now < end_us; now = monotonic_us()) {
-            const std::uint64_t left_us = end_us - now;
+        for (std::uint64_t now_us = to_us(monotonic_time()); now_us < end_us; now_us = to_us(monotonic_time())) {
+            const std::uint64_t left_us = end_us - now_us;
             const timespec left{static_cast<time_t>(left_us / 1'000'000),
                                 static_cast<long>(left_us % 1'000'000 * 1000)};
             ::nanosleep(&left, nullptr);
@@ -44,10 +44,11 @@ private:
         return std::string(text, count < 0 ? 0 : static_cast<std::size_t>(count));
     }
 
-    static std::uint64_t now_us(clockid_t clock) noexcept {
-        timespec now{};
-        ::clock_gettime(clock, &now);
-        return static_cast<std::uint64_t>(now.tv_sec) * 1'000'000 + static_cast<std::uint64_t>(now.tv_nsec) / 1000;
+    static std::chrono::microseconds now(clockid_t clock) noexcept {
+        timespec time{};
+        ::clock_gettime(clock, &time);
+        return std::chrono::microseconds(std::int64_t{time.tv_sec} * 1'000'000 +
+                                         static_cast<std::uint32_t>(time.tv_nsec) / 1000);
     }
 };
 

@@ -63,7 +63,7 @@ public:
         }
         if constexpr (has_timer) {
             timer_ = state_.disk.environment.executor->start([this] { tick(); });
-            timer_->tick_every(tick_us);
+            timer_->tick_every(tick_interval);
         }
     }
     void stop() noexcept { timer_.reset(); }
@@ -127,7 +127,7 @@ public:
     }
 
 private:
-    static constexpr std::uint64_t tick_us = 1'000'000;
+    static constexpr Duration tick_interval = 1s;
     static constexpr std::size_t quantum_bytes = 64 << 10;
     static constexpr std::size_t slice_bytes = 256 << 10; // how much is scanned while writers wait
 

@@ -26,7 +26,7 @@ public:
     // How far the stored time is ahead. After a power loss, records may expire earlier by so much.
     static constexpr Deadline ahead_us = 10'000'000;
 
-    explicit ExpiryClock(const Clock& clock) noexcept : clock_(&clock), ticks_(clock.monotonic_us()) {}
+    explicit ExpiryClock(const Clock& clock) noexcept : clock_(&clock), ticks_(to_us(clock.monotonic_time())) {}
 
     // Until then nothing has a deadline, and the time is 0.
     bool started() const noexcept { return last_.load(std::memory_order_acquire) != 0; }
@@ -72,7 +72,7 @@ public:
     // it.
     Deadline now() {
         if (!started()) return 0;
-        const Deadline wall = round(clock_->wall_us());
+        const Deadline wall = round(to_us(clock_->wall_time()));
         const Deadline last = last_.load(std::memory_order_acquire);
         return wall == last ? last : advance();
     }
@@ -103,8 +103,8 @@ private:
     // back, and the two meet again. The monotonic clock is read last: a pause between them must not look as if the
     // other one had been set forwards.
     Deadline read_clocks() noexcept {
-        const Deadline wall = clock_->wall_us();
-        const std::uint64_t ticks = clock_->monotonic_us();
+        const Deadline wall = to_us(clock_->wall_time());
+        const std::uint64_t ticks = to_us(clock_->monotonic_time());
         const std::uint64_t passed = ticks - ticks_;
         if (wall <= exact_ && passed < tick_us) return exact_; // a part of so short a time would be rounded to nothing
         exact_ = std::max(wall, exact_ + passed - passed / slower_by);
@@ -132,7 +132,7 @@ private:
     // most `ahead_us`.
     void go_on(const Stored& stored) noexcept {
         stored_ = stored;
-        ticks_ = clock_->monotonic_us();
+        ticks_ = to_us(clock_->monotonic_time());
         exact_ = std::clamp(stored.at_boot + ticks_, stored.time - std::min(stored.time, ahead_us), stored.time);
     }
 

@@ -98,20 +98,20 @@ public:
     }
 
     // The same, but waits for the next commit, at most so long. The thread sleeps meanwhile.
-    [[nodiscard]] Answer<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
+    [[nodiscard]] Answer<std::optional<Commit>> next(Duration wait_at_most) {
         static_assert(P::Threads::many, "kvilt: only one thread may use this store, so no change can come while it "
                                         "waits. Call next() without a time, or use threads::Many.");
         constexpr std::uint64_t pause_us_max = 2'000;
         KVILT_TRY(backend_.check());
         Clock& clock = *states_.front()->disk.environment.clock;
-        const std::uint64_t begin_us = clock.monotonic_us();
+        const std::uint64_t begin_us = to_us(clock.monotonic_time());
         for (std::uint64_t pause_us = 50;; pause_us = std::min(2 * pause_us, pause_us_max)) {
             auto commit = next();
             if (!commit.has_value() || *commit) return commit;
-            const std::uint64_t waited_us = clock.monotonic_us() - begin_us;
+            const std::uint64_t waited_us = to_us(clock.monotonic_time()) - begin_us;
             const auto limit_us = static_cast<std::uint64_t>(std::max<std::int64_t>(0, wait_at_most.count()));
             if (waited_us >= limit_us) return commit;
-            clock.sleep_us(std::min(pause_us, limit_us - waited_us));
+            clock.sleep_for(from_us(std::min(pause_us, limit_us - waited_us)));
         }
     }
 

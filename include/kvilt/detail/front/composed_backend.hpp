@@ -73,7 +73,7 @@ engine::EngineOptions<EnginePolicies> engine_options(const typename C::Options& 
                                                  .memory_bytes_max = options.memory_bytes_max,
                                                  .read_only = options.read_only,
                                                  .create = options.create,
-                                                 .lock_wait_us = options.lock_wait_us};
+                                                 .lock_wait_us = to_us(options.lock_timeout)};
     if constexpr (EnginePolicies::on_disk) {
         const auto add = [&](std::string_view slot, std::string_view format) {
             if (!format.empty()) chosen.formats.emplace_back(slot, format);

@@ -35,7 +35,7 @@ public:
     // For a store on disk, before anything is measured.
     void use(const Clock* clock) noexcept { clock_ = clock; }
 
-    std::uint64_t now_us() const { return clock_ != nullptr ? clock_->monotonic_us() : steady_ns() / 1000; }
+    std::uint64_t now_us() const { return clock_ != nullptr ? to_us(clock_->monotonic_time()) : steady_ns() / 1000; }
 
     CallSampler<Threads>& sampler() noexcept { return sampler_; }
 
@@ -67,7 +67,7 @@ public:
         if constexpr (has_hook) {
             KVILT_TRY_BLOCK {
                 describe(event);
-                event.wall_us = wall_us();
+                event.time = clock_ != nullptr ? clock_->wall_time() : WallTime(from_us(system_time()));
                 const std::lock_guard lock(mutex_);
                 if (waiting_.size() < waiting_max) {
                     waiting_.push_back(std::move(event));
@@ -121,12 +121,6 @@ private:
     static constexpr bool has_hook = !std::is_same_v<Hook, NoHook>;
     static constexpr std::size_t waiting_max = 1024; // if the hook is slower than the store
 
-    std::uint64_t wall_us() const {
-        if (clock_ != nullptr) return clock_->wall_us();
-        const auto now = std::chrono::system_clock::now().time_since_epoch();
-        return static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::microseconds>(now).count());
-    }
-
     void call_hook(const Event& event) noexcept {
         const void* const outer = std::exchange(running_, this);
         KVILT_TRY_BLOCK {
@@ -179,7 +173,7 @@ struct MonitorOf<P> {
             if (task == Task::cleaning && std::exchange(cleaned_before_, cleaned) == cleaned) return;
             shared_->count_task(task, us, bytes);
             constexpr std::array kinds{EventKind::flush, EventKind::compaction, EventKind::cleaning, EventKind::load};
-            add(state, {.kind = kinds[static_cast<std::size_t>(task)], .duration_us = us, .bytes = bytes});
+            add(state, {.kind = kinds[static_cast<std::size_t>(task)], .duration = from_us(us), .bytes = bytes});
         }
 
         // Looks whether the store has become read-only.
@@ -251,7 +245,7 @@ public:
         shared().count_wait(cause_, us);
         shared().sampler().note_wait(begin_ns_);
         if (us >= (cause_ == StallCause::sync ? 100'000 : 1000)) // a sync takes that long
-            state_.monitor.add(state_, {.kind = EventKind::stall, .cause = cause_, .duration_us = us});
+            state_.monitor.add(state_, {.kind = EventKind::stall, .cause = cause_, .duration = from_us(us)});
     }
 
 private:

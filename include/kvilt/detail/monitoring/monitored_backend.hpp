@@ -69,7 +69,7 @@ public:
         auto backend = Base::template open<MonitoredBackend>(std::move(options), where...);
         if (!backend) return backend;
         (*backend)->monitor_ = monitor.get();
-        event.duration_us = monitor->now_us() - begin_us;
+        event.duration = from_us(monitor->now_us() - begin_us);
         std::uint64_t cut = 0;
         (*backend)->for_each_engine([&](auto& engine) {
             event.bytes += engine.state().active->log_bytes;
@@ -165,7 +165,8 @@ public:
     Metrics metrics() const {
         Metrics metrics = monitor().metrics();
         for_each_engine([&](auto& engine) {
-            metrics.oldest_snapshot_us = std::max(metrics.oldest_snapshot_us, engine.state().snapshots.oldest_us());
+            metrics.oldest_snapshot_age =
+                from_us(std::max(to_us(metrics.oldest_snapshot_age), engine.state().snapshots.oldest_us()));
         });
         metrics.stats = Base::stats();
         if constexpr (requires(const Base& base) { base.shards(); })

@@ -207,7 +207,7 @@ public:
     RingLoad load() const {
         const typename Gate::Pass pass(nodes_.gate());
         RingLoad load = load_meter_.load(placement().shards());
-        load.time_us = environment_.clock->monotonic_us();
+        load.time = environment_.clock->monotonic_time();
         return load;
     }
 

@@ -20,7 +20,7 @@ public:
     using Threads = typename Ring::Threads;
     using CallGuard = typename InFlightCalls<Threads>::CallGuard;
 
-    explicit NodeSlot(const Clock& clock) : clock_(clock) { record_.down_since_us = clock.monotonic_us(); }
+    explicit NodeSlot(const Clock& clock) : clock_(clock) { record_.down_since_us = to_us(clock.monotonic_time()); }
 
     void receive(const Message& request, ReplySink& sink) override {
         if (const CallGuard guard(in_flight_); guard) member_->receive(request, sink);
@@ -49,7 +49,7 @@ public:
     std::unique_ptr<Member<Ring>> detach() {
         in_flight_.close();
         if (member_ != nullptr)
-            change_record([this](NodeRecord& record) { record.down_since_us = clock_.monotonic_us(); });
+            change_record([this](NodeRecord& record) { record.down_since_us = to_us(clock_.monotonic_time()); });
         return std::move(member_);
     }
 
@@ -67,7 +67,7 @@ public:
     // How long a node that is down has been down.
     std::uint64_t down_us() const {
         const std::uint64_t since_us = record().down_since_us; // before the clock, which another thread may read now
-        return clock_.monotonic_us() - since_us;
+        return to_us(clock_.monotonic_time()) - since_us;
     }
     void set_directory(const std::string& directory) {
         change_record([&](NodeRecord& record) { record.directory = directory; });

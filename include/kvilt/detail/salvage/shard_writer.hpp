@@ -29,7 +29,7 @@ public:
         if (!builder_) {
             KVILT_TRY_ASSIGN(builder, Builder::create(context_, ++last_number_));
             builder_.emplace(std::move(builder));
-            deadlines_.restart(context_.environment.clock->wall_us());
+            deadlines_.restart(to_us(context_.environment.clock->wall_time()));
         }
         deadlines_.add(DeadlineStamp::read(record.cell), LogRecord::bytes_for(record));
         return builder_->add(record);

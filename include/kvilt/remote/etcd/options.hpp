@@ -18,7 +18,7 @@ struct Options {
     std::string prefix{};                                 // of all keys of this store in etcd
     Credentials credentials{};
     Tls tls{};
-    Timeout call_time_max{5'000}; // a call returns by then, with all that it tries again
+    Timeout call_time_max = 5s;   // a call returns by then, with all that it tries again
     std::size_t connections = 1;  // to one server. One serves many threads; more may help with large values
     const Clock* clock = nullptr; // for values that expire; null: that of the system
     KeyLayout key_layout = KeyLayout::automatic;
@@ -31,9 +31,9 @@ struct Options {
 struct Stats {
     std::uint64_t requests = 0; // without those that were tried again
     std::uint64_t retries = 0;
-    std::uint64_t errors = 0;  // requests that have failed
-    std::uint64_t time_us = 0; // that threads have waited for all requests
-    std::string endpoint{};    // that answers now
+    std::uint64_t errors = 0;              // requests that have failed
+    std::chrono::microseconds wait_time{}; // that threads have waited for all requests
+    std::string endpoint{};                // that answers now
 };
 
 } // namespace kvilt::remote::etcd

@@ -31,12 +31,12 @@ struct Options {
     std::string prefix{}; // of all keys of this store; without braces
     Credentials credentials{};
     Tls tls{};
-    Timeout call_time_max{5'000}; // a call returns by then, with all that it tries again
+    Timeout call_time_max = 5s; // a call returns by then, with all that it tries again
 
     // A write succeeds only once so many replicas have it, as by Redis' WAIT. A failover can still lose it, if it
     // chooses another replica. 0: the primary alone, so that a failover may lose the last acknowledged writes.
     std::size_t replicas_min = 0;
-    Timeout replicas_time_max{1'000}; // then the outcome is Errc::unknown
+    Timeout replicas_time_max = 1s; // then the outcome is Errc::unknown
 
     // Of a value. Redis refuses more by default: proto-max-bulk-len.
     std::size_t value_bytes_max = std::size_t{512} << 20;
@@ -46,7 +46,7 @@ struct Options {
 
     /// How often a background thread fetches the slot map of a cluster, so that an idle client learns of failovers and
     /// new nodes. Each refresh costs two small requests to one node. 0: no thread; only errors trigger a refresh.
-    Timeout refresh_interval{3'000};
+    Timeout refresh_interval = 3s;
 };
 
 } // namespace kvilt::remote::redis

@@ -2,6 +2,7 @@
 // docs/testing.md
 #pragma once
 
+#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/testing/sim/network.hpp>
 
 #include <algorithm>
@@ -95,16 +96,16 @@ inline std::string text_of(const Faults& faults) {
 
 struct NemesisOptions {
     std::uint64_t seed = 1;
-    std::size_t nodes = 3;                  // at most 64
-    std::uint64_t duration_us = 10'000'000; // not 0; all faults end before this time
-    std::size_t faults = 10;                // fewer if more would violate the limits below
-    std::uint64_t fault_us_min = 10'000;
-    std::uint64_t fault_us_max = 2'000'000;
+    std::size_t nodes = 3;   // at most 64
+    Duration duration = 10s; // not 0; all faults end before this time
+    std::size_t faults = 10; // fewer if more would violate the limits below
+    Duration fault_duration_min = 10ms;
+    Duration fault_duration_max = 2s;
     std::size_t down_max = 1; // nodes that are paused, crashed or without a disk at the same time
     // Total number of lost disks. Each destroys one replica of some keys. Quorums keep their promises only if the node
     // is rebuilt before it answers again.
     std::size_t lost_disks_max = 0;
-    std::int64_t skew_us_max = 500'000;
+    Duration skew_max = 500ms;
     std::uint64_t slow_max = 20;
     std::vector<Fault::Kind> kinds{}; // kinds of faults to choose from; empty: all
 };
@@ -131,9 +132,10 @@ private:
     Fault draw() {
         Fault fault;
         fault.kind = options_.kinds[random_.below(options_.kinds.size())];
-        fault.start_us = random_.below(options_.duration_us);
-        const std::uint64_t length_us = random_.between(options_.fault_us_min, options_.fault_us_max);
-        fault.end_us = std::min(fault.start_us + length_us, options_.duration_us);
+        fault.start_us = random_.below(to_us(options_.duration));
+        const std::uint64_t length_us =
+            random_.between(to_us(options_.fault_duration_min), to_us(options_.fault_duration_max));
+        fault.end_us = std::min(fault.start_us + length_us, to_us(options_.duration));
         const auto nodes = static_cast<std::uint32_t>(options_.nodes);
         fault.node.number = static_cast<std::uint32_t>(random_.below(nodes));
         const auto distance = static_cast<std::uint32_t>(nodes < 2 ? 0 : random_.between(1, nodes - 1));
@@ -153,8 +155,7 @@ private:
         case Fault::Kind::clock_skew:
         case Fault::Kind::clock_jump:
             fault.amount =
-                static_cast<std::int64_t>(amount % static_cast<std::uint64_t>(2 * options_.skew_us_max + 1)) -
-                options_.skew_us_max;
+                static_cast<std::int64_t>(amount % (2 * to_us(options_.skew_max) + 1) - to_us(options_.skew_max));
             break;
         default:
             break;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
 #include <algorithm>
@@ -13,14 +14,14 @@
 
 namespace kvilt::sim {
 
-// A delay is `delay_us_min` plus up to `delay_us_spread`. For `tail_ppm` of the messages a heavy tail is added, which
-// exceeds k * `tail_us` once in k times. Messages overtake each other according to their delays.
+// A delay is `delay_min` plus up to `delay_spread`. For `tail_ppm` of the messages a heavy tail is added, which
+// exceeds k * `tail_delay` once in k times. Messages overtake each other according to their delays.
 struct LinkOptions {
-    std::uint64_t delay_us_min = 100;
-    std::uint64_t delay_us_spread = 400;
+    Duration delay_min = 100us;
+    Duration delay_spread = 400us;
     std::uint64_t tail_ppm = 20'000;
-    std::uint64_t tail_us = 2'000;
-    std::uint64_t delay_us_max = 2'000'000;
+    Duration tail_delay = 2ms;
+    Duration delay_max = 2s;
     std::uint64_t loss_ppm = 0;
     std::uint64_t duplicate_ppm = 0;
 };
@@ -138,11 +139,12 @@ private:
 
     static std::uint64_t delay_us(Link& link) {
         const LinkOptions& options = link.options;
-        std::uint64_t drawn = options.delay_us_min + link.random.below(options.delay_us_spread + 1);
+        std::uint64_t drawn = to_us(options.delay_min) + link.random.below(to_us(options.delay_spread) + 1);
         const bool tailed = link.random.chance_ppm(options.tail_ppm);
-        const std::uint64_t tail = link.random.heavy_tailed(options.tail_us, options.delay_us_max);
+        const std::uint64_t tail = link.random.heavy_tailed(to_us(options.tail_delay), to_us(options.delay_max));
         if (tailed) drawn += tail;
-        return std::min(drawn * link.factor, options.delay_us_max);
+        if (__builtin_mul_overflow(drawn, link.factor, &drawn)) return to_us(options.delay_max);
+        return std::min(drawn, to_us(options.delay_max));
     }
 
     Options options_;

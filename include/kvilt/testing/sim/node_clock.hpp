@@ -12,23 +12,29 @@ namespace kvilt::sim {
 // Only the wall clock has an error. For one thread; the queue must outlive it.
 class NodeClock final : public Clock {
 public:
-    explicit NodeClock(const EventQueue& queue, std::uint64_t wall_us = 1'700'000'000'000'000) noexcept
-        : queue_(queue), wall_start_us_(wall_us) {}
+    explicit NodeClock(const EventQueue& queue, WallTime start = WallTime(1'700'000'000s)) noexcept
+        : queue_(queue), wall_start_us_(to_us(start)) {}
 
-    std::uint64_t monotonic_us() const override { return queue_.now_us(); }
-    std::uint64_t wall_us() const override {
-        return wall_start_us_ + queue_.now_us() + static_cast<std::uint64_t>(skew_us_);
+    std::chrono::microseconds monotonic_time() const override { return from_us(queue_.now_us()); }
+    WallTime wall_time() const override {
+        return WallTime(saturating_add(from_us(wall_start_us_ + queue_.now_us()), skew_));
     }
     // Returns at once: time moves only between events.
-    void sleep_us(std::uint64_t) override {}
+    void sleep_for(Duration) override {}
 
     // Adds to the error of the wall clock. A later call with the opposite amount corrects it.
-    void jump_us(std::int64_t amount_us) noexcept { skew_us_ += amount_us; }
+    void jump(Duration amount) noexcept { skew_ = saturating_add(skew_, amount); }
 
 private:
+    static Duration saturating_add(Duration a, Duration b) noexcept {
+        std::int64_t sum = 0;
+        if (!__builtin_add_overflow(a.count(), b.count(), &sum)) return Duration(sum);
+        return a.count() > 0 ? Duration::max() : Duration::min();
+    }
+
     const EventQueue& queue_;
     std::uint64_t wall_start_us_;
-    std::int64_t skew_us_ = 0;
+    Duration skew_{};
 };
 
 } // namespace kvilt::sim

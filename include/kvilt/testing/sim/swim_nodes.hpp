@@ -96,7 +96,7 @@ private:
         node.timer = {};
         if (stopped_) return;
         if (links_.down(self) || links_.model().paused(self))
-            return wake_at(now_us() + 1 + options_.protocol.probe_us / 8, self, node);
+            return wake_at(now_us() + 1 + to_us(options_.protocol.probe_interval) / 8, self, node);
         act(self, [](cluster::SwimProtocol& protocol, std::uint64_t at_us, cluster::SwimOutput& output) {
             protocol.tick(at_us, output);
         });

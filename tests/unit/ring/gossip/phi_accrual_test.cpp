@@ -34,7 +34,7 @@ struct DetectorFixture {
 } // namespace
 
 TEST_CASE("phi is the likelihood of a pause if intervals have a normal distribution") {
-    DetectorFixture fixture({.deviation_us_min = 1'000});
+    DetectorFixture fixture({.deviation_min = 1ms});
     fixture.hear(50, 10'000);
     CHECK(fixture.detector.phi(other) < 1e-6);
     fixture.pass(10'000); // the mean interval
@@ -46,7 +46,7 @@ TEST_CASE("phi is the likelihood of a pause if intervals have a normal distribut
 }
 
 TEST_CASE("a silent node is suspected until its next heartbeat") {
-    DetectorFixture fixture({.interval_us = 10'000, .deviation_us_min = 1'000});
+    DetectorFixture fixture({.interval = 10ms, .deviation_min = 1ms});
     fixture.hear(20, 10'000);
     CHECK_FALSE(fixture.detector.suspects(other));
     fixture.pass(500'000);
@@ -60,7 +60,7 @@ TEST_CASE("a silent node is suspected until its next heartbeat") {
 }
 
 TEST_CASE("before the first heartbeat a node is suspected after the expected interval") {
-    DetectorFixture fixture({.interval_us = 10'000});
+    DetectorFixture fixture({.interval = 10ms});
     fixture.pass(11'000);
     CHECK_FALSE(fixture.detector.suspects(other));
     fixture.pass(1'000'000);
@@ -68,7 +68,7 @@ TEST_CASE("before the first heartbeat a node is suspected after the expected int
 }
 
 TEST_CASE("irregular nodes are suspected later, and only the last intervals count") {
-    DetectorFixture fixture({.phi_max = 20, .intervals_max = 16, .interval_us = 10'000, .deviation_us_min = 1'000});
+    DetectorFixture fixture({.phi_max = 20, .intervals_max = 16, .interval = 10ms, .deviation_min = 1ms});
     sim::DeterministicRandom random(1);
     for (int n = 0; n < 200; ++n) fixture.hear(1, 5'000 + random.below(10'000));
     fixture.pass(25'000);
@@ -80,7 +80,7 @@ TEST_CASE("irregular nodes are suspected later, and only the last intervals coun
 }
 
 TEST_CASE("a healthy node is suspected about as often as phi predicts") {
-    DetectorFixture fixture({.phi_max = 2, .intervals_max = 1'000, .interval_us = 10'000, .deviation_us_min = 1});
+    DetectorFixture fixture({.phi_max = 2, .intervals_max = 1'000, .interval = 10ms, .deviation_min = 1us});
     sim::DeterministicRandom random(7);
     std::uint64_t suspected = 0;
     for (int n = 0; n < 20'000; ++n) {

@@ -200,7 +200,7 @@ TEST_CASE("the more nodes suspect another one, the earlier it is declared dead")
     CHECK(options.suspicion_us(1'000, 2) == 12 * second);
     CHECK(options.suspicion_us(3, 0) == 4 * second); // too few for confirmations
     const auto seconds_until_death = [&](const std::vector<std::uint32_t>& by) {
-        OneNode node(100, {.probe_us = 1'000 * second}); // no probes of its own
+        OneNode node(100, {.probe_interval = 1'000s}); // no probes of its own
         for (const std::uint32_t each : by)
             node.hear_news(NodeId{9}, update_of(target, 0, PeerStatus::suspect, {each}));
         const std::uint64_t began_us = node.now_us;

@@ -16,7 +16,6 @@ using Careful = assemble<memtable::Art<threads::Many>, log::Written, table::Lsm<
                          replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 
 constexpr int keys = 2'000;
-constexpr std::uint64_t minute_us = 60'000'000;
 
 Careful open(MemoryWorld& world, std::size_t nodes = 4) {
     Careful store = Careful::open("ring", small<Careful>(nodes), world.environment()).value();
@@ -35,7 +34,7 @@ std::string problems(Careful& store) {
 
 void maintain(Careful& store, MemoryWorld& world, int minutes, const MaintainOptions& options = {}) {
     for (int minute = 0; minute < minutes; ++minute) {
-        world.clock().advance_us(minute_us);
+        world.clock().advance(1min);
         while (store.cluster().maintain(options).more) {
         }
     }
@@ -99,7 +98,7 @@ struct FullRing {
         while (store->put(key(written), large(written))) ++written;
         for (std::size_t disk = 0; disk < 3; ++disk) worlds[disk].set_capacity(worlds[disk].used_bytes());
         for (int retry = 0; retry < 1'000; ++retry) { // must not use up the reserve
-            worlds[6].clock().advance_us(minute_us);
+            worlds[6].clock().advance(1min);
             (void)store->put("small " + std::to_string(retry), "");
         }
     }
@@ -125,7 +124,7 @@ struct FullRing {
 } // namespace
 
 TEST_CASE("a disk that dies while its node runs can be replaced, and the ring fills the new one") {
-    const MaintainOptions options{.rebuild_after_us = 10 * minute_us};
+    const MaintainOptions options{.rebuild_after = 10min};
     MemoryWorld world;
     Careful store = open(world);
     put_all(store);
@@ -147,7 +146,7 @@ TEST_CASE("files that are removed while their node runs are not replaced without
     lose_disk(world, "ring/node-1");
     maintain(store, world, 60); // notices it, although nobody writes
     CHECK(problems(store).find("node 1 accepts no writes") != std::string::npos);
-    maintain(store, world, 60, {.rebuild_after_us = 10 * minute_us});
+    maintain(store, world, 60, {.rebuild_after = 10min});
     check_all(store);
 }
 
@@ -168,7 +167,7 @@ TEST_CASE("health() counts the writes that a node could not store, and maintain(
     for (int round = 0; round < 5; ++round) put_all(store);
     CHECK(writes_are_missing(store));
     world.clear_faults();
-    maintain(store, world, 20, {.rebuild_after_us = 10 * minute_us});
+    maintain(store, world, 20, {.rebuild_after = 10min});
     check_all(store);
 }
 
@@ -178,7 +177,7 @@ TEST_CASE("a node whose disk nobody replaces leaves the ring, and others get its
     put_all(store);
     lose_disk(world, "ring/node-1");
     world.inject({.kind = CallKind::create, .os_code = ENOENT, .for_ever = true, .path = "node-1"});
-    const MaintainOptions options{.remove_after_us = 60 * minute_us};
+    const MaintainOptions options{.remove_after = 1h};
     maintain(store, world, 90, options);
     CHECK(store.cluster().nodes().size() == 4); // as long as it runs, it can read its files
     store.cluster().crash(NodeId{1}).value();
@@ -236,7 +235,7 @@ TEST_CASE("close() does not wait for a rebuild, which goes on when the ring is o
             begun.store(true);
             while (!closing.load()) std::this_thread::yield(); // the rebuild gets no further until then
         });
-        store.cluster().maintain_every(1'000, {.rebuild_after_us = 0});
+        store.cluster().maintain_every(1ms, {.rebuild_after = 0s});
         while (!begun.load()) std::this_thread::yield();
         store.close().value();
         world.on_call({});
@@ -248,19 +247,19 @@ TEST_CASE("close() does not wait for a rebuild, which goes on when the ring is o
 }
 
 TEST_CASE("a node is replaced in a time that grows with the data, and not with the number of other nodes") {
-    constexpr std::uint64_t sync_us = 12'000;
+    constexpr Duration sync_time = 12ms;
     MemoryWorld world;
     Careful store = open(world, 20);
     put_all(store);
     std::uint64_t syncs = 0;
     world.on_call([&](const Call& call) {
         if (call.done || call.kind != CallKind::sync) return;
-        world.clock().advance_us(sync_us);
+        world.clock().advance(sync_time);
         ++syncs;
     });
-    const std::uint64_t began_us = world.clock().monotonic_us();
+    const auto began = world.clock().monotonic_time();
     store.cluster().replace(NodeId{1}, {.directory = "new-disk"}).value();
-    CHECK(world.clock().monotonic_us() - began_us <= 2 * syncs * sync_us); // it works for half of the time
+    CHECK(world.clock().monotonic_time() - began <= 2 * syncs * sync_time); // it works for half of the time
     world.on_call({});
 }
 

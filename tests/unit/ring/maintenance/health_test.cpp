@@ -62,7 +62,7 @@ TEST_CASE("health() says which node is down, for how long, and what it makes oth
     auto store = open(world);
     put_all(store, 0, 100);
     store.cluster().crash(NodeId{1}).value();
-    world.clock().advance_us(180'000'000);
+    world.clock().advance(3min);
     CHECK(kinds(store) == Kinds{{ProblemKind::node_down, 1}});
     has(text(store, ProblemKind::node_down), "node 1 has been down for 3 minutes");
     store.cluster().stop(NodeId{3}).value();

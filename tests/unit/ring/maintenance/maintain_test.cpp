@@ -15,9 +15,6 @@ namespace {
 
 using Leaders = Of<replication::LeaderFollower<3>, conflict::Overwrite>;
 
-constexpr std::uint64_t second_us = 1'000'000;
-constexpr std::uint64_t hour_us = 3'600 * second_us;
-
 std::vector<std::string> files_of(MemoryWorld& world, std::uint32_t node) {
     const std::string directory = "ring/node-" + std::to_string(node) + "/";
     std::vector<std::string> paths;
@@ -58,16 +55,16 @@ public:
             else if (chance < 70)
                 read(random_.next() % keys);
             else if (chance < 86)
-                maintain(random_.next() % 3 == 0 ? hour_us : second_us * (random_.next() % 100));
+                maintain(random_.next() % 3 == 0 ? 1h : std::chrono::seconds(random_.next() % 100));
             else if (chance < 88)
                 lose_power();
             else
                 do_harm(chance);
         }
         store_->cluster().mend_all();
-        for (int round = 0; round < 10 && problems(*store_) != ""; ++round) maintain(hour_us);
+        for (int round = 0; round < 10 && problems(*store_) != ""; ++round) maintain(1h);
         CHECK(problems(*store_) == "");
-        maintain(48 * hour_us);
+        maintain(48h);
         CHECK(store_->cluster().differences().value() == 0);
         store_->verify().value();
         for (std::uint64_t key = 0; key < keys; ++key) CHECK(read(key));
@@ -103,13 +100,13 @@ private:
         return true;
     }
 
-    void maintain(std::uint64_t after_us) {
-        world_->clock().advance_us(after_us);
-        maintain_all(*store_, {.time_us = random_.next() % 2 * second_us, // 0: one piece for each call
-                               .bytes = std::uint64_t{16} << random_.next() % 12,
-                               .rebuild_after_us = 60 * second_us,
-                               .compare_every_us = 24 * hour_us,
-                               .check_every_us = 24 * hour_us});
+    void maintain(Duration after) {
+        world_->clock().advance(after);
+        maintain_all(*store_, {.time_max = random_.next() % 2 * 1s, // 0: one piece for each call
+                               .bytes_max = std::uint64_t{16} << random_.next() % 12,
+                               .rebuild_after = 1min,
+                               .compare_every = 24h,
+                               .check_every = 24h});
     }
 
     // All nodes lose power at once, at any moment of a call of maintain().
@@ -119,7 +116,7 @@ private:
         world_->on_call([&](const Call& call) {
             if (!call.done && call.number == at) after = world_->crash(CrashChoice::seeded(random_.next(), 50));
         });
-        maintain(hour_us);
+        maintain(1h);
         world_->on_call({});
         if (after == nullptr) after = world_->crash(CrashChoice::seeded(random_.next(), 50));
         store_.reset();
@@ -193,14 +190,14 @@ TEST_CASE("a lost disk is filled again only if the caller has said after which t
     for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();
     store.cluster().crash(NodeId{1}).value();
     lose_disk(world, "ring/node-1");
-    world.clock().advance_us(1000 * hour_us);
+    world.clock().advance(1000h);
     maintain_all(store);
     CHECK_FALSE(store.cluster().nodes()[1].lives);
-    world.clock().advance_us(hour_us);
-    maintain_all(store, {.rebuild_after_us = 2000 * hour_us});
+    world.clock().advance(1h);
+    maintain_all(store, {.rebuild_after = 2000h});
     CHECK_FALSE(store.cluster().nodes()[1].lives);
-    world.clock().advance_us(hour_us);
-    maintain_all(store, {.rebuild_after_us = hour_us});
+    world.clock().advance(1h);
+    maintain_all(store, {.rebuild_after = 1h});
     CHECK(store.cluster().nodes()[1].lives);
     CHECK(problems(store) == "");
     CHECK(store.cluster().differences().value() == 0);
@@ -218,7 +215,7 @@ TEST_CASE("maintain() divides long work, goes on where it was, and does nothing 
     std::uint64_t cells = 0;
     int calls = 0;
     for (bool more = true; more; ++calls) {
-        const MaintainReport report = store.cluster().maintain({.bytes = bytes});
+        const MaintainReport report = store.cluster().maintain({.bytes_max = bytes});
         CHECK(report.bytes < bytes + 70'000); // the last message may have 64 cells, both ways
         cells += report.cells;
         more = report.more;
@@ -243,7 +240,7 @@ TEST_CASE("in a ring in memory, a crashed node gets its data from the others") {
     CHECK(store.cluster().maintain().started == 0);
     CHECK(store.cluster().health().front().kind == ProblemKind::node_lost);
     store.cluster().crash(NodeId{3}).value();
-    CHECK(maintain_all(store, {.rebuild_after_us = 0}) > 0);
+    CHECK(maintain_all(store, {.rebuild_after = 0s}) > 0);
     CHECK(store.cluster().nodes()[3].lives);
     for (int n = 0; n < 100; ++n) CHECK(store.get(key(n)).value() == value(n));
 }
@@ -253,5 +250,5 @@ TEST_CASE("tombstones go when all replicas have them") {
     auto store = Strict::open("ring", small<Strict>(), world.environment()).value();
     for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();
     for (int n = 0; n < 100; ++n) store.erase(key(n)).value();
-    CHECK(store.cluster().maintain({.time_us = never, .bytes = never}).purged_keys == 100);
+    CHECK(store.cluster().maintain({.time_max = never, .bytes_max = 1_GiB}).purged_keys == 100);
 }

@@ -243,7 +243,7 @@ TEST_CASE("a ring with more replicas than before is usable at once, and maintena
     std::uint64_t moved = 0;
     for (int calls = 0; !store.cluster().health().empty(); ++calls) {
         REQUIRE(calls < 1'000);
-        moved += store.cluster().maintain({.time_us = 0}).shards_moved;
+        moved += store.cluster().maintain({.time_max = 0s}).shards_moved;
         write_some(store, model, keys, calls, 3);
         REQUIRE(wrong(store, model, keys) == "");
     }

@@ -105,7 +105,7 @@ TEST_CASE("an old write does not survive a purge, even if some nodes knew a late
     while (ring.take([](const Message&) { return true; })) { // drops the other messages
     }
     const std::uint32_t eraser = replicas[0].number;
-    ring.clock(eraser).set_wall_us(ring.clock(eraser).wall_us() + 100'000);
+    ring.clock(eraser).set_wall_time(ring.clock(eraser).wall_time() + 100ms);
     REQUIRE(ring.erase(eraser, "key"));
     for (int attempt = 0; attempt < 2; ++attempt) {
         Ring::Purge purge(ring[eraser].coordinator(), shard, shard + 1);
@@ -120,7 +120,7 @@ TEST_CASE("after a purge no node writes stamps below the purged ones") {
     ManualDeliveryRing ring(4);
     const auto replicas = ring.placement().replicas(ring.placement().shard_of("key"));
     const std::uint32_t ahead = replicas[0].number;
-    ring.clock(ahead).set_wall_us(ring.clock(ahead).wall_us() + 200'000);
+    ring.clock(ahead).set_wall_time(ring.clock(ahead).wall_time() + 200ms);
     const std::uint64_t before = ring[ahead].coordinator().stamp().time;
     REQUIRE(ring.erase(ahead, "key"));
     Ring::Purge purge(ring[ahead].coordinator());
@@ -137,7 +137,7 @@ TEST_CASE("after a purge no node writes stamps below the purged ones") {
 TEST_CASE("a node with a new disk and clock writes stamps above the purged ones after it knows the fence") {
     for (const bool by_refusal : {false, true}) {
         ManualDeliveryRing ring;
-        ring.clock(0).set_wall_us(ring.clock(0).wall_us() + 200'000);
+        ring.clock(0).set_wall_time(ring.clock(0).wall_time() + 200ms);
         const std::uint64_t before = ring[0].coordinator().stamp().time;
         REQUIRE(ring.erase(0, "key"));
         Ring::Purge purge(ring[0].coordinator());

@@ -133,13 +133,12 @@ using Sloppy = Of<replication::Quorum<N, R, W, Mode::sloppy>, Conflict>;
 TEST_CASE_TEMPLATE("a hint is kept until it is delivered, however long that takes", Store,
                    Sloppy<3, 2, 2, conflict::VectorClock<>>, Sloppy<3, 1, 1, conflict::LastWriteWins<>>,
                    Sloppy<2, 1, 2, conflict::LastWriteWins<clocks::ProcessWide>>) {
-    constexpr std::uint64_t year_us = 365ull * 86'400 * 1'000'000;
     MemoryWorld world;
     auto store = Store::open("ring", small<Store>(6), world.environment()).value();
     const auto replicas = store.cluster().owners("k");
     for (const NodeId replica : replicas) store.cluster().stop(replica).value();
     store.put("k", "v", {.sync = true}).value();
-    world.clock().advance_us(3 * year_us);
+    world.clock().advance(std::chrono::years(3));
     store.close().value();
     store = Store::open("ring", small<Store>(6), world.environment()).value();
     store.cluster().repair().value();

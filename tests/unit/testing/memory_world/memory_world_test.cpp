@@ -382,8 +382,8 @@ TEST_CASE("different seeds give different crashes, and the same seed gives the s
     CHECK(number == same.environment().random->next());
     CHECK(number != other.environment().random->next());
     CHECK(one.crash(CrashChoice::everything())->environment().random->next() != number);
-    one.clock().advance_us(77);
-    CHECK(one.kill()->environment().clock->wall_us() == one.environment().clock->wall_us());
+    one.clock().advance(77us);
+    CHECK(one.kill()->environment().clock->wall_time() == one.environment().clock->wall_time());
 }
 
 TEST_CASE("unwritten parts of a file are zero, also after mappings of destroyed worlds") {

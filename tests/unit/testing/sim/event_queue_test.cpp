@@ -73,16 +73,16 @@ TEST_CASE("a run ends at its time or its number of events") {
 
 TEST_CASE("setting a node's clock changes only its wall clock") {
     EventQueue queue;
-    sim::NodeClock clock(queue, 1'000'000);
+    sim::NodeClock clock(queue, WallTime(1s));
     queue.run_until(50);
-    CHECK(clock.monotonic_us() == 50);
-    CHECK(clock.wall_us() == 1'000'050);
-    clock.jump_us(-700);
-    CHECK(clock.wall_us() == 999'350);
-    CHECK(clock.monotonic_us() == 50);
-    clock.jump_us(700);
-    clock.sleep_us(10);
-    CHECK(clock.wall_us() == 1'000'050);
+    CHECK(clock.monotonic_time() == 50us);
+    CHECK(clock.wall_time() == WallTime(1'000'050us));
+    clock.jump(-700us);
+    CHECK(clock.wall_time() == WallTime(999'350us));
+    CHECK(clock.monotonic_time() == 50us);
+    clock.jump(700us);
+    clock.sleep_for(10us);
+    CHECK(clock.wall_time() == WallTime(1'000'050us));
 }
 
 TEST_CASE("the hash of events is the same on all platforms, and differs for different events") {

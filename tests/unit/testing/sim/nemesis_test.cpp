@@ -49,7 +49,7 @@ TEST_CASE("schedules stay in their bounds and contain every kind of fault") {
             ++seen[static_cast<std::size_t>(fault.kind)];
             lost_disks += fault.kind == Fault::Kind::lose_disk;
             CHECK(fault.start_us <= fault.end_us);
-            CHECK(fault.end_us <= options.duration_us);
+            CHECK(fault.end_us <= to_us(options.duration));
             CHECK((at == 0 || faults[at - 1].start_us <= fault.start_us));
             CHECK((fault.node == no_node || fault.node.number < options.nodes));
             CHECK((fault.other == no_node || (fault.other.number < options.nodes && fault.other != fault.node)));
@@ -108,7 +108,7 @@ TEST_CASE("after all steps of a schedule the network is healthy again") {
     for (std::uint64_t n = 0; n < 100; ++n) {
         const Faults faults = sim::Nemesis({.seed = mix(seed(), n), .nodes = 4, .faults = 20}).schedule();
         sim::EventQueue queue;
-        sim::NetworkModel model({.nodes = 4, .link = {.delay_us_min = 7, .delay_us_spread = 0, .tail_ppm = 0}});
+        sim::NetworkModel model({.nodes = 4, .link = {.delay_min = 7us, .delay_spread = 0s, .tail_ppm = 0}});
         sim::Network network(queue, model);
         bool disturbed = false;
         std::uint64_t time_us = 0;

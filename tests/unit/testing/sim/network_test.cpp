@@ -47,12 +47,12 @@ TEST_CASE("most delays are short, a few are long, and all stay in their bounds")
         for (const std::uint64_t delay_us : model.send(a, b)) delays_us.push_back(delay_us);
     REQUIRE(delays_us.size() == 100'000); // no message is lost or duplicated
     std::sort(delays_us.begin(), delays_us.end());
-    CHECK(delays_us.front() >= options.delay_us_min);
-    CHECK(delays_us[97'000] <= options.delay_us_min + options.delay_us_spread);
-    CHECK(delays_us[99'000] >= options.tail_us);
-    CHECK(delays_us[99'900] >= 10 * options.tail_us); // a tenth of the long delays, which are 2 %
-    CHECK(delays_us.back() >= 100 * options.tail_us);
-    CHECK(delays_us.back() <= options.delay_us_max);
+    CHECK(delays_us.front() >= to_us(options.delay_min));
+    CHECK(delays_us[97'000] <= to_us(options.delay_min) + to_us(options.delay_spread));
+    CHECK(delays_us[99'000] >= to_us(options.tail_delay));
+    CHECK(delays_us[99'900] >= 10 * to_us(options.tail_delay)); // a tenth of the long delays, which are 2 %
+    CHECK(delays_us.back() >= 100 * to_us(options.tail_delay));
+    CHECK(delays_us.back() <= to_us(options.delay_max));
 }
 
 TEST_CASE("losses and duplicates are as frequent as requested") {
@@ -93,7 +93,7 @@ TEST_CASE("a cut affects one direction of one link, and cuts are counted") {
 }
 
 TEST_CASE("messages from and to a slow node take longer") {
-    NetworkModel model({.seed = 1, .link = {.delay_us_min = 100, .delay_us_spread = 0, .tail_ppm = 0}});
+    NetworkModel model({.seed = 1, .link = {.delay_min = 100us, .delay_spread = 0s, .tail_ppm = 0}});
     model.slow(b, 9);
     CHECK(*model.send(a, b).begin() == 1'000);
     CHECK(*model.send(b, c).begin() == 1'000);
@@ -146,7 +146,7 @@ TEST_CASE("a message is lost if its link is cut or its receiver is down when it 
 
 TEST_CASE("messages and timers of a paused node wait until it resumes; those of a crashed node are lost") {
     sim::EventQueue queue;
-    NetworkModel model({.seed = 1, .link = {.delay_us_min = 10, .delay_us_spread = 0, .tail_ppm = 0}});
+    NetworkModel model({.seed = 1, .link = {.delay_min = 10us, .delay_spread = 0s, .tail_ppm = 0}});
     sim::Network network(queue, model);
     std::string happened;
     const auto note = [&](char name) { return [&happened, name] { happened += name; }; };

@@ -26,10 +26,10 @@ sim::Faults faults_of(std::uint64_t schedule_seed) {
     using enum Fault::Kind;
     return sim::Nemesis({.seed = schedule_seed,
                          .nodes = 3,
-                         .duration_us = 200'000,
+                         .duration = 200ms,
                          .faults = 8,
-                         .fault_us_min = 1'000,
-                         .fault_us_max = 60'000,
+                         .fault_duration_min = 1ms,
+                         .fault_duration_max = 60ms,
                          .kinds = {cut_one_way, cut_both, split, pause, crash, slow}})
         .schedule();
 }

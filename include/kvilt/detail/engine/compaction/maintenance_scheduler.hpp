@@ -53,7 +53,7 @@ public:
                         sync_now();
                         report_events();
                     });
-                    timer_->tick_every(state_.options.log.sync_interval_us);
+                    timer_->tick_every(state_.options.log.sync_interval);
                 }
         }
     }
@@ -99,7 +99,7 @@ public:
             const typename WaiterCountingMutex<typename P::Threads>::Waiting waiting(state_.maintainer);
             while (!lock.try_lock()) {
                 if (!too_many_frozen()) return {};
-                state_.disk.environment.clock->sleep_us(50);
+                state_.disk.environment.clock->sleep_for(50us);
             }
         }
         if (!too_many_frozen()) return {};
@@ -233,7 +233,7 @@ private:
         if (us < us_least) return;
         note_stall();
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::compaction_behind);
-        state_.disk.environment.clock->sleep_us(std::min(us, us_most));
+        state_.disk.environment.clock->sleep_for(from_us(std::min(us, us_most)));
     }
 
     Result<void> run_overdue_work()

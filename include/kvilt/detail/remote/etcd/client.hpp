@@ -109,7 +109,7 @@ public:
         return {.requests = requests_.load(),
                 .retries = retries_.load(),
                 .errors = errors_.load(),
-                .time_us = time_us_.load(),
+                .wait_time = from_us(time_us_.load()),
                 .endpoint = creator_.is_current() ? current()->endpoint : ""}; // a child may have inherited a held lock
     }
 

@@ -61,7 +61,7 @@ public:
     const std::string& prefix() const noexcept { return prefix_.bytes; }
     bool owns(Bytes key) const noexcept { return prefix_.owns(key); }
     Client& client() const noexcept { return *client_; }
-    Deadline now() const { return clock_.wall_us(); }
+    Deadline now() const { return to_us(clock_.wall_time()); }
 
     StoredKey stored(Bytes key) const noexcept { return {prefix(), key}; }
 

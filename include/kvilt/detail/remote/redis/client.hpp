@@ -18,10 +18,10 @@ namespace kvilt::remote::redis {
 struct Stats {
     std::uint64_t requests = 0; // without those that were tried again
     std::uint64_t retries = 0;
-    std::uint64_t redirections = 0; // to another server, because slots have moved
-    std::uint64_t errors = 0;       // requests that have failed
-    std::uint64_t time_us = 0;      // that threads have waited for all requests
-    std::uint64_t connections = 0;  // that were opened
+    std::uint64_t redirections = 0;        // to another server, because slots have moved
+    std::uint64_t errors = 0;              // requests that have failed
+    std::chrono::microseconds wait_time{}; // that threads have waited for all requests
+    std::uint64_t connections = 0;         // that were opened
 };
 
 struct Request {
@@ -65,7 +65,7 @@ public:
             if (found.error() != Errc::unavailable || !pause(tries, until)) return std::unexpected(found.error());
         }
         KVILT_TRY(made->cluster_.check_endpoints(until));
-        if (made->cluster_.has_slots() && options.refresh_interval.count() != 0)
+        if (made->cluster_.has_slots() && options.refresh_interval.count() > 0)
             KVILT_TRY(made->start_refreshing(options.refresh_interval));
         return made;
     }
@@ -133,7 +133,7 @@ public:
                 .retries = retries_.load(),
                 .redirections = redirections_.load(),
                 .errors = errors_.load(),
-                .time_us = time_us_.load(),
+                .wait_time = from_us(time_us_.load()),
                 .connections = cluster_.connections()};
     }
 
@@ -160,7 +160,7 @@ private:
             return failure(Errc::io, "open store",
                            "cannot start the thread that refreshes the slot map: set .refresh_interval to 0", EAGAIN);
         }
-        refresher_->tick_every(static_cast<std::uint64_t>(interval.count()) * 1'000);
+        refresher_->tick_every(interval);
         return {};
     }
 

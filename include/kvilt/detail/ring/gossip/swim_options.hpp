@@ -2,6 +2,8 @@
 // docs/scale.md
 #pragma once
 
+#include <kvilt/detail/core/duration.hpp>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -28,26 +30,29 @@ constexpr std::uint64_t log10_thousandths(std::uint64_t number) noexcept {
 // The defaults are those with which HashiCorp's memberlist runs in local networks. All nodes of a ring should have the
 // same options.
 struct SwimOptions {
-    std::uint64_t ring = 0;             // packets of other rings are ignored: choose a random number for each ring
-    std::uint64_t probe_us = 1'000'000; // each node probes another one so often
-    std::uint64_t probe_timeout_us = 500'000; // if there is no ack by then, others are asked to probe; half of probe_us
-    std::size_t helpers = 3;                  // so many others
-    std::uint64_t gossip_us = 200'000;        // while there is news, it is sent so often,
-    std::size_t gossip_nodes = 3;             // to so many nodes
-    std::uint64_t exchange_us = 10'000'000;   // so often a node exchanges all that it knows with another one
-    std::size_t packet_bytes_max = 1'400;     // fits into one packet of a usual network
-    std::size_t transmissions = 4;            // how often a node tells an update, times log10 of the number of nodes
-    std::size_t suspicion_periods = 4;        // how long a node is suspected at least, times the same logarithm
-    std::size_t suspicion_stretch = 6;        // how much longer if nobody else suspects it
-    std::size_t confirmations = 2;            // so many others must suspect it for the least time to apply
-    std::size_t health_max = 8;               // how much slower a node probes when its own network or processor is bad
+    // At most 30 days, so that the products below cannot overflow.
+    using Interval = Saturated<std::chrono::microseconds, std::int64_t{30} * 24 * 3600 * 1'000'000>;
+
+    std::uint64_t ring = 0;               // packets of other rings are ignored: choose a random number for each ring
+    Interval probe_interval = 1s;         // each node probes another one so often
+    Interval probe_timeout = 500ms;       // if there is no ack by then, others are asked to probe
+    std::size_t helpers = 3;              // so many others
+    Interval gossip_interval = 200ms;     // while there is news, it is sent so often,
+    std::size_t gossip_nodes = 3;         // to so many nodes
+    Interval exchange_interval = 10s;     // so often a node exchanges all that it knows with another one
+    std::size_t packet_bytes_max = 1'400; // fits into one packet of a usual network
+    std::size_t transmissions = 4;        // how often a node tells an update, times log10 of the number of nodes
+    std::size_t suspicion_periods = 4;    // how long a node is suspected at least, times the same logarithm
+    std::size_t suspicion_stretch = 6;    // how much longer if nobody else suspects it
+    std::size_t confirmations = 2;        // so many others must suspect it for the least time to apply
+    std::size_t health_max = 8;           // how much slower a node probes when its own network or processor is bad
 
     // Options with the same proportions, for another interval between probes.
-    static SwimOptions every(std::uint64_t interval_us) {
-        return {.probe_us = interval_us,
-                .probe_timeout_us = interval_us / 2,
-                .gossip_us = std::max<std::uint64_t>(interval_us / 5, 1),
-                .exchange_us = interval_us * 10};
+    static SwimOptions every(Interval interval) {
+        return {.probe_interval = interval,
+                .probe_timeout = interval / 2,
+                .gossip_interval = std::max<std::chrono::microseconds>(interval / 5, 1us),
+                .exchange_interval = interval * 10};
     }
 
     // How often each node sends an update.
@@ -59,7 +64,7 @@ struct SwimOptions {
     // time, the first ones the most. With too few nodes for the confirmations the least time applies at once.
     std::uint64_t suspicion_us(std::size_t nodes, std::size_t others) const noexcept {
         const std::uint64_t scale = std::max<std::uint64_t>(log10_thousandths(nodes), 1'000);
-        const std::uint64_t least_us = suspicion_periods * probe_us * scale / 1'000;
+        const std::uint64_t least_us = suspicion_periods * to_us(probe_interval) * scale / 1'000;
         if (nodes < confirmations + 2 || others >= confirmations) return least_us;
         const std::uint64_t more_us = least_us * (std::max<std::size_t>(suspicion_stretch, 1) - 1);
         return least_us + more_us - more_us * log10_thousandths(others + 1) / log10_thousandths(confirmations + 1);

@@ -37,9 +37,9 @@ public:
     SwimProtocol(NodeId self, const SwimOptions& options, std::uint64_t seed, std::uint64_t now_us)
         : options_(options), self_(self), members_(self, options), random_(mix(seed, self.number)),
           number_(random_.below(std::size_t{1} << 20)),
-          next_probe_us_(now_us +
-                         random_.below(options.probe_us + 1)), // nodes that start together spread their packets
-          next_exchange_us_(now_us + random_.below(options.exchange_us + 1)) {}
+          next_probe_us_(now_us + random_.below(to_us(options.probe_interval) +
+                                                1)), // nodes that start together spread their packets
+          next_exchange_us_(now_us + random_.below(to_us(options.exchange_interval) + 1)) {}
 
     // Names nodes that may be running. One that answers tells about all others; until then they are asked again.
     void join(std::span<const NodeId> contacts, std::uint64_t now_us) {
@@ -67,7 +67,7 @@ public:
     }
 
     void tick(std::uint64_t now_us, SwimOutput& output) {
-        if (now_us > next_probe_us_ + options_.probe_timeout_us) forgive_pause(now_us);
+        if (now_us > next_probe_us_ + to_us(options_.probe_timeout)) forgive_pause(now_us);
         if (probe_.needs_help() && now_us >= probe_.help_us) ask_helpers(output);
         if (now_us >= next_probe_us_) {
             finish_probe(now_us, output);
@@ -160,12 +160,13 @@ private:
     // ---- probes
 
     void begin_probe(std::uint64_t now_us, SwimOutput& output) {
-        next_probe_us_ = now_us + options_.probe_us * (health_ + 1);
+        next_probe_us_ = now_us + to_us(options_.probe_interval) * (health_ + 1);
         if (members_.own().status == PeerStatus::left) return;
         if (must_join_) request_members(output);
         const NodeId target = members_.next_in_turn(random_, &is_running);
         if (target == no_node) return;
-        probe_ = {.target = target, .number = ++number_, .help_us = now_us + options_.probe_timeout_us * (health_ + 1)};
+        probe_ = {
+            .target = target, .number = ++number_, .help_us = now_us + to_us(options_.probe_timeout) * (health_ + 1)};
         send({.kind = GossipKind::ping, .number = probe_.number}, target, output);
     }
 
@@ -226,7 +227,7 @@ private:
 
     void begin_relay(const GossipHeader& request, std::uint64_t now_us, SwimOutput& output) {
         if (relays_.size() == relays_max || request.target == self_) return;
-        relays_.push_back({request.from, request.number, ++number_, now_us + options_.probe_timeout_us / 5 * 4});
+        relays_.push_back({request.from, request.number, ++number_, now_us + to_us(options_.probe_timeout) / 5 * 4});
         send({.kind = GossipKind::ping, .number = number_}, request.target, output);
     }
     void end_relays(std::uint64_t now_us, SwimOutput& output) {
@@ -245,7 +246,7 @@ private:
         worsen_health(1);
         probe_.target = no_node;
         relays_.clear();
-        members_.prolong_suspicions(now_us - next_probe_us_ + options_.probe_us, now_us);
+        members_.prolong_suspicions(now_us - next_probe_us_ + to_us(options_.probe_interval), now_us);
     }
 
     // ---- packets
@@ -260,7 +261,7 @@ private:
     }
 
     void gossip(std::uint64_t now_us, SwimOutput& output) {
-        next_gossip_us_ = now_us + options_.gossip_us;
+        next_gossip_us_ = now_us + to_us(options_.gossip_interval);
         version_news_ -= version_news_ != 0;
         for (const NodeId node : members_.draw(options_.gossip_nodes, random_, &is_running))
             send({.kind = GossipKind::news}, node, output);
@@ -269,7 +270,8 @@ private:
     // Compares all that is known with that of another node, so that no lost packet matters for long. Also with a node
     // that seems to be dead: after a network cut has ended, somebody must begin to speak.
     void exchange(std::uint64_t now_us, SwimOutput& output) {
-        next_exchange_us_ = now_us + options_.exchange_us / 2 + random_.below(options_.exchange_us + 1);
+        next_exchange_us_ =
+            now_us + to_us(options_.exchange_interval) / 2 + random_.below(to_us(options_.exchange_interval) + 1);
         if (must_join_) return request_members(output);
         for (const auto wanted : {&is_running, &is_dead})
             for (const NodeId node : members_.draw(1, random_, wanted))

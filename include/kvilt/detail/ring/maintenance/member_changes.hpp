@@ -294,14 +294,14 @@ private:
             std::uint64_t began_us = 0;
             {
                 const Lock lock(cluster_);
-                began_us = clock.monotonic_us();
+                began_us = to_us(clock.monotonic_time());
                 KVILT_TRY(move_some(change, settled, report));
                 remove_gone();
                 report.remaining = remaining_moves(placement());
             }
-            const std::uint64_t taken_us = clock.monotonic_us() - began_us;
+            const std::uint64_t taken_us = to_us(clock.monotonic_time()) - began_us;
             if (progress) progress(report);
-            if (throttled && report.remaining != 0) clock.sleep_us(2 * taken_us);
+            if (throttled && report.remaining != 0) clock.sleep_for(from_us(2 * taken_us));
         }
         return report;
     }

@@ -48,18 +48,18 @@ public:
         do {
             const std::lock_guard members(cluster_.upkeep().members_mutex);
             if (stopping_.load() || !do_next()) return report_;
-        } while (now_us() - begin_us < options.time_us && report_.bytes < options.bytes);
+        } while (now_us() - begin_us < to_us(options.time_max) && report_.bytes < options.bytes_max);
         report_.more = true;
         return report_;
     }
 
-    // Replaces an earlier thread. 0: there is none any more.
-    void run_every(std::uint64_t interval_us, const MaintainOptions& options) {
+    // Replaces an earlier thread. Zero or less: there is none any more.
+    void run_every(Duration interval, const MaintainOptions& options) {
         const std::lock_guard lock(worker_mutex_);
         worker_.reset();
-        if (interval_us == 0) return;
+        if (to_us(interval) == 0) return;
         worker_ = cluster_.upkeep().environment.executor->start([this, options] { run(options); });
-        worker_->tick_every(interval_us);
+        worker_->tick_every(interval);
     }
 
 private:
@@ -67,9 +67,9 @@ private:
     static constexpr std::uint64_t second_us = 1'000'000;
 
     std::uint32_t nodes() const { return static_cast<std::uint32_t>(cluster_.placement().nodes()); }
-    std::uint64_t now_us() const { return cluster_.upkeep().environment.clock->monotonic_us(); }
-    std::uint64_t wall_us() const { return cluster_.upkeep().environment.clock->wall_us(); }
-    std::uint64_t bytes_left() const { return options_.bytes - std::min(options_.bytes, report_.bytes); }
+    std::uint64_t now_us() const { return to_us(cluster_.upkeep().environment.clock->monotonic_time()); }
+    std::uint64_t wall_us() const { return to_us(cluster_.upkeep().environment.clock->wall_time()); }
+    std::uint64_t bytes_left() const { return options_.bytes_max - std::min(options_.bytes_max, report_.bytes); }
 
     // Returns false if nothing is due.
     bool do_next() { return mend_nodes() || deliver_hints() || move_shards() || compare() || purge() || check_files(); }
@@ -150,8 +150,8 @@ private:
         report_.started += started.has_value();
         const std::uint64_t down_us = cluster_.node_slot(node).down_us();
         if (!started && (started.error() == Errc::not_found || started.error() == Errc::corruption))
-            started = refill(node, was_half_rebuilt ? never : down_us, started);
-        return started || down_us < options_.remove_after_us ? started : remove(node);
+            started = refill(node, was_half_rebuilt ? to_us(never) : down_us, started);
+        return started || down_us < to_us(options_.remove_after) ? started : remove(node);
     }
 
     // Its shards move to the other nodes by and by.
@@ -175,7 +175,7 @@ private:
 
     // For a node that has lost its data `lost_us` ago.
     Result<void> refill(NodeId node, std::uint64_t lost_us, const Result<void>& why) {
-        return lost_us < options_.rebuild_after_us ? why : rebuild(node, AcceptedLoss::some_writes);
+        return lost_us < to_us(options_.rebuild_after) ? why : rebuild(node, AcceptedLoss::some_writes);
     }
 
     // ---- hints
@@ -234,7 +234,8 @@ private:
         if (std::exchange(members_version_, members_version) != members_version) round_.reset();
         if (!round_) {
             if (now_us() < next_round_us_) return false;
-            round_.emplace(cluster_, now_us() >= next_full_round_us_ && is_due("compared", options_.compare_every_us));
+            round_.emplace(cluster_,
+                           now_us() >= next_full_round_us_ && is_due("compared", to_us(options_.compare_every)));
             if (!round_->needed()) {
                 round_.reset();
                 return false;
@@ -255,7 +256,7 @@ private:
             failed_rounds_ = 0;
             if (round_->all_nodes()) {
                 write_all("compared", wall_us());
-                next_full_round_us_ = now_us() + std::min(options_.compare_every_us, never - now_us());
+                next_full_round_us_ = now_us() + to_us(options_.compare_every);
             }
             if (round_->all_nodes() || cluster_.upkeep().has_tombstones.load()) purge_from_ = 0;
         }
@@ -269,7 +270,7 @@ private:
         return due;
     }
     bool is_due(NodeId node, const char* name, std::uint64_t interval_us) const {
-        if (interval_us == never) return false;
+        if (interval_us == to_us(never)) return false;
         bool due = false;
         cluster_.node_slot(node).with([&](Node& member) {
             const std::uint64_t last_us = member.metadata().read(name).value_or(0);
@@ -320,7 +321,7 @@ private:
         const bool running = cluster_.node_slot(node).with([&](Node& member) {
             suspected = record.must_be_checked || member.corruption_errors() > record.settled_corruptions;
         });
-        return running && (suspected || is_due(node, "checked", options_.check_every_us));
+        return running && (suspected || is_due(node, "checked", to_us(options_.check_every)));
     }
 
     void check_next_file(NodeId node) {

@@ -21,7 +21,7 @@ public:
     void begin(Clock* clock, const std::atomic<bool>& closing) {
         clock_ = clock;
         closing_ = &closing;
-        if (clock_ != nullptr) began_us_ = clock_->monotonic_us();
+        if (clock_ != nullptr) began_us_ = to_us(clock_->monotonic_time());
     }
 
     // Errc::closed: the work must end.
@@ -29,10 +29,10 @@ public:
         if (closing_ != nullptr && closing_->load(std::memory_order_relaxed))
             return failure(Errc::closed, "copy data", "the store is being closed");
         if (clock_ == nullptr) return {};
-        const std::uint64_t worked_us = clock_->monotonic_us() - began_us_;
+        const std::uint64_t worked_us = to_us(clock_->monotonic_time()) - began_us_;
         if (worked_us < piece_us) return {};
-        clock_->sleep_us(worked_us);
-        began_us_ = clock_->monotonic_us();
+        clock_->sleep_for(from_us(worked_us));
+        began_us_ = to_us(clock_->monotonic_time());
         return {};
     }
 

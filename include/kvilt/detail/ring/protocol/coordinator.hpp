@@ -115,7 +115,7 @@ public:
     void adopt(std::uint64_t time) noexcept { clock_.adopt(time); }
 
     std::uint64_t wall_us() {
-        const std::uint64_t now_us = wall_.wall_us();
+        const std::uint64_t now_us = to_us(wall_.wall_time());
         wall_seen_us_.store(now_us, std::memory_order_relaxed);
         return now_us;
     }

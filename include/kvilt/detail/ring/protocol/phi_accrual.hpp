@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/ring/protocol/failure_detector.hpp>
 #include <kvilt/env/clock.hpp>
 
@@ -18,11 +19,10 @@
 namespace kvilt::cluster {
 
 struct PhiOptions {
-    double phi_max = 8;                  // suspects a node when phi exceeds it: wrongly in 1 of 10^phi_max intervals
-    std::size_t intervals_max = 128;     // how many intervals of each node are remembered; not 0
-    std::uint64_t interval_us = 100'000; // the interval that is assumed until a node was heard twice
-    std::uint64_t deviation_us_min =
-        10'000; // keeps a very regular node from being suspected after a short delay; not 0
+    double phi_max = 8;              // suspects a node when phi exceeds it: wrongly in 1 of 10^phi_max intervals
+    std::size_t intervals_max = 128; // how many intervals of each node are remembered; not 0
+    Duration interval = 100ms;       // the interval that is assumed until a node was heard twice
+    Duration deviation_min = 10ms;   // keeps a very regular node from being suspected after a short delay; not 0
 };
 
 // Assumes that the intervals between heartbeats have a normal distribution. Use it where nobody can know whether a node
@@ -33,9 +33,9 @@ class PhiAccrual final : public FailureDetector {
 public:
     PhiAccrual(std::size_t nodes, const Clock& clock, const PhiOptions& options = {})
         : options_(options), clock_(clock),
-          nodes_(nodes, Node{.heard_us = clock.monotonic_us(),
-                             .mean_us = static_cast<double>(options.interval_us),
-                             .deviation_us = least_deviation_us(static_cast<double>(options.interval_us) / 4)}) {}
+          nodes_(nodes, Node{.heard_us = to_us(clock.monotonic_time()),
+                             .mean_us = static_cast<double>(to_us(options.interval)),
+                             .deviation_us = least_deviation_us(static_cast<double>(to_us(options.interval)) / 4)}) {}
 
     // Records a heartbeat. If the node was suspected, the silence before this heartbeat does not count as an interval.
     void heard(NodeId from) {
@@ -69,11 +69,11 @@ private:
     };
 
     double least_deviation_us(double deviation_us) const noexcept {
-        return std::max(deviation_us, static_cast<double>(options_.deviation_us_min));
+        return std::max(deviation_us, static_cast<double>(to_us(options_.deviation_min)));
     }
 
     std::uint64_t silence_us(const Node& node) const {
-        return std::max(clock_.monotonic_us(), node.heard_us) - node.heard_us;
+        return std::max(to_us(clock_.monotonic_time()), node.heard_us) - node.heard_us;
     }
 
     static double phi(const Node& node, std::uint64_t silent_us) noexcept {

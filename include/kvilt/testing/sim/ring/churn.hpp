@@ -2,6 +2,7 @@
 // docs/testing.md
 #pragma once
 
+#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/testing/sim/nemesis.hpp>
 
 #include <algorithm>
@@ -13,7 +14,7 @@ namespace kvilt::sim {
 struct ChurnOptions {
     std::uint64_t seed = 1;
     std::size_t nodes = 3; // at the beginning
-    std::uint64_t duration_us = 200'000;
+    Duration duration = 200ms;
     std::size_t changes = 3;
     std::size_t joins_max = 2;
     std::int64_t capacity_max = 3;
@@ -35,7 +36,7 @@ inline Faults churn(const ChurnOptions& options) {
         const std::uint64_t what = changes.empty() ? 0 : random.below(100);
         Fault change{.kind = what < 40 ? join : what < 60 ? leave : what < 80 ? remove : set_capacity};
         if (change.kind == join && joins == options.joins_max) change.kind = leave;
-        change.start_us = change.end_us = random.below(options.duration_us);
+        change.start_us = change.end_us = random.below(to_us(options.duration));
         change.node.number = static_cast<std::uint32_t>(random.below(options.nodes + options.joins_max));
         if (change.kind == join) {
             change.node = no_node;
@@ -51,7 +52,7 @@ inline Faults churn(const ChurnOptions& options) {
     const auto add = [&](Fault::Kind kind, std::size_t count) {
         for (; count != 0; --count) {
             Fault change{.kind = kind, .node = no_node};
-            change.start_us = change.end_us = random.below(options.duration_us);
+            change.start_us = change.end_us = random.below(to_us(options.duration));
             if (kind != Fault::Kind::split_shard)
                 change.node.number = static_cast<std::uint32_t>(random.below(options.nodes + options.joins_max));
             if (change.names_key()) change.amount = static_cast<std::int64_t>(random.below(options.keys));

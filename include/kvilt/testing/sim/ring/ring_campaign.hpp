@@ -58,10 +58,10 @@ struct RingTally {
 inline Faults ring_faults(std::uint64_t seed, std::size_t nodes, std::size_t lost_disks) {
     return Nemesis({.seed = seed,
                     .nodes = nodes,
-                    .duration_us = 200'000,
+                    .duration = 200ms,
                     .faults = 10,
-                    .fault_us_min = 1'000,
-                    .fault_us_max = 60'000,
+                    .fault_duration_min = 1ms,
+                    .fault_duration_max = 60ms,
                     .down_max = 2,
                     .lost_disks_max = lost_disks})
         .schedule();

@@ -2,6 +2,7 @@
 // docs/testing.md
 #pragma once
 
+#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/testing/checkers/sibling_operations.hpp>
 #include <kvilt/testing/sim/ring/ring_node.hpp>
 #include <kvilt/testing/sim/ring/sites.hpp>
@@ -25,12 +26,12 @@ struct ClientOptions {
     std::uint32_t clients = 4;
     std::uint32_t operations = 10; // operations of each client
     std::uint32_t keys = 1;
-    std::uint64_t think_us_max = 1'000;
+    Duration think_time_max = 1ms;
     std::uint64_t write_percent = 45;
     std::uint64_t erase_percent = 10;
     std::uint64_t context_percent = 80;   // share of writes that pass a context, if they have one
     std::size_t value_bytes = 0;          // minimum size of a value
-    std::uint64_t lifetime_us_max = 0;    // half of the values expire after at most this time; 0: none does
+    Duration ttl_max = 0s;                // half of the values expire after at most this time; 0: none does
     std::uint64_t every_site_percent = 0; // share of operations that ask every site, in a ring with several
 };
 
@@ -113,7 +114,7 @@ private:
             return;
         }
         DeterministicRandom random(mix(mix(seed_, client), left_[client][at]));
-        const std::uint64_t think_us = 1 + random.below(options_.think_us_max);
+        const std::uint64_t think_us = 1 + random.below(to_us(options_.think_time_max));
         queue_.after(think_us, [this, client, at, random]() mutable { take_step(client, at, random); });
     }
 
@@ -132,8 +133,8 @@ private:
             call->value = std::to_string(operation.value) + ' ';
             call->value.resize(std::max(call->value.size(), options_.value_bytes), '.');
             if constexpr (has_deadlines<C>)
-                if (via != nullptr && options_.lifetime_us_max != 0 && random.below(2) == 0) {
-                    const Deadline deadline = via->clock().wall_us() + random.below(options_.lifetime_us_max);
+                if (via != nullptr && to_us(options_.ttl_max) != 0 && random.below(2) == 0) {
+                    const Deadline deadline = to_us(via->clock().wall_time()) + random.below(to_us(options_.ttl_max));
                     call->context = DeadlineStamp(deadline).bytes();
                     operation.expires = true;
                 }

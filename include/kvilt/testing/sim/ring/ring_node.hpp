@@ -3,6 +3,7 @@
 // docs/testing.md
 #pragma once
 
+#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/ring/member.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/testing/sim/failure_detector.hpp>
@@ -31,7 +32,7 @@ struct RingSetting {
 // the data being synced is durable, and power may be lost at that moment.
 struct ReadsDuringSync {
     unsigned reads_percent = 0;
-    std::uint64_t wait_us_max = 3'000;
+    Duration wait_max = 3ms;
     unsigned power_lost_percent = 0; // share of the syncs during which a read was served
     unsigned unsynced_kept_percent = 30;
 };
@@ -191,7 +192,7 @@ private:
     void wait_for_sync(const Message& request) {
         const auto waiting = std::make_shared<OwnedMessage>(request);
         waiting_.push_back(waiting);
-        const std::uint64_t wait_us = 1 + random_.below(context_.reads_during_sync.wait_us_max);
+        const std::uint64_t wait_us = 1 + random_.below(to_us(context_.reads_during_sync.wait_max));
         context_.network.links().after(self_, wait_us, [this, waiting] {
             if (std::erase(waiting_, waiting) != 0 && serving_)
                 serve(waiting->message(), context_.network.reply_sink());

@@ -49,7 +49,7 @@ public:
     // ---- maintenance, also while there are faults
 
     void schedule_maintenance() {
-        state_.queue.after(1 + state_.random.below(2 * state_.options.maintenance_us), [this] {
+        state_.queue.after(1 + state_.random.below(2 * to_us(state_.options.maintenance_interval)), [this] {
             if (state_.stopping) return;
             Node& node = state_.nodes[state_.random.below(state_.nodes.size())];
             Node& other = state_.nodes[state_.random.below(state_.nodes.size())];

@@ -2,6 +2,7 @@
 // docs/testing.md
 #pragma once
 
+#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/ring/gossip/swim_options.hpp>
 #include <kvilt/testing/sim/nemesis.hpp>
 #include <kvilt/testing/sim/ring/ring_clients.hpp>
@@ -27,15 +28,15 @@ struct RingOptions {
     RingSetting<Ring> setting{};
     ClientOptions clients{};
     LinkOptions link{.tail_ppm = 200'000};
-    std::uint64_t skew_us_max = 0;        // constant error of each node's clock, in either direction
-    std::uint64_t clock_reset_us_max = 0; // each restart sets the node's clock to a new error of at most this size
+    Duration skew_max = 0s;        // constant error of each node's clock, in either direction
+    Duration clock_reset_max = 0s; // each restart sets the node's clock to a new error of at most this size
     Faults faults{};
     // Interval of heartbeats between all nodes, evaluated by `detector`; 0: nodes know who is down.
-    std::uint64_t heartbeat_us = 0;
+    Duration heartbeat_interval = 0s;
     cluster::PhiOptions detector{};
     std::optional<cluster::SwimOptions> gossip{}; // instead of heartbeats: nodes learn from one another who is down
-    std::uint64_t maintenance_us =
-        0; // average time between two repairs, hint deliveries or purges; 0: none before the end
+    // Average time between two repairs, hint deliveries or purges; 0: none before the end.
+    Duration maintenance_interval = 0s;
     bool purges = true;
     // Replicas of each key before this program opened the ring; 0: as many as now. Only for rings that can be opened
     // with another number.
@@ -43,8 +44,9 @@ struct RingOptions {
     std::size_t joins_max = 0;           // more nodes do not join, whatever `faults` says
     std::size_t moves_max = 3;           // shards that move between nodes at the same time, if the members change
     unsigned unsynced_kept_percent = 30; // share of the unsynced changes that survive a crash
-    std::size_t bit_flips = 0; // number of flipped bits, each while all nodes are up, and at least `bit_flip_us` apart
-    std::uint64_t bit_flip_us = 40'000;
+    std::size_t bit_flips =
+        0; // number of flipped bits, each while all nodes are up, and at least `bit_flip_interval` apart
+    Duration bit_flip_interval = 40ms;
     Rebuild rebuild = Rebuild::fenced;
     // The only site whose disks are lost. All of them may be lost at once, and then nothing is promised to its clients.
     std::optional<std::size_t> lost_site{};

@@ -48,12 +48,12 @@ public:
             state_.queue.at(step.time_us, [this, step] { apply_step(step); });
         }
         clients_.begin(options.steps ? *options.steps : steps_of(options.clients));
-        if (options.maintenance_us != 0) operator_.schedule_maintenance();
-        if (options.heartbeat_us != 0)
+        if (to_us(options.maintenance_interval) != 0) operator_.schedule_maintenance();
+        if (to_us(options.heartbeat_interval) != 0)
             for (Node& node : state_.nodes) begin_heartbeats(node);
         if (options.gossip) begin_gossip();
         for (std::size_t flip = 0; flip < options.bit_flips; ++flip)
-            state_.queue.at((flip + 1) * options.bit_flip_us,
+            state_.queue.at((flip + 1) * to_us(options.bit_flip_interval),
                             [this] { flip_a_bit(state_.nodes[state_.random.below(state_.nodes.size())]); });
         while (state_.violation.empty() && (steps_left_ != 0 || !clients_.done()) && state_.queue.run_one()) {
         }
@@ -138,10 +138,10 @@ private:
             }
             break;
         case Fault::Kind::clock_skew:
-            node.clock().jump_us(step.starts ? step.fault.amount : -step.fault.amount);
+            node.clock().jump(Duration(step.starts ? step.fault.amount : -step.fault.amount));
             break;
         case Fault::Kind::clock_jump:
-            node.clock().jump_us(step.fault.amount);
+            node.clock().jump(Duration(step.fault.amount));
             break;
         case Fault::Kind::wrong_detector:
             node.detector().set_mistaken(step.starts);
@@ -224,18 +224,19 @@ private:
         state_.network.links().restart(node.self());
         set_first_clock(node);
         state_.require_success(node.begin(true), "starting a new node");
-        if (state_.options.heartbeat_us != 0) begin_heartbeats(node);
+        if (to_us(state_.options.heartbeat_interval) != 0) begin_heartbeats(node);
     }
 
     // ---- clocks and heartbeats
 
     void set_first_clock(Node& node) {
-        if (state_.options.skew_us_max != 0) node.clock().jump_us(clock_error_us(state_.options.skew_us_max));
+        if (to_us(state_.options.skew_max) != 0)
+            node.clock().jump(Duration(clock_error_us(to_us(state_.options.skew_max))));
     }
     void reset_clock(Node& node) {
-        if (state_.options.clock_reset_us_max == 0) return;
-        const std::int64_t off_us = clock_error_us(state_.options.clock_reset_us_max);
-        node.clock().jump_us(off_us - std::exchange(clocks_off_us_[node.self().number], off_us));
+        if (to_us(state_.options.clock_reset_max) == 0) return;
+        const std::int64_t off_us = clock_error_us(to_us(state_.options.clock_reset_max));
+        node.clock().jump(Duration(off_us - std::exchange(clocks_off_us_[node.self().number], off_us)));
     }
     std::int64_t clock_error_us(std::uint64_t most_us) {
         return static_cast<std::int64_t>(state_.random.below(2 * most_us + 1)) - static_cast<std::int64_t>(most_us);
@@ -243,12 +244,12 @@ private:
 
     void begin_heartbeats(Node& node) {
         node.detector().use_heartbeats(state_.model.nodes(), node.clock(), state_.options.detector);
-        state_.queue.after(1 + state_.random.below(state_.options.heartbeat_us),
+        state_.queue.after(1 + state_.random.below(to_us(state_.options.heartbeat_interval)),
                            [this, &node] { send_heartbeats(node); });
     }
     void send_heartbeats(Node& node) {
         if (state_.stopping) return;
-        state_.queue.after(state_.options.heartbeat_us, [this, &node] { send_heartbeats(node); });
+        state_.queue.after(to_us(state_.options.heartbeat_interval), [this, &node] { send_heartbeats(node); });
         if (!node.is_serving() || state_.model.paused(node.self())) return;
         for (Node& other : state_.nodes)
             if (&other != &node)
