@@ -27,7 +27,7 @@ int main() {
     expect(config.via(leader).put("limit", "30").error() == Errc::unavailable,
            "and does not accept a write that it could not keep");
     config.via(other).put("limit", "40").value();
-    config.cluster().mend_all();
+    config.cluster().heal_all();
     expect(config.via(leader).get("limit").value() == "40",
            "the other nodes have elected a new leader, and the old one follows it");
 

@@ -31,8 +31,8 @@ struct ByTenant {
     public:
         static constexpr bool ordered = false; // so a store with several shards has no scan()
 
-        explicit Map(const Options& options, std::size_t copies = 1)
-            : shards_(options.shards), nodes_(std::max(options.shards, copies)) {}
+        explicit Map(const Options& options, std::size_t replication_factor = 1)
+            : shards_(options.shards), nodes_(std::max(options.shards, replication_factor)) {}
 
         ShardId shard_of(Bytes key) const {
             return static_cast<ShardId>(hash_key(key.substr(0, key.find('/'))) % shards_);

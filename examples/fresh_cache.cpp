@@ -72,10 +72,10 @@ bool send(Connection& cache, const kvilt::Commit& commit) {
     std::string position;
     cache.receive(position);
     const auto copy = [&](const kvilt::Commit& commit) { send(cache, commit); };
-    auto feed = kvilt::follow(shop, position);
+    auto feed = kvilt::subscribe(shop, position);
     if (position.empty() || (!feed && feed.error() == kvilt::Errc::gap)) {
         cache.send("begin anew", "");
-        feed = kvilt::copy_and_follow(shop, copy);
+        feed = kvilt::copy_and_subscribe(shop, copy);
     }
     for (int commits = 0; commits < 1'000;)
         if (const auto commit = feed->next(1s).value(); commit && send(cache, *commit)) ++commits;
@@ -153,7 +153,7 @@ int main() {
 
     // The last shop has sold more before it was killed: the cache catches up from its position.
     auto shop = Shop::open("shop").value();
-    auto feed = kvilt::follow(shop, cache.position()).value();
+    auto feed = kvilt::subscribe(shop, cache.position()).value();
     while (const auto commit = feed.next().value())
         for (const kvilt::Change& change : *commit) cache.apply(change);
     std::size_t same = 0;

@@ -40,7 +40,7 @@ int main() {
     carts_here.insert("ann", "jam").value();
     carts_there.remove("ann", "milk").value();
 
-    shop.cluster().mend_all();
+    shop.cluster().heal_all();
     shop.cluster().repair().value();
     expect(likes.get("tea").value() == 4, "every like counts once");
     expect(carts.get("ann").value() == Items{"eggs", "jam"}, "no item is lost, and none comes back");

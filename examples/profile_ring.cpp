@@ -23,7 +23,7 @@ int main() {
     Profiles profiles = Profiles::open("profiles", options).value();
 
     const auto written = profiles.put("ann", "likes eggs").value();
-    expect(written.copies == 3, "the write is on three nodes");
+    expect(written.replicas == 3, "the write is on three nodes");
     const auto replicas = profiles.cluster().owners("ann");
     profiles.cluster().stop(replicas[0]).value();
     expect(profiles.get("ann").value() == "likes eggs", "a read succeeds while one of them is down");

@@ -56,7 +56,7 @@ int main() {
         }
     add(carts.via(NodeId{0}), "milk"); // on one side of the network cut
     add(carts.via(NodeId{4}), "jam");  // on the other side
-    carts.cluster().mend_all();
+    carts.cluster().heal_all();
     carts.cluster().repair().value();
     expect(read(*carts.get("ann").value()) == Items{"eggs", "jam", "milk"},
            "the two carts are merged, and no item is lost");

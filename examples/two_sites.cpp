@@ -37,7 +37,7 @@ int main() {
     expect(oslo.get("tea", level::quorum).error() == Errc::unavailable,
            "this level asks all sites, and gets no answer");
 
-    shop.cluster().mend_all();
+    shop.cluster().heal_all();
     shop.cluster().repair().value(); // or let maintain() deliver what each site has missed
     expect(oslo.get("tea").value() == "4.80", "Oslo knows the price from Bern");
     expect(bern.get("coffee").value() == "3.20", "and Bern that from Oslo");

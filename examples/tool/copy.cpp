@@ -177,10 +177,10 @@ Result<void> copy(const std::string& from, const std::string& to) {
     return with_store(from, Access::read, [&](auto& source) {
         return with_store(to, Access::write, [&](auto& target) -> Result<void> {
             Progress progress;
-            const auto show = [&](const kvilt::CopyProgress& done) { progress.count(done.pairs); };
+            const auto show = [&](const kvilt::CopyProgress& done) { progress.count(done.entries); };
             KVILT_TRY_ASSIGN(copied, kvilt::copy(source, target, {.on_progress = show}));
             progress.end();
-            std::cout << copied.pairs << (copied.pairs == 1 ? " pair is" : " pairs are") << " copied\n";
+            std::cout << copied.entries << (copied.entries == 1 ? " pair is" : " pairs are") << " copied\n";
             return {};
         });
     });

@@ -1,9 +1,9 @@
-// Follow what is written to a store: keep a cache, a search index or another store up to date. <kvilt/kvilt.hpp> does
-// not include this.
+// Change data capture (CDC): subscribe to a store to keep a cache, a search index or another store up to date.
+// <kvilt/kvilt.hpp> does not include this.
 //
 //     using Shop = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::WithHistory<kvilt::log::Mapped>>;
 //
-//     auto feed = kvilt::follow(shop, position).value(); // a position that was kept; or none: from now on
+//     auto feed = kvilt::subscribe(shop, position).value(); // a position that was kept; or none: from now on
 //     while (auto commit = feed.next(1s).value()) {      // waits for up to a second
 //         for (const kvilt::Change& change : *commit) ... // change.key, .value, .erased_up_to
 //         position = commit->position();                 // keep it with what you have made of the changes
@@ -32,22 +32,22 @@ namespace detail {
 
 // Checked before all else, so that the compiler begins with the sentence.
 template <class S>
-struct CanBeFollowed {
+struct CanSubscribe {
     static_assert(
         !S::template has<Capability::replicated>,
         "kvilt: a store with replicas has no change feed, because each node has a log of its own. Read it with "
-        "scans, or follow a store without replicas.");
+        "scans, or subscribe to a store without replicas.");
     static_assert(
         S::template has<Capability::replicated> || requires { S::Composition::Log::keeps_history; },
-        "kvilt: the log of this store keeps no history for followers. Use log::WithHistory<log::Mapped>.");
+        "kvilt: the log of this store keeps no history for subscribers. Use log::WithHistory<log::Mapped>.");
     using Feed = cluster::ChangeFeed<collections::BackendOf<S>>;
 };
 
 // The present moment: a snapshot, and the places in the logs that belong to it.
 template <class Backend>
-class FollowedMoment {
+class SubscriptionPoint {
 public:
-    explicit FollowedMoment(Backend& backend) : ends_(ends_of(backend)), snapshot_(backend) {
+    explicit SubscriptionPoint(Backend& backend) : ends_(ends_of(backend)), snapshot_(backend) {
         const auto states = cluster::states_of(backend);
         for (std::size_t shard = 0; shard < states.size(); ++shard)
             positions_.push_back(engine::present_position(*states[shard], ends_[shard], mark_of(shard)));
@@ -76,14 +76,14 @@ private:
 
 } // namespace detail
 
-// Follows the changes of a store from `position` on, or from now on if it is empty. Each put, erase, batch and
+// Subscribes to the changes of a store from `position` on, or from now on if it is empty. Each put, erase, batch and
 // transaction is one commit. The feed shows only what survives a power loss: if there is news, next() syncs the log.
 // Order: that of the commits; over several shards, that of each shard, and batches stay whole.
 // Errc::gap, also from next(): the store no longer has all changes since the position, or it is a restored copy and
-// never had them. Then call copy_and_follow().
+// never had them. Then call copy_and_subscribe().
 template <class S>
-[[nodiscard]] Result<typename detail::CanBeFollowed<S>::Feed> follow(S& store, Bytes position = {}) {
-    using Feed = typename detail::CanBeFollowed<S>::Feed;
+[[nodiscard]] Result<typename detail::CanSubscribe<S>::Feed> subscribe(S& store, Bytes position = {}) {
+    using Feed = typename detail::CanSubscribe<S>::Feed;
     KVILT_TRY(detail::BackendAccess::check(store));
     const auto ref = detail::BackendAccess::ref(store);
     auto& backend = *ref;
@@ -91,7 +91,7 @@ template <class S>
         KVILT_TRY_ASSIGN(positions, cluster::decode_positions(position, cluster::states_of(backend).size()));
         return Feed::open(ref, positions);
     }
-    const detail::FollowedMoment moment(backend);
+    const detail::SubscriptionPoint moment(backend);
     KVILT_TRY(backend.sync());
     return Feed::open(ref, moment.positions());
 }
@@ -101,17 +101,17 @@ template <class S>
 // earlier changes. `use` may return a Result<void>, whose error ends the copy.
 // Errc::gap: a bulk load was committed meanwhile. Then begin again.
 template <class S, class Use>
-[[nodiscard]] Result<typename detail::CanBeFollowed<S>::Feed> copy_and_follow(S& store, Use&& use) {
+[[nodiscard]] Result<typename detail::CanSubscribe<S>::Feed> copy_and_subscribe(S& store, Use&& use) {
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: this store keeps its keys in no order, so it cannot be copied while it is written. Use "
-                  "memtable::Art, or follow() the store from its first write on.");
+                  "memtable::Art, or subscribe() the store from its first write on.");
     constexpr std::size_t part_bytes = 256_KiB;
-    using Feed = typename detail::CanBeFollowed<S>::Feed;
+    using Feed = typename detail::CanSubscribe<S>::Feed;
     KVILT_TRY(detail::BackendAccess::check(store));
     const auto ref = detail::BackendAccess::ref(store);
     auto& backend = *ref;
     const detail::RunningCallback running(&backend);
-    const detail::FollowedMoment moment(backend);
+    const detail::SubscriptionPoint moment(backend);
     KVILT_TRY(backend.sync());
     Batch records;
     for (std::size_t shard = 0; shard < moment.positions().size(); ++shard) {
@@ -127,7 +127,7 @@ template <class S, class Use>
 }
 
 // Makes the changes of a commit in another store, all or nothing, and keeps the position under `position_key` there:
-//     auto feed = kvilt::follow(shop, copy.get("followed up to").value().value());
+//     auto feed = kvilt::subscribe(shop, copy.get("followed up to").value().value());
 // The copy has the maps, tables and deadlines of the original. Write nothing else to it, and open its maps with
 // open_existing(). While `position_key` is present, opening them builds no index and migrates no row; erase it to
 // promote the copy.

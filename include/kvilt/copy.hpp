@@ -144,12 +144,12 @@ template <class From, class To>
 }
 
 // Copies a store while the program writes to it, and follows its changes until the program goes on with the other one.
-// `from` needs a change feed, as for follow(). Until finish(), only this object may write to `to`. After an error or a
-// crash, call it again, or make a new one: it goes on where it has stopped.
-// Threads: one at a time. The stores may be moved. Once one is closed or destroyed, calls fail with Errc::closed.
+// `from` needs a change feed, as for subscribe(). Until finish(), only this object may write to `to`. After an error or
+// a crash, call it again, or make a new one: it goes on where it has stopped. Threads: one at a time. The stores may be
+// moved. Once one is closed or destroyed, calls fail with Errc::closed.
 template <class From, class To>
 class LiveCopy {
-    using Feed = typename decltype(follow(std::declval<From&>()))::value_type;
+    using Feed = typename decltype(subscribe(std::declval<From&>()))::value_type;
     static constexpr bool knows_more = requires(const Feed& feed) { feed.has_more(); }; // else it is on etcd
 
 public:
@@ -185,10 +185,10 @@ private:
         if (std::exchange(ready_, false)) return parts_.check();
         feed_.reset();
         KVILT_TRY(parts_.resume("live copy", [this]() -> Result<std::string> {
-            KVILT_TRY_ASSIGN(feed, follow(parts_.from()));
+            KVILT_TRY_ASSIGN(feed, subscribe(parts_.from()));
             return feed.position();
         }));
-        KVILT_TRY_ASSIGN(feed, follow(parts_.from(), parts_.state.position));
+        KVILT_TRY_ASSIGN(feed, subscribe(parts_.from(), parts_.state.position));
         feed_.emplace(std::move(feed));
         return {};
     }

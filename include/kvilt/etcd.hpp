@@ -40,9 +40,9 @@ namespace kvilt {
 namespace detail {
 
 template <class S>
-struct CanBeFollowed;
+struct CanSubscribe;
 template <>
-struct CanBeFollowed<RemoteStore<remote::Etcd>> {
+struct CanSubscribe<RemoteStore<remote::Etcd>> {
     using Feed = remote::etcd::ChangeFeed;
 };
 
@@ -50,12 +50,12 @@ struct CanBeFollowed<RemoteStore<remote::Etcd>> {
 
 // These two are the calls of <kvilt/changes.hpp>, which has more for a commit. docs/changes.md
 
-// Follows the changes of a store from `position` on, or from now on if it is empty. Each put, erase, batch and
+// Subscribes to the changes of a store from `position` on, or from now on if it is empty. Each put, erase, batch and
 // transaction is one commit, in the order of the cluster. A value that expires is erased some seconds later.
 // Reads the whole store once, to check that its content at the position is what the subscriber has seen.
 // Errc::gap, also from next(): etcd has compacted changes since the position, or was restored from a backup, or the
-// position belongs to another cluster. Then call copy_and_follow().
-[[nodiscard]] inline Result<remote::etcd::ChangeFeed> follow(RemoteStore<remote::Etcd>& store, Bytes position = {}) {
+// position belongs to another cluster. Then call copy_and_subscribe().
+[[nodiscard]] inline Result<remote::etcd::ChangeFeed> subscribe(RemoteStore<remote::Etcd>& store, Bytes position = {}) {
     KVILT_TRY(detail::BackendAccess::check(store));
     using remote::etcd::ChangeFeed;
     const remote::etcd::PrefixedKeys& keys = detail::BackendAccess::backend(store).keys();
@@ -67,7 +67,7 @@ struct CanBeFollowed<RemoteStore<remote::Etcd>> {
 // parts of the content, each as a commit of many puts; only the last one has a position. `use` may return a
 // Result<void>, whose error ends the copy.
 template <class Use>
-[[nodiscard]] Result<remote::etcd::ChangeFeed> copy_and_follow(RemoteStore<remote::Etcd>& store, Use&& use) {
+[[nodiscard]] Result<remote::etcd::ChangeFeed> copy_and_subscribe(RemoteStore<remote::Etcd>& store, Use&& use) {
     constexpr std::size_t part_bytes = 256_KiB;
     KVILT_TRY(detail::BackendAccess::check(store));
     const remote::etcd::Backend& backend = detail::BackendAccess::backend(store);

@@ -197,7 +197,7 @@ void history(Input input) {
     static const Files valid = [] {
         MemoryWorld world(small_world);
         Sharded store = open<Sharded>(world).value();
-        start = follow(store).value().position();
+        start = subscribe(store).value().position();
         fill(store);
         store.flush().value();
         store.close().value();
@@ -212,7 +212,7 @@ void history(Input input) {
     MemoryWorld world(small_world);
     files.write_to(world);
     Sharded store = open<Sharded>(world).value(); // damaged history never stops the store itself
-    auto feed = follow(store, position);
+    auto feed = subscribe(store, position);
     std::size_t commits = 0;
     while (feed) {
         const auto commit = feed->next();

@@ -4,8 +4,8 @@
 #pragma once
 
 #include <kvilt/testing/sim/nemesis.hpp> // not used: checks that both headers with a Fault compile together
-#include <kvilt/testing/sim/store_crash_campaign.hpp>
-#include <kvilt/testing/sim/store_fault_campaign.hpp>
+#include <kvilt/testing/sim/store_crash_tester.hpp>
+#include <kvilt/testing/sim/store_fault_tester.hpp>
 
 #include <doctest/doctest.h>
 
@@ -31,12 +31,12 @@ inline std::string replay(std::uint64_t seed, std::uint64_t point) {
 }
 
 template <class Store>
-void crash(typename kvilt::sim::StoreCrashCampaign<Store>::Options options) {
+void crash(typename kvilt::sim::StoreCrashTester<Store>::Options options) {
     options.only_point = from_environment("KVILT_CRASH_POINT", 0);
     options.points_every = crash_every() < 32 ? crash_every() : 4 * crash_every(); // the longest with sanitizers
     for_each_seed([&](std::uint64_t seed) {
         options.seed = seed;
-        kvilt::sim::StoreCrashCampaign<Store> crashes(options);
+        kvilt::sim::StoreCrashTester<Store> crashes(options);
         const std::string broken = crashes.run();
         CHECK_MESSAGE(broken == "", broken << "\n" << replay(seed, crashes.violation_point()));
         const auto& work = crashes.work();
@@ -48,18 +48,18 @@ void crash(typename kvilt::sim::StoreCrashCampaign<Store>::Options options) {
 }
 
 template <class Store>
-void fail(typename kvilt::sim::StoreFaultCampaign<Store>::Options options) {
+void fail(typename kvilt::sim::StoreFaultTester<Store>::Options options) {
     options.calls_every = crash_every();
     for_each_seed([&](std::uint64_t seed) {
         options.seed = seed;
-        kvilt::sim::StoreFaultCampaign<Store> faults(options);
+        kvilt::sim::StoreFaultTester<Store> faults(options);
         const std::string broken = faults.run();
         CHECK_MESSAGE(broken == "", broken << "\n" << replay(seed, 0));
         CHECK(faults.faults() != 0);
         MESSAGE("seed " << seed << ": " << faults.faults() << " failing calls, " << faults.refusals()
                         << " of them made the store read-only");
         options.actions = 300;
-        kvilt::sim::StoreFaultCampaign<Store> full(options);
+        kvilt::sim::StoreFaultTester<Store> full(options);
         const std::string stuck = full.run_out_of_space();
         CHECK_MESSAGE(stuck == "", stuck << "; on a full device\n" << replay(seed, 0));
         CHECK(full.faults() > 1);

@@ -1,7 +1,7 @@
 // Lets a store crash at each point of its work, and checks what is left.
 #pragma once
 
-#include <kvilt/testing/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/crash_tester.hpp>
 
 #include <doctest/doctest.h>
 
@@ -13,7 +13,7 @@
 template <class S, class Check, class Work>
 std::string crash_during(const typename S::Options& options, Check check, Work work) {
     using namespace kvilt;
-    sim::CrashCampaign crashes({.every = crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
+    sim::CrashTester crashes({.every = crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
     MemoryWorld world({.file_bytes_max = 1_MiB});
     auto store = S::open("store", options, world.environment()).value();
     work(store, crashes, world);

@@ -26,23 +26,22 @@ public:
 
     std::string run() {
         const auto check_after = [this](const sim::CrashState& crash) { return check(crash); };
-        return crash_during<S>(
-            options_, check_after, [this](S& store, sim::CrashCampaign& crashes, MemoryWorld& world) {
-                crashes.watch(world);
-                for (std::uint64_t number = 1; number <= 150 && crashes.violation().empty(); ++number) {
-                    write(store, number, world);
-                    if (number % 20 == 0) store.compact().value();
-                    if (number % 10 == 0) {
-                        store.sync().value();
-                        synced_ = number;
-                    }
-                    if (number % 3 == 0) world.clock().advance(from_us(mix(number) % 4 * seconds));
-                    if (number % 7 == 0)
-                        world.clock().set_wall_time(world.clock().wall_time() + from_us(mix(number) % 4 * seconds / 2));
-                    seen_ = std::max(seen_, time_of(store));
-                    crashes.point(world, "after a write");
+        return crash_during<S>(options_, check_after, [this](S& store, sim::CrashTester& crashes, MemoryWorld& world) {
+            crashes.watch(world);
+            for (std::uint64_t number = 1; number <= 150 && crashes.violation().empty(); ++number) {
+                write(store, number, world);
+                if (number % 20 == 0) store.compact().value();
+                if (number % 10 == 0) {
+                    store.sync().value();
+                    synced_ = number;
                 }
-            });
+                if (number % 3 == 0) world.clock().advance(from_us(mix(number) % 4 * seconds));
+                if (number % 7 == 0)
+                    world.clock().set_wall_time(world.clock().wall_time() + from_us(mix(number) % 4 * seconds / 2));
+                seen_ = std::max(seen_, time_of(store));
+                crashes.point(world, "after a write");
+            }
+        });
     }
 
 private:

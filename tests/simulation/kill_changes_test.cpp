@@ -126,7 +126,7 @@ private:
     void follow(std::uint64_t commits) {
         if (!feed_) {
             const auto position = copy_.store().get(position_key).value();
-            auto feed = position ? kvilt::follow(source_.store(), *position) : copy_anew();
+            auto feed = position ? kvilt::subscribe(source_.store(), *position) : copy_anew();
             if (!feed && feed.error() == Errc::gap) feed = copy_anew();
             if (source_.failed() || copy_.failed()) return;
             feed_.emplace(std::move(feed.value()));
@@ -157,7 +157,7 @@ private:
         Batch old;
         for (const auto& [key, value] : read(copy_.store(), true)) old.erase(key);
         copy_.store().apply(old).value();
-        return copy_and_follow(source_.store(), [&](const Commit& commit) {
+        return copy_and_subscribe(source_.store(), [&](const Commit& commit) {
             return source_.failed() ? Result<void>() : kvilt::apply(copy_.store(), commit, position_key);
         });
     }
@@ -204,7 +204,7 @@ private:
         return other.empty() ? "" : "the copy differs: " + other;
     }
 
-    using Feed = typename detail::CanBeFollowed<S>::Feed;
+    using Feed = typename detail::CanSubscribe<S>::Feed;
 
     std::uint64_t seed_;
     std::uint64_t lag_;
@@ -246,7 +246,7 @@ template <class S>
     auto copy = S::open(directory + "/copy", options).value();
     const auto write = [&](const Commit& commit) { return apply(copy, commit, position_key); };
     const auto position = copy.get(position_key).value();
-    auto feed = position ? follow(store, *position) : copy_and_follow(store, write);
+    auto feed = position ? subscribe(store, *position) : copy_and_subscribe(store, write);
     for (std::uint64_t n = 0;; ++n) {
         Batch batch;
         for (std::uint64_t key = 0; key < 4; ++key)
@@ -298,7 +298,7 @@ TEST_CASE("a copy that follows a store is equal to it after real processes were 
 
         auto store = Tree::open(directory + "/store", options).value();
         auto copy = Tree::open(directory + "/copy", options).value();
-        auto feed = follow(store, copy.get(position_key).value().value()).value();
+        auto feed = subscribe(store, copy.get(position_key).value().value()).value();
         for (; const auto commit = feed.next().value(); ++commits) apply(copy, *commit, position_key).value();
         for (int key = 0; key < 50; ++key)
             REQUIRE(copy.get(std::to_string(key)).value() == store.get(std::to_string(key)).value());

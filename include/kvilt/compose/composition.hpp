@@ -108,16 +108,17 @@ struct Composition {
         KVILT_TRY(P::validate(options.partition));
         KVILT_TRY(R::validate(options.replication));
         KVILT_TRY(C::validate(options.conflict));
-        KVILT_TRY(check_nodes<P>(options.partition, R::copies));
+        KVILT_TRY(check_nodes<P>(options.partition, R::replication_factor));
         if constexpr (sites_of<R> > 1)
-            KVILT_TRY(R::check_sites(options.replication, typename P::Map(options.partition, R::copies).nodes()));
+            KVILT_TRY(
+                R::check_sites(options.replication, typename P::Map(options.partition, R::replication_factor).nodes()));
         if constexpr (must_sync) {
             if (options.log.sync != Sync::every_write)
                 return failure(Errc::invalid_option, "open",
                                "log.sync must be Sync::every_write: a replica that loses what it has acknowledged "
                                "breaks a linearizable store; keep the default, or use unsafe::volatile_replicas");
         }
-        if (R::copies > 1 && options.read_only)
+        if (R::replication_factor > 1 && options.read_only)
             return failure(Errc::invalid_option, "open",
                            "a store with replicas cannot be opened read_only: open the directory of one node instead");
         if constexpr (!Threads::many && requires { options.log.sync == Sync::interval; }) {

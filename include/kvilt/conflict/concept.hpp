@@ -42,8 +42,9 @@ struct WriteStamp {
 //   void for_each_value(const Cell&, visit)    calls visit(Bytes), in the same order on every node
 //   std::string context(const Cell&)           what a client passes to the write that replaces this cell
 //   bool well_formed(const Cell&)              checks a cell that comes from a disk or a network
-//   static constexpr bool needs_present        write() needs the current cell, so it runs at a replica, under its lock
-//   Result<Cell> write(const Cell* present, Bytes context, const WriteStamp&, Kind, Bytes value, std::string& scratch)
+//   static constexpr bool needs_current_value        write() needs the current cell, so it runs at a replica, under its
+//   lock Result<Cell> write(const Cell* present, Bytes context, const WriteStamp&, Kind, Bytes value, std::string&
+//   scratch)
 //       Returns the cell after the write. `present` is the current cell, or null if there is none. The bytes of the
 //       result lie in `present`, in `value` or in `scratch`. Errc::conflict if the policy refuses the write.
 //   std::uint64_t time(const Cell&)            the time in its stamp, for the clock to observe; 0 if it has none
@@ -77,7 +78,7 @@ concept ConflictPolicy = Policy<C> && C::slot == Slot::conflict && requires {
                              C::for_each_value(cell, [](Bytes) {});
                              { C::context(cell) } -> std::same_as<std::string>;
                              { C::well_formed(cell) } -> std::same_as<bool>;
-                             { C::needs_present } -> std::convertible_to<bool>;
+                             { C::needs_current_value } -> std::convertible_to<bool>;
                              { C::write(&cell, bytes, stamp, Kind::put, bytes, scratch) } -> std::same_as<Result<Cell>>;
                              { C::time(cell) } -> std::same_as<std::uint64_t>;
                          });

@@ -26,7 +26,7 @@ struct LastWriteWins {
     static constexpr Capabilities needs{Capability::replicated};
     static constexpr bool total_order = true;
     static constexpr std::size_t stamp_bytes = 13;
-    static constexpr bool needs_present = false;
+    static constexpr bool needs_current_value = false;
     static Result<void> validate(const Options& options) { return clocks::validate_options(options); }
 
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return compare(a, b) < 0 ? b : a; }

@@ -41,7 +41,7 @@ struct VectorClock {
     static constexpr Capabilities needs{Capability::replicated};
     static constexpr bool total_order = false;
     static constexpr std::size_t stamp_bytes = 1;
-    static constexpr bool needs_present = true;
+    static constexpr bool needs_current_value = true;
     static Result<void> validate(const Options&) { return {}; }
 
     // A join cannot fail, so a write may use only a part of what a record can hold. Then the cells of eight nodes that

@@ -25,7 +25,7 @@ struct Version {
     static constexpr bool total_order = true;
     static constexpr std::size_t stamp_bytes = 17;
     static constexpr std::size_t context_bytes = stamp_bytes - 1;
-    static constexpr bool needs_present = true;
+    static constexpr bool needs_current_value = true;
     static constexpr std::uint64_t version_max = ~std::uint64_t{0} >> 1;
     static Result<void> validate(const Options&) { return {}; }
 

@@ -42,7 +42,7 @@ public:
     auto begin() const noexcept { return changes_.begin(); }
     auto end() const noexcept { return changes_.end(); }
 
-    // Where to go on after this commit: see follow(). Empty while copy_and_follow() has not copied everything.
+    // Where to go on after this commit: see subscribe(). Empty while copy_and_subscribe() has not copied everything.
     const std::string& position() const noexcept { return position_; }
     void set_position(std::string position) noexcept { position_ = std::move(position); } // for the feed
 

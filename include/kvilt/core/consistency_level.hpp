@@ -16,18 +16,19 @@ constexpr std::string_view name_of(ConsistencyLevel level) noexcept {
     return names[static_cast<std::size_t>(level)];
 }
 
-// How many of `copies` replicas must answer at a level. `standard` is the number of the replication policy;
+// How many of `replication_factor` replicas must answer at a level. `standard` is the number of the replication policy;
 // linearizable requests use it too.
-constexpr std::size_t required_answers(ConsistencyLevel level, std::size_t copies, std::size_t standard) noexcept {
+constexpr std::size_t required_answers(ConsistencyLevel level, std::size_t replication_factor,
+                                       std::size_t standard) noexcept {
     switch (level) {
     case ConsistencyLevel::one:
         return 1;
     case ConsistencyLevel::two:
         return 2;
     case ConsistencyLevel::quorum:
-        return copies / 2 + 1;
+        return replication_factor / 2 + 1;
     case ConsistencyLevel::all:
-        return copies;
+        return replication_factor;
     case ConsistencyLevel::standard:
     case ConsistencyLevel::linearizable:
         break;

@@ -76,7 +76,7 @@ public:
         static_cast<void>(this->context().environment.files->sync_directory(this->context().directory));
     }
 
-    // No later segment gets the file, because it belongs to the history, and because a follower may still read it.
+    // No later segment gets the file, because it belongs to the history, and because a subscriber may still read it.
     void free(SegmentNumber number) {
         if (auto segment = shared(number); segment != nullptr && segment->number == number) {
             segment->recyclable = false;
@@ -100,7 +100,7 @@ public:
 
     std::size_t disk_bytes() const noexcept { return Base::disk_bytes() + history_.bytes(); }
 
-    // ---- for followers, on any thread
+    // ---- for subscribers, on any thread
 
     const HistoryFiles<Threads>& history() const noexcept { return history_; }
     std::uint64_t identity() const noexcept { return this->context().identity; }

@@ -2,8 +2,8 @@
 // docs/operating.md
 #pragma once
 
-#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/core/activity.hpp>
+#include <kvilt/detail/core/duration.hpp>
 
 #include <array>
 #include <cstdint>
@@ -51,10 +51,10 @@ constexpr std::string_view name_of(StoreCall call) noexcept { return call_names[
 // What came of looking for a key in one table. Filters should let most of them be `found` or `skipped`.
 enum class TableSearch : std::uint8_t {
     found,
-    skipped, // the filter has said that the table does not have the key
-    in_vain, // the table was read, but does not have the key
+    skipped,   // the filter has said that the table does not have the key
+    not_found, // the table was read, but does not have the key
 };
-inline constexpr std::array<std::string_view, 3> search_names{"found", "skipped", "in_vain"};
+inline constexpr std::array<std::string_view, 3> search_names{"found", "skipped", "not_found"};
 using TableSearches = std::array<std::uint64_t, search_names.size()>;
 
 struct Event {

@@ -15,15 +15,15 @@ namespace kvilt {
 // A partition policy has a class Map, built from validated options and the number of replicas. Placement takes two
 // steps, from key to shard and from shard to nodes, so that most calls need only the first one.
 //
-//   explicit Map(const Options&, std::size_t copies = 1)    `copies` is the number of replicas
+//   explicit Map(const Options&, std::size_t replication_factor = 1)
 //   ShardId shard_of(Bytes key) const          less than shards(); never changes for the same options
 //   std::size_t shards() const                 at least 1
-//   const NodeList& nodes() const              at least `copies` nodes, and at least 1
+//   const NodeList& nodes() const              at least `replication_factor` nodes, and at least 1
 //   NodeId owner(ShardId) const                the node of the first replica
 //   void preference_list(ShardId, std::vector<NodeId>& order) const
-//                                              every node once, the owner first. The first `copies` nodes hold the
-//                                              replicas, on as many sites and then racks as possible. The others are
-//                                              the fallback nodes, in the order in which they are used
+//                                              every node once, the owner first. The first `replication_factor` nodes
+//                                              hold the replicas, on as many sites and then racks as possible. The
+//                                              others are the fallback nodes, in the order in which they are used
 //   PlacementVersion placement_version() const changes when shards may have moved
 //   static constexpr bool ordered              a lower key is never in a higher shard, nor a lower shard on a higher
 //                                              owner
@@ -57,7 +57,7 @@ inline constexpr bool scatters = requires { requires P::scattered; };
 // Checks that there are enough nodes for the replicas. P::validate cannot do this, because it does not know their
 // number.
 template <PartitionPolicy P>
-Result<void> check_nodes(const typename P::Options& options, std::size_t copies) {
+Result<void> check_nodes(const typename P::Options& options, std::size_t replication_factor) {
     const auto refuse = [](const std::string& why) {
         return failure(Errc::invalid_option, "open", std::string(P::name) + ": " + why);
     };
@@ -66,14 +66,14 @@ Result<void> check_nodes(const typename P::Options& options, std::size_t copies)
         if (options.nodes.empty()) return {};
         count = options.nodes.size();
         if constexpr (!P::provides.has(Capability::sharded))
-            if (copies == 1 && (count > 1 || !(*options.nodes.begin()).directory.empty()))
+            if (replication_factor == 1 && (count > 1 || !(*options.nodes.begin()).directory.empty()))
                 return refuse("a store with one shard and no replicas is one engine in the directory of the store: "
                               "leave .nodes out, or choose a partition with several shards, or a replication policy");
     } else {
-        count = typename P::Map(options, copies).nodes().size();
+        count = typename P::Map(options, replication_factor).nodes().size();
     }
-    if (count >= copies) return {};
-    return refuse(std::to_string(copies) + " replicas of each key need as many nodes, but there are " +
+    if (count >= replication_factor) return {};
+    return refuse(std::to_string(replication_factor) + " replicas of each key need as many nodes, but there are " +
                   std::to_string(count) + ": add nodes, or leave .nodes out");
 }
 

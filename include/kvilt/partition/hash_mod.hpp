@@ -37,10 +37,12 @@ struct HashMod {
     public:
         static constexpr bool ordered = false;
 
-        explicit Map(const Options& options, std::size_t copies = 1)
-            : shards_(options.shards), topology_(options.nodes, std::max(options.shards, copies), copies),
+        explicit Map(const Options& options, std::size_t replication_factor = 1)
+            : shards_(options.shards),
+              topology_(options.nodes, std::max(options.shards, replication_factor), replication_factor),
               owners_(detail::assign_in_turn(topology_.nodes(), shards_)),
-              nodes_text_(detail::text_unless_default(topology_.nodes(), std::max(options.shards, copies))) {}
+              nodes_text_(
+                  detail::text_unless_default(topology_.nodes(), std::max(options.shards, replication_factor))) {}
 
         // Mixes the hash once more. Indexes and filters inside a shard use bits of the same hash, which must stay
         // evenly distributed.

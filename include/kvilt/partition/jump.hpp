@@ -54,8 +54,9 @@ struct Jump {
     public:
         static constexpr bool ordered = false;
 
-        explicit Map(const Options& options, std::size_t copies = 1)
-            : topology_(options.nodes, std::max<std::size_t>(copies, 3), copies), jumps_(4 * copies + 8),
+        explicit Map(const Options& options, std::size_t replication_factor = 1)
+            : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor),
+              jumps_(4 * replication_factor + 8),
               owners_(detail::owners_of_slots(Q, [this](ShardId at) { return jump(at, 0); })) {}
 
         ShardId shard_of(Bytes key) const noexcept { return detail::slot_of<Q>(key); }

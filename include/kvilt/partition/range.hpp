@@ -38,10 +38,12 @@ struct Range {
     public:
         static constexpr bool ordered = true;
 
-        explicit Map(const Options& options, std::size_t copies = 1)
-            : splits_(options.splits), topology_(options.nodes, std::max(splits_.size() + 1, copies), copies),
+        explicit Map(const Options& options, std::size_t replication_factor = 1)
+            : splits_(options.splits),
+              topology_(options.nodes, std::max(splits_.size() + 1, replication_factor), replication_factor),
               owners_(detail::assign_runs(topology_.nodes(), splits_.size() + 1)),
-              nodes_text_(detail::text_unless_default(topology_.nodes(), std::max(splits_.size() + 1, copies))),
+              nodes_text_(
+                  detail::text_unless_default(topology_.nodes(), std::max(splits_.size() + 1, replication_factor))),
               in_order_(splits_.size() + 1), first_shards_(splits_.size() + 1), index_(splits_) {
             std::iota(in_order_.begin(), in_order_.end(), ShardId{0});
         }

@@ -67,8 +67,8 @@ struct RedisSlots {
     public:
         static constexpr bool ordered = false;
 
-        explicit Map(const Options& options, std::size_t copies = 1)
-            : topology_(options.nodes, std::max<std::size_t>(copies, 3), copies),
+        explicit Map(const Options& options, std::size_t replication_factor = 1)
+            : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor),
               owners_(detail::assign_by_borders(topology_.nodes(), slots)) {}
 
         ShardId shard_of(Bytes key) const noexcept { return detail::crc16(detail::hash_tag(key)) % slots; }

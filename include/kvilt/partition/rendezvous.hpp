@@ -104,8 +104,9 @@ struct Rendezvous {
     public:
         static constexpr bool ordered = false;
 
-        explicit Map(const Options& options, std::size_t copies = 1)
-            : topology_(options.nodes, std::max<std::size_t>(copies, 3), copies), scores_(topology_.nodes()),
+        explicit Map(const Options& options, std::size_t replication_factor = 1)
+            : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor),
+              scores_(topology_.nodes()),
               owners_(detail::owners_of_slots(Q, [this](ShardId at) { return scores_.best(at); })) {}
 
         ShardId shard_of(Bytes key) const noexcept { return detail::slot_of<Q>(key); }

@@ -101,8 +101,8 @@ struct Ring {
     public:
         static constexpr bool ordered = false;
 
-        explicit Map(const Options& options, std::size_t copies = 1)
-            : topology_(options.nodes, std::max<std::size_t>(copies, 3), copies),
+        explicit Map(const Options& options, std::size_t replication_factor = 1)
+            : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor),
               points_(topology_.nodes(), VirtualNodes) {}
 
         // Mixes the hash once more, for the reason given in HashMod.

@@ -27,8 +27,9 @@ struct Single {
     public:
         static constexpr bool ordered = true;
 
-        explicit Map(const Options& options, std::size_t copies = 1)
-            : topology_(options.nodes, copies, copies), text_(detail::text_unless_default(topology_.nodes(), copies)) {}
+        explicit Map(const Options& options, std::size_t replication_factor = 1)
+            : topology_(options.nodes, replication_factor, replication_factor),
+              text_(detail::text_unless_default(topology_.nodes(), replication_factor)) {}
 
         ShardId shard_of(Bytes) const noexcept { return 0; }
         std::size_t shards() const noexcept { return 1; }

@@ -34,8 +34,8 @@ struct Slots {
     public:
         static constexpr bool ordered = false;
 
-        explicit Map(const Options& options, std::size_t copies = 1)
-            : topology_(options.nodes, std::max<std::size_t>(copies, 3), copies), table_(Q) {
+        explicit Map(const Options& options, std::size_t replication_factor = 1)
+            : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor), table_(Q) {
             for (const NodeSpec& node : topology_.nodes()) table_.join(node.capacity);
         }
 

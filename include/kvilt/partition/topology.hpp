@@ -17,8 +17,8 @@ namespace kvilt::partition::detail {
 class Topology {
 public:
     // An empty list means `count_if_none` nodes without options.
-    Topology(const NodeList& given, std::size_t count_if_none, std::size_t copies)
-        : nodes_(given.empty() ? NodeList(count_if_none) : given), copies_(copies) {
+    Topology(const NodeList& given, std::size_t count_if_none, std::size_t replication_factor)
+        : nodes_(given.empty() ? NodeList(count_if_none) : given), copies_(replication_factor) {
         for (const NodeSpec& node : nodes_) {
             site_.push_back(first_at(node.site, nullptr));
             rack_.push_back(first_at(node.site, &node.rack));

@@ -32,7 +32,7 @@ enum class ReplicationKind : std::uint8_t {
     leader, // one replica, the leader, orders the writes
 };
 
-// `copies` is the number of replicas of a key.
+// `replication_factor` is the number of replicas of a key.
 //   static Result<WritePlan> write_plan(ConsistencyLevel, const Options&)    Errc::invalid_argument for a level that
 //   the policy static Result<ReadPlan> read_plan(ConsistencyLevel, const Options&)      does not offer: never a weaker
 //   guarantee instead template <ConsistencyLevel> static constexpr bool offers                 the same, at compile
@@ -40,9 +40,9 @@ enum class ReplicationKind : std::uint8_t {
 // Models: None, Quorum, LeaderFollower.
 template <class R>
 concept ReplicationPolicy = Policy<R> && R::slot == Slot::replication && requires(const typename R::Options& options) {
-    { R::copies } -> std::convertible_to<std::size_t>;
+    { R::replication_factor } -> std::convertible_to<std::size_t>;
     { R::kind } -> std::convertible_to<ReplicationKind>;
-    requires R::copies >= 1;
+    requires R::replication_factor >= 1;
     requires R::kind == ReplicationKind::none || requires {
         { R::write_plan(ConsistencyLevel::standard, options) } -> std::same_as<Result<WritePlan>>;
         { R::read_plan(ConsistencyLevel::standard, options) } -> std::same_as<Result<ReadPlan>>;

@@ -45,7 +45,7 @@ struct LeaderFollower {
         (ack == Ack::async ? Capabilities{} : Capabilities{Capability::reads_see_writes, Capability::linearizable});
     static constexpr Capabilities needs{};
     static constexpr ReplicationKind kind = ReplicationKind::leader;
-    static constexpr std::size_t copies = N;
+    static constexpr std::size_t replication_factor = N;
     static constexpr std::size_t majority = N / 2 + 1;
     static constexpr bool all_nodes_vote = N < 3; // a majority of two replicas would be both
 

@@ -34,7 +34,7 @@ struct MultiLeader {
     static constexpr Capabilities needs{};
     static constexpr ReplicationKind kind = ReplicationKind::quorum;
     static constexpr std::size_t sites = Sites;
-    static constexpr std::size_t copies = Sites * N;
+    static constexpr std::size_t replication_factor = Sites * N;
     static constexpr std::size_t reads = N / 2 + 1; // at one site
     static constexpr std::size_t writes = reads;
 

@@ -55,7 +55,7 @@ struct Quorum {
         (mode == Mode::linearizable ? Capabilities{Capability::linearizable} : Capabilities{});
     static constexpr Capabilities needs{};
     static constexpr ReplicationKind kind = ReplicationKind::quorum;
-    static constexpr std::size_t copies = N;
+    static constexpr std::size_t replication_factor = N;
     static constexpr std::size_t reads = R;
     static constexpr std::size_t writes = W;
     static constexpr bool is_sloppy = mode == Mode::sloppy;

@@ -112,9 +112,9 @@ public:
         const Pass pass(cluster_->nodes().gate());
         cluster_->network().heal(from, to);
     }
-    void mend_all() {
+    void heal_all() {
         const Pass pass(cluster_->nodes().gate());
-        cluster_->network().mend_all();
+        cluster_->network().heal_all();
     }
 
     // Repairs all running nodes once: delivers hints, exchanges what differs between every two nodes, rebuilds nodes
@@ -320,7 +320,7 @@ private:
         const auto& placement = cluster_->placement();
         for (ShardId shard = 0; shard < placement.shards(); ++shard) status.shards += placement.is_replica(shard, node);
         auto& node_slot = cluster_->node_slot(node);
-        status.lives = node_slot.with([&](Member& member) {
+        status.is_up = node_slot.with([&](Member& member) {
             const Stats stats = member.engine().stats();
             status.memtable_keys = stats.memtable_keys;
             status.disk_bytes = stats.disk_bytes();
@@ -333,7 +333,7 @@ private:
         });
         cluster::NodeRecord record = node_slot.record();
         status.directory = std::move(record.directory);
-        if (!status.lives) status.why_down = std::move(record.why_down);
+        if (!status.is_up) status.down_reason = std::move(record.down_reason);
         return status;
     }
 

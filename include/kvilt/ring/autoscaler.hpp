@@ -110,7 +110,7 @@ public:
     }
 
 private:
-    static constexpr std::size_t copies = S::Composition::Replication::copies;
+    static constexpr std::size_t copies = S::Composition::Replication::replication_factor;
 
     static Result<AutoscalerOptions> checked(AutoscalerOptions options) {
         const auto refuse = [](const char* why) { return failure(Errc::invalid_option, "scale ring", why); };

@@ -22,8 +22,8 @@ struct HotKey {
 
 // Puts, erases and gets since the load was first asked for. All numbers are estimates.
 struct RingLoad {
-    std::vector<ShardLoad> shards{}; // by number
-    std::vector<HotKey> hot_keys{};  // the hottest first; those with a share below 2 % may be missing
+    std::vector<ShardLoad> shards{};  // by number
+    std::vector<HotKey> hot_keys{};   // the hottest first; those with a share below 2 % may be missing
     std::chrono::microseconds time{}; // Clock::monotonic_time() when it was read
 
     std::uint64_t requests() const noexcept {

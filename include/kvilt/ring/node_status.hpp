@@ -13,11 +13,11 @@ namespace kvilt {
 // The state of a node when it was asked for. It does not change afterwards.
 struct NodeStatus {
     NodeId node{};
-    std::string directory{};         // absolute; empty in a ring in memory
-    bool lives = false;              // whether it answers requests
-    std::optional<Error> why_down{}; // if the node could not be started
-    std::uint64_t shards = 0;        // of which it has a copy
-    std::uint64_t memtable_keys = 0; // and tombstones of erased ones
+    std::string directory{};            // absolute; empty in a ring in memory
+    bool is_up = false;                 // whether it answers requests
+    std::optional<Error> down_reason{}; // if the node could not be started
+    std::uint64_t shards = 0;           // of which it has a copy
+    std::uint64_t memtable_keys = 0;    // and tombstones of erased ones
     std::uint64_t disk_bytes = 0;
     std::uint64_t memory_bytes = 0;
     std::uint64_t hints = 0; // stored for other nodes

@@ -13,32 +13,32 @@ namespace kvilt {
 
 // How far a write has come when it returns. More replicas may get it later.
 struct WriteSummary {
-    std::size_t copies = 0; // replicas that have the write
-    std::size_t hints = 0;  // nodes that store it for a replica that is down
+    std::size_t replicas = 0; // that have the write
+    std::size_t hints = 0;    // nodes that store it for a replica that is down
 };
 
 enum class ProblemKind : std::uint8_t {
-    node_stopped,    // by the operator
-    node_down,       // it has its data, as far as is known
-    node_lost,       // its data are lost or damaged, so it cannot start
-    node_read_only,  // a write or a sync has failed, or maintenance has met damage
-    node_damaged,    // it is running, and has met damaged data
-    nodes_cut_off,   // from each other
-    hints_waiting,   // writes that the node stores for others
-    hints_refused,   // it had no room for them
-    replicas_differ, // perhaps: the node could not store writes, or was down, cut off or not closed, and was not
-                     // compared since
-    tombstones_kept, // because not all nodes are running
-    copies_missing,  // keys have too few replicas: a node was removed, or the ring gets more replicas
-    moves_waiting,   // a change of the members was interrupted
-    node_outdated,   // it has missed a change of the members, and answers no requests
-    node_full,       // its disk is full
-    node_incomplete, // an interrupted change has made it a replica of shards whose data it lacks
+    node_stopped,     // by the operator
+    node_down,        // it has its data, as far as is known
+    node_lost,        // its data are lost or damaged, so it cannot start
+    node_read_only,   // a write or a sync has failed, or maintenance has met damage
+    node_damaged,     // it is running, and has met damaged data
+    nodes_cut_off,    // from each other
+    hints_waiting,    // writes that the node stores for others
+    hints_refused,    // it had no room for them
+    replicas_differ,  // perhaps: the node could not store writes, or was down, cut off or not closed, and was not
+                      // compared since
+    tombstones_kept,  // because not all nodes are running
+    under_replicated, // keys have too few replicas: a node was removed, or the ring gets more replicas
+    moves_waiting,    // a change of the members was interrupted
+    node_outdated,    // it has missed a change of the members, and answers no requests
+    node_full,        // its disk is full
+    node_incomplete,  // an interrupted change has made it a replica of shards whose data it lacks
 };
 
 struct Problem {
     ProblemKind kind{};
-    NodeId node{};          // no_node for copies_missing and moves_waiting
+    NodeId node{};          // no_node for under_replicated and moves_waiting
     NodeId other = no_node; // for nodes_cut_off
     std::string text{};     // what is wrong, and what the ring or the operator does about it
 

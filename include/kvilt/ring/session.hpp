@@ -104,7 +104,7 @@ private:
             return level == ConsistencyLevel::one ? std::optional(ConsistencyLevel::standard) : std::nullopt;
         } else {
             const auto answers = [](ConsistencyLevel of) {
-                return required_answers(of, Replication::copies, Replication::reads);
+                return required_answers(of, Replication::replication_factor, Replication::reads);
             };
             std::optional<ConsistencyLevel> next;
             for (const ConsistencyLevel each :

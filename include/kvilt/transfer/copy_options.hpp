@@ -11,7 +11,7 @@ namespace kvilt {
 
 // What was copied until now, also by earlier attempts.
 struct CopyProgress {
-    std::uint64_t pairs = 0;   // also rows of maps and tables, and entries of indexes
+    std::uint64_t entries = 0; // key-value pairs, rows of maps and tables, and index entries
     std::uint64_t bytes = 0;   // of their keys and values
     std::uint64_t changes = 0; // commits that were made meanwhile
 };

@@ -71,7 +71,7 @@ TEST_CASE(
     auto ring = Ring::open(directory / "ring", options).value();
     const auto all_live = [&] {
         const auto nodes = ring.cluster().nodes();
-        return std::all_of(nodes.begin(), nodes.end(), [](const NodeStatus& node) { return node.lives; });
+        return std::all_of(nodes.begin(), nodes.end(), [](const NodeStatus& node) { return node.is_up; });
     };
     const MaintainOptions maintenance{.compare_every = 0s, .check_every = 0s};
     ring.cluster().maintain_every(100us, maintenance);

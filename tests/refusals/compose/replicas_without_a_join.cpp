@@ -11,7 +11,7 @@ using namespace kvilt;
 
 struct ThreeReplicas : replication::None {
     static constexpr Capabilities provides{Capability::replicated};
-    static constexpr std::size_t copies = 3;
+    static constexpr std::size_t replication_factor = 3;
 };
 
 template struct compose::Rules<compose::Composition<memtable::Reference, log::None, table::None, partition::Single,

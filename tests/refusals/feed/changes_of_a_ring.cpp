@@ -7,5 +7,5 @@ using namespace kvilt;
 
 auto refused(Store<memtable::Art<>, log::None, table::None, partition::Ring<>, replication::Quorum<3, 2, 2>,
                    conflict::LastWriteWins<>>& store) {
-    return follow(store);
+    return subscribe(store);
 }

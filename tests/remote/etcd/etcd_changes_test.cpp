@@ -22,7 +22,7 @@ TEST_CASE("a follower of a store on etcd") {
     };
     Config config = open("shop/");
     Config other = open("other/");
-    auto feed = follow(config).value();
+    auto feed = subscribe(config).value();
 
     SUBCASE("sees each commit once, and knows when there are no more") {
         CHECK(!feed.next().value());
@@ -46,7 +46,7 @@ TEST_CASE("a follower of a store on etcd") {
         CHECK(feed.next(patience).value()->begin()->key == "c");
         for (const auto& [key, value] : config.scan(from("\xff"))) FAIL("the feed has left the key " << key);
 
-        auto resumed = follow(config, first->position()).value();
+        auto resumed = subscribe(config, first->position()).value();
         CHECK(resumed.next().value()->end() - second->begin() != 0);
         CHECK(resumed.next().value()->begin()->key == "c");
         CHECK(!resumed.next().value());
@@ -58,7 +58,8 @@ TEST_CASE("a follower of a store on etcd") {
         auto counts = Map<std::string, int>::open(config, "counts").value();
         for (int n = 0; n < 100; ++n) counts.put(std::to_string(n), n).value();
         config.put("short", "1", {.expires_in = 1h}).value();
-        auto rest = copy_and_follow(config, [&](const Commit& part) { return apply(copy, part, "position"); }).value();
+        auto rest =
+            copy_and_subscribe(config, [&](const Commit& part) { return apply(copy, part, "position"); }).value();
         counts.put("7", 700).value();
         counts.erase_range("8", "9").value();
         while (auto commit = rest.next().value()) apply(copy, *commit, "position").value();
@@ -71,12 +72,12 @@ TEST_CASE("a follower of a store on etcd") {
 
     SUBCASE("does not miss an erased key that etcd has just compacted") {
         config.put("a", "1").value();
-        const std::string position = follow(config).value().position();
+        const std::string position = subscribe(config).value().position();
         config.erase("a").value();
         config.put("b", "1").value();
         const auto seen = remote::etcd::ChangeFeed::decode(position).value().revision;
         servers.etcdctl({"compact", std::to_string(seen + 1)});
-        CHECK(follow(config, position).error() == Errc::gap);
+        CHECK(subscribe(config, position).error() == Errc::gap);
     }
 
     SUBCASE("is told of a gap when etcd has compacted the next changes") {
@@ -86,9 +87,9 @@ TEST_CASE("a follower of a store on etcd") {
         for (const char* value : {"4", "5", "6"}) config.put("a", value).value();
         CHECK(old.get("a").value() == "3");
         servers.etcdctl({"compact", std::to_string(remote::etcd::ChangeFeed::decode(position).value().revision + 5)});
-        CHECK(follow(config, position).error() == Errc::gap);
+        CHECK(subscribe(config, position).error() == Errc::gap);
         CHECK(old.get("a").error() == Errc::gap);
         CHECK(config.get("a").value() == "6");
-        CHECK(follow(config, "nonsense").error() == Errc::invalid_argument);
+        CHECK(subscribe(config, "nonsense").error() == Errc::invalid_argument);
     }
 }

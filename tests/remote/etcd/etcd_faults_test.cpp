@@ -59,7 +59,7 @@ TEST_CASE("a store on three members of etcd") {
     }
 
     SUBCASE("shows a follower every change once, in order, while members are killed") {
-        auto feed = follow(config).value();
+        auto feed = subscribe(config).value();
         int next = 0;
         for (int written = 0; written < 30; ++written) {
             if (written % 10 == 5) {

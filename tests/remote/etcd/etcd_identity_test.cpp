@@ -39,7 +39,7 @@ TEST_CASE("after a restore with the same cluster ID, exactly the subscribers tha
     for (const char* prefix : prefixes) {
         Config& store = stores.emplace_back(Config::open(options_for(servers.endpoints(), prefix)).value());
         for (const char* key : {"a", "b"}) store.put(key, "0").value();
-        feeds.push_back(follow(store).value());
+        feeds.push_back(subscribe(store).value());
     }
     servers.save_backup();
     const auto write = [&](bool restored) {
@@ -52,21 +52,21 @@ TEST_CASE("after a restore with the same cluster ID, exactly the subscribers tha
     for (const std::size_t n : {0U, 1U})
         while (feeds[n].next(patience).value()->begin()->key != "last") {
         }
-    const std::string positions[] = {feeds[0].position(), feeds[1].position(), follow(stores[2]).value().position(),
-                                     follow(stores[3]).value().position()};
+    const std::string positions[] = {feeds[0].position(), feeds[1].position(), subscribe(stores[2]).value().position(),
+                                     subscribe(stores[3]).value().position()};
     servers.restore_backup();
     for (Config& store : stores) until_answered([&] { return store.get("a"); });
     write(true);
     for (Config& store : stores) store.put("later", "1").value();
 
-    for (const std::size_t n : {0U, 1U, 2U}) CHECK(follow(stores[n], positions[n]).error() == Errc::gap);
+    for (const std::size_t n : {0U, 1U, 2U}) CHECK(subscribe(stores[n], positions[n]).error() == Errc::gap);
     for (const std::size_t n : {0U, 1U, 0U}) CHECK(fate_of(feeds[n]) == Errc::gap);
-    CHECK(follow(stores[3], positions[3]).value().next(patience).value()->begin()->key == "later");
+    CHECK(subscribe(stores[3], positions[3]).value().next(patience).value()->begin()->key == "later");
     CHECK(feeds[3].next(patience).value()->begin()->key == "later");
 
     auto of_0_6 = remote::etcd::ChangeFeed::decode(positions[3]).value();
     of_0_6.digest.reset();
-    CHECK(follow(stores[3], remote::etcd::ChangeFeed::encode(of_0_6)).value().position() == positions[3]);
+    CHECK(subscribe(stores[3], remote::etcd::ChangeFeed::encode(of_0_6)).value().position() == positions[3]);
 }
 
 TEST_CASE("the position behind every kind of commit matches the content of the store") {
@@ -74,7 +74,7 @@ TEST_CASE("the position behind every kind of commit matches the content of the s
     EtcdServers servers({.members = 1});
     Config store = Config::open(options_for(servers.endpoints())).value();
     store.put("old", "1", {.expires_in = 1h}).value();
-    auto feed = copy_and_follow(store, [](const Commit&) {}).value();
+    auto feed = copy_and_subscribe(store, [](const Commit&) {}).value();
     Batch batch;
     batch.put("a", "");
     batch.erase("old");
@@ -83,7 +83,7 @@ TEST_CASE("the position behind every kind of commit matches the content of the s
     store.erase_range(all()).value();
     store.put("a", "3").value();
     int commits = 0;
-    for (; const auto commit = feed.next().value(); ++commits) CHECK(follow(store, commit->position()));
+    for (; const auto commit = feed.next().value(); ++commits) CHECK(subscribe(store, commit->position()));
     CHECK(commits == 6);
 }
 
@@ -104,7 +104,7 @@ TEST_CASE("a store never writes to another etcd cluster") {
     options.call_time_max = 1s;
     Config hurried = until_answered([&] { return Config::open(options); });
     Config store = Config::open(options_for(ours.endpoints())).value();
-    auto feed = follow(store).value();
+    auto feed = subscribe(store).value();
     ours.save_backup();
     theirs.start(0);
     theirs.wait_until_healthy();
@@ -141,7 +141,7 @@ TEST_CASE("a forked child gets an error at once, leaves its parent alone, and ca
     {
         Config store = Config::open(options).value();
         auto counts = Map<std::string, int>::open(store, "counts").value();
-        std::optional feed = follow(store).value();
+        std::optional feed = subscribe(store).value();
         CHECK(holds_in_child([&] {
             const bool refused = store.put("a", "child").error() == Errc::closed &&
                                  counts.put("a", 1).error() == Errc::closed && feed->next().error() == Errc::closed &&
@@ -167,7 +167,7 @@ TEST_CASE("stores on etcd whose prefixes start alike do not see or erase each ot
     for (const std::string prefix : {"shop", "old"}) { // terminated, and plain
         Config shorter = checks.open(prefix);
         Config longer = checks.open(prefix + "2");
-        auto feed = follow(shorter).value();
+        auto feed = subscribe(shorter).value();
         longer.put("kept", "1").value();
         for (const char* key : {"1", "2", "2z", "3"}) shorter.put(key, "1").value();
         CHECK(feed.next(patience).value()->begin()->key == "1");

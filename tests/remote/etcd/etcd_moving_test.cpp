@@ -86,5 +86,5 @@ TEST_CASE("a copy to etcd names the key whose value is too large") {
     CHECK(refused.error() == Errc::invalid_argument);
     CHECK(refused.error().message().find("key \"b.\": the servers take at most 1.5 MiB") != std::string::npos);
     local.put("b\n", "less").value();
-    CHECK(copy(local, remote).value().pairs == 3);
+    CHECK(copy(local, remote).value().entries == 3);
 }

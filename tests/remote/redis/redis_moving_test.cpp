@@ -103,7 +103,7 @@ TEST_CASE("a store that two threads write to moves to a Redis Cluster and back, 
         writers.wait();
         move.catch_up().value();
         writers.stop();
-        CHECK(move.catch_up().value().pairs >= pairs / 2);
+        CHECK(move.catch_up().value().entries >= pairs / 2);
         CHECK(count_differences(local, remote, pairs) == 0);
     }
     auto back = Local::open(directory.path() + "/back").value();

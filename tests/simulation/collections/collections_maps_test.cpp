@@ -30,26 +30,25 @@ public:
 
     std::string run() {
         const auto check_after = [this](const sim::CrashState& crash) { return check(crash); };
-        return crash_during<S>(
-            options_, check_after, [this](S& store, sim::CrashCampaign& crashes, MemoryWorld& world) {
-                crashes.watch(world);
-                for (std::uint64_t creation = 0; creation < creations; ++creation) {
-                    const std::string name = name_of_map(creation);
-                    whole_.erase(name);
-                    drop_map(store, name).value();
-                    if (creation % 2 == 0)
-                        fill(Map<std::uint64_t, std::uint64_t>::open(store, name).value(), creation, crashes, world);
-                    else
-                        fill(Map<std::string, std::string>::open(store, name).value(), creation, crashes, world);
-                    store.sync().value();
-                    whole_[name] = creation;
-                }
-            });
+        return crash_during<S>(options_, check_after, [this](S& store, sim::CrashTester& crashes, MemoryWorld& world) {
+            crashes.watch(world);
+            for (std::uint64_t creation = 0; creation < creations; ++creation) {
+                const std::string name = name_of_map(creation);
+                whole_.erase(name);
+                drop_map(store, name).value();
+                if (creation % 2 == 0)
+                    fill(Map<std::uint64_t, std::uint64_t>::open(store, name).value(), creation, crashes, world);
+                else
+                    fill(Map<std::string, std::string>::open(store, name).value(), creation, crashes, world);
+                store.sync().value();
+                whole_[name] = creation;
+            }
+        });
     }
 
 private:
     template <class M>
-    static void fill(M map, std::uint64_t creation, sim::CrashCampaign& crashes, const MemoryWorld& world) {
+    static void fill(M map, std::uint64_t creation, sim::CrashTester& crashes, const MemoryWorld& world) {
         for (std::uint64_t n = 0; n < pairs_of_each; ++n) {
             if constexpr (std::same_as<M, Numbers<S>>)
                 map.put(n, creation).value();

@@ -28,7 +28,7 @@ public:
 
     std::string run() {
         const auto check_after = [this](const sim::CrashState& crash) { return check(crash); };
-        return crash_during<S>(options_, check_after, [](S& store, sim::CrashCampaign& crashes, MemoryWorld& world) {
+        return crash_during<S>(options_, check_after, [](S& store, sim::CrashTester& crashes, MemoryWorld& world) {
             crashes.watch(world);
             for (std::uint32_t round = 0; round < 3; ++round) {
                 change(Orders::open(store, "orders").value(), 40 * round, crashes, world);
@@ -40,7 +40,7 @@ public:
 
 private:
     template <class T>
-    static void change(T orders, std::uint32_t first, sim::CrashCampaign& crashes, const MemoryWorld& world) {
+    static void change(T orders, std::uint32_t first, sim::CrashTester& crashes, const MemoryWorld& world) {
         for (std::uint32_t bill = first; bill < first + 20; ++bill) {
             const auto user = static_cast<std::uint8_t>(bill % 3);
             const auto id = static_cast<std::uint8_t>(bill % 5);

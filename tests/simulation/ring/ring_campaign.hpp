@@ -9,7 +9,7 @@
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/replication/quorum.hpp>
 #include <kvilt/table/none.hpp>
-#include <kvilt/testing/sim/ring/ring_campaign.hpp>
+#include <kvilt/testing/sim/ring/ring_tester.hpp>
 
 #include <doctest/doctest.h>
 
@@ -114,14 +114,14 @@ sim::RingOptions<Ring> wide(std::uint64_t seed, std::vector<double> weights) {
 
 template <class Ring>
 struct Campaign {
-    typename sim::RingCampaign<Ring>::Make make{};
+    typename sim::RingTester<Ring>::Make make{};
     std::string (*promise)(const RingVerdict&) = linearizable;
     std::uint64_t seeds = 1'000; // unless the environment says otherwise
 };
 
 template <class Ring>
 sim::RingTally run(const Campaign<Ring>& of, bool stops) {
-    sim::RingCampaign<Ring> campaign(of.make, of.promise);
+    sim::RingTester<Ring> campaign(of.make, of.promise);
     const std::uint64_t chosen = from_environment("KVILT_SEED", 0);
     const std::uint64_t seeds = chosen != 0 ? 1 : from_environment("KVILT_CAMPAIGN", of.seeds);
     const auto start = std::chrono::steady_clock::now();
@@ -145,7 +145,7 @@ sim::RingTally expect_no_violation(const Campaign<Ring>& of) {
     const sim::RingTally tally =
         run(Campaign<Ring>{of.make, of.promise, std::max<std::uint64_t>(1, of.seeds / crash_every())}, true);
     if (tally.broken == 0) return tally;
-    const std::string told = sim::RingCampaign<Ring>(of.make, of.promise).shrunk(tally.first_broken);
+    const std::string told = sim::RingTester<Ring>(of.make, of.promise).shrunk(tally.first_broken);
     FAIL_CHECK(told << "\n" << replay(tally.first_broken));
     return tally;
 }

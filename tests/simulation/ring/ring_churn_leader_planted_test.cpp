@@ -103,7 +103,7 @@ TEST_CASE("a receiver that does without a replica that has writes is found") {
 
 TEST_CASE("a move that ends before its receiver has the data is found") {
     expect_bug_found(500, [](Options& options) {
-        options.meddle = [](State& state) {
+        options.before_member_step = [](State& state) {
             churn::for_each_serving(state, [&](auto& node) {
                 if (!node.member().receives_shards()) return;
                 const auto nothing = node.member().receive_shards();
@@ -123,7 +123,7 @@ TEST_CASE("a source that drops a group before its move has ended is found") {
 
 TEST_CASE("parts of a group that do not take over its order of writes are found") {
     expect_bug_found(500, [](Options& options) {
-        options.meddle = [known = std::set<NodeId>()](State& state) mutable {
+        options.before_member_step = [known = std::set<NodeId>()](State& state) mutable {
             churn::for_each_serving(state, [&](auto& node) {
                 if (node.placement().members_version() == 0 || !known.insert(node.self()).second) return;
                 churn::forget_order(state, node);

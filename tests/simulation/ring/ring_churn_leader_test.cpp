@@ -20,7 +20,7 @@ struct Grouped : partition::Slots<12> {
 // Followers quickly miss more writes than a leader keeps in memory, and catch-up pages are small.
 template <class Ring>
 sim::RingOptions<Ring> with_faults(std::uint64_t seed) {
-    auto options = churn::with_faults<Ring>(seed, {.nodes = Ring::Replication::copies + 1});
+    auto options = churn::with_faults<Ring>(seed, {.nodes = Ring::Replication::replication_factor + 1});
     options.setting.replication.recent_writes_max = 1 + seed % 3;
     options.setting.replication.catch_up_page_bytes = 1 + seed % 90;
     return options;

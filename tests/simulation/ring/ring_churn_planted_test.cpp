@@ -136,7 +136,7 @@ TEST_CASE("a batch of moves that begins before the former one has ended is found
 
 TEST_CASE("a move that is recorded as complete before the data are there is found after a crash") {
     expect_bug_found(500, [](Options& options) {
-        options.meddle = [](State& state) {
+        options.before_member_step = [](State& state) {
             for_each_serving(state, [&](auto& node) {
                 if (!node.member().receives_shards()) return;
                 const std::uint64_t version = node.member().receive_shards().moves_version();
@@ -151,7 +151,7 @@ TEST_CASE("a table that a node forgets when it restarts is found") {
     expect_bug_found(
         200,
         [](Options& options) {
-            options.meddle = [](State& state) {
+            options.before_member_step = [](State& state) {
                 for_each_serving(state, [&](auto& node) {
                     if (node.placement().members().version == 0 || state.random.below(40) != 0) return;
                     state.require_success(node.member().metadata().write_own("members", {}), "forgetting");
@@ -166,7 +166,7 @@ TEST_CASE("leftovers of a shard that has left a node and returns are found") {
     expect_bug_found(1'000, [](Options& options) {
         shards_come_and_go(options);
         using Cells = std::vector<std::pair<std::string, std::pair<std::string, std::string>>>;
-        options.meddle = [left = std::map<std::pair<NodeId, ShardId>, Cells>()](State& state) mutable {
+        options.before_member_step = [left = std::map<std::pair<NodeId, ShardId>, Cells>()](State& state) mutable {
             for_each_serving(state, [&](auto& node) {
                 auto& store = node.member().replica_store();
                 for (ShardId shard = 0; shard < state.placement.shards(); ++shard) {
@@ -215,7 +215,7 @@ TEST_CASE("a purge that overlooks a move is found") {
 TEST_CASE("a dead node that was removed, comes back and is taken for a member is found") {
     expect_bug_found(500, [](Options& options) {
         options.tamper = churn::MatchingVersions<Ring>(churn::first_nodes);
-        options.meddle = [](State& state) {
+        options.before_member_step = [](State& state) {
             for (auto& node : state.nodes) {
                 if (!state.is_retired(node) || node.is_running()) continue;
                 state.network.links().restart(node.self());
@@ -242,7 +242,7 @@ TEST_CASE("hints that are dropped when the members change are found") {
                               {.kind = crash, .start_us = 100'000, .end_us = 250'000, .node = other},
                               {.kind = remove, .start_us = 101'000, .node = dead}};
             if (drops)
-                options.meddle = [dead](sim::RingState<Sloppy>& state) {
+                options.before_member_step = [dead](sim::RingState<Sloppy>& state) {
                     if (!state.is_retired(state.nodes[dead.number])) return;
                     for (auto& node : state.nodes)
                         for (std::uint32_t to = 0; node.is_serving() && to < state.nodes.size(); ++to) {

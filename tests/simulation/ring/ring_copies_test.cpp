@@ -14,8 +14,9 @@ using Copies = churn::Of<Conflict, replication::Quorum<N, N / 2 + 1, N / 2 + 1, 
 
 template <class Ring, std::size_t former>
 sim::RingOptions<Ring> with_faults(std::uint64_t seed) {
-    auto options = churn::with_faults<Ring>(seed, {.nodes = std::max(former, Ring::Replication::copies) + 1});
-    options.former_copies = former;
+    auto options =
+        churn::with_faults<Ring>(seed, {.nodes = std::max(former, Ring::Replication::replication_factor) + 1});
+    options.previous_replication_factor = former;
     if (seed % 2 == 0) options.moves_max = 12; // the ring soon has all replicas, and then may lose disks again
     return options;
 }

@@ -121,7 +121,8 @@ TEST_CASE("nodes that serve requests with the number that a shard had before a s
 
 TEST_CASE("a new shard that does not take over the order of writes from its leader is found") {
     expect_bug_found<Led>([](auto& options) {
-        options.meddle = [known = std::map<NodeId, cluster::GroupId>()](sim::RingState<Led>& state) mutable {
+        options.before_member_step = [known =
+                                          std::map<NodeId, cluster::GroupId>()](sim::RingState<Led>& state) mutable {
             churn::for_each_serving(state, [&](auto& node) {
                 const auto& placement = node.placement();
                 const cluster::GroupId end = placement.end_group();

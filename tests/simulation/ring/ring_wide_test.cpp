@@ -21,8 +21,8 @@ using Siblings = ring::Of<conflict::VectorClock<>, replication::Quorum<5, 3, 3>>
 
 template <class Ring>
 sim::RingOptions<Ring> storm(std::uint64_t seed) {
-    auto options = Ring::Replication::copies > 3 ? ring::wide<Ring>(seed, {2, 1, 1, 1, 3, 1, 1})
-                                                 : ring::wide<Ring>(seed, {2, 1, 1, 3});
+    auto options = Ring::Replication::replication_factor > 3 ? ring::wide<Ring>(seed, {2, 1, 1, 1, 3, 1, 1})
+                                                             : ring::wide<Ring>(seed, {2, 1, 1, 3});
     if constexpr (Ring::P::tables) {
         options.setting.engine.memtable.entries_max = 6;
         options.setting.engine.table = {.file_bytes_max = 4_KiB, .level_bytes_base = 4_KiB, .block_bytes = 512};

@@ -398,10 +398,10 @@ TEST_CASE("a table that was opened while its store was read-only writes nothing 
 TEST_CASE("a subscriber reads rows of retired types, or is told of a gap") {
     MemoryWorld world;
     auto store = Followed::open("store", {}, world.environment()).value();
-    const std::string position = follow(store).value().position();
+    const std::string position = subscribe(store).value().position();
     add_users(store, 3);
     const auto count_changes = [&]<class Table>(const Table& table) -> Result<int> {
-        auto feed = follow(store, position).value();
+        auto feed = subscribe(store, position).value();
         int changes = 0;
         while (const auto commit = feed.next().value())
             KVILT_TRY(table.visit_changes(*commit, [&](const std::tuple<int>&, const auto&) { ++changes; }));
@@ -418,7 +418,7 @@ TEST_CASE("a collection that a replica opens too early is that of the original")
     MemoryWorld world;
     auto original = Followed::open("store", {}, world.environment()).value();
     InMemory replica;
-    auto feed = follow(original).value();
+    auto feed = subscribe(original).value();
     CHECK(Users<User>::open_existing(replica, "users").error() == Errc::not_found);
     CHECK(ById<User>::open_existing(replica, "users").error() == Errc::not_found);
     CHECK(stored_rows(replica).size() + table_names(replica)->size() + map_names(replica)->size() == 0);
@@ -441,7 +441,7 @@ TEST_CASE("a replica leaves upgrades to the original until it is promoted") {
     MemoryWorld world;
     auto original = Followed::open("store", {}, world.environment()).value();
     InMemory replica;
-    auto feed = follow(original).value();
+    auto feed = subscribe(original).value();
     const auto catch_up = [&](auto after_each) {
         while (const auto commit = feed.next().value()) apply(replica, *commit, "position").value(), after_each();
     };
@@ -469,7 +469,7 @@ TEST_CASE("a subscriber's collection does not read the catalogue of a closed sto
     auto store = Followed::open("store", {}, world.environment()).value();
     const auto older = ById<User>::open(store, "users").value();
     auto newer = ById<NotedUser>::open(store, "users").value();
-    auto feed = follow(store).value();
+    auto feed = subscribe(store).value();
     newer.put(1, {}).value();
     const Commit commit = feed.next().value().value();
     store.close().value();

@@ -98,7 +98,7 @@ struct ReplicatedPolicy {
     static constexpr std::string_view format = "minimal";
     static constexpr Capabilities provides{replicated, Provided...};
     static constexpr Capabilities needs{};
-    static constexpr std::size_t copies = Copies;
+    static constexpr std::size_t replication_factor = Copies;
     static constexpr ReplicationKind kind = ReplicationKind::quorum;
     template <ConsistencyLevel>
     static constexpr bool offers = true;
@@ -117,7 +117,7 @@ struct Stamped {
     static constexpr bool total_order = true;
     static constexpr std::size_t stamp_bytes = 8;
     static Result<void> validate(const Options&) { return {}; }
-    static constexpr bool needs_present = false;
+    static constexpr bool needs_current_value = false;
     static Cell join(const Cell& a, const Cell& b, std::string&) { return a.stamp < b.stamp ? b : a; }
     static bool covers(const Cell& a, const Cell& b) { return a.stamp >= b.stamp; }
     static std::size_t values(const Cell&) { return 1; }

@@ -166,7 +166,7 @@ TEST_CASE("short runs share history files, and a subscriber misses none of their
     for (int run = 0; run < 200; ++run) {
         Followed store = open<Followed>(world, options);
         {
-            auto feed = (run == 0 ? follow(store) : follow(store, position)).value();
+            auto feed = (run == 0 ? subscribe(store) : subscribe(store, position)).value();
             if (run != 0) REQUIRE((*feed.next().value()->begin()).key == std::to_string(run - 1));
             REQUIRE_FALSE(feed.next().value());
             position = feed.position();

@@ -69,7 +69,7 @@ TEST_CASE("a feed shows whole commits in order, and goes on from a position afte
     {
         auto store = open<Cleaned>(world);
         store.put("before", "1").value();
-        auto feed = follow(store).value();
+        auto feed = subscribe(store).value();
         CHECK(rest(feed) == "");
         store.put("a", "1").value();
         store.erase("a").value();
@@ -85,20 +85,20 @@ TEST_CASE("a feed shows whole commits in order, and goes on from a position afte
     }
     auto store = open<Cleaned>(world);
     store.put("c", "4").value();
-    auto feed = follow(store, position).value();
+    auto feed = subscribe(store, position).value();
     CHECK(rest(feed) == "a=- \nb=2 b=3 before=- \nc=4 \n");
 }
 
 TEST_CASE("a follower may be far behind: history outlives the log, and what the cleaner copies is no news") {
     MemoryWorld world;
     auto store = open<Cleaned>(world, {.log = small_segments});
-    auto feed = follow(store).value();
+    auto feed = subscribe(store).value();
     const std::string begin = feed.position();
     for (int n = 0; n < 20; ++n) store.put(std::to_string(n), std::to_string(n)).value();
     overwrite(store);
     CHECK(store.stats().cleaned_segments > 5);
     int commits = 0;
-    for (auto late = follow(store, begin).value(); const auto commit = late.next().value(); ++commits)
+    for (auto late = subscribe(store, begin).value(); const auto commit = late.next().value(); ++commits)
         if (commits < 20) CHECK(text(*commit) == std::to_string(commits) + "=" + std::to_string(commits) + " ");
     CHECK(commits == 420);
 }
@@ -110,13 +110,13 @@ TEST_CASE("history takes at most the chosen space, and a follower that comes too
     std::string begin;
     {
         auto store = open<Cleaned>(world, {.log = log});
-        auto feed = follow(store).value();
+        auto feed = subscribe(store).value();
         begin = feed.position();
         overwrite(store);
         const auto commit = feed.next();
         REQUIRE(!commit.has_value());
         CHECK(commit.error() == Errc::gap);
-        CHECK(commit.error().message().find("copy_and_follow") != std::string::npos);
+        CHECK(commit.error().message().find("copy_and_subscribe") != std::string::npos);
     }
     std::uint64_t kept = 0;
     const auto files = world.environment().files;
@@ -127,9 +127,9 @@ TEST_CASE("history takes at most the chosen space, and a follower that comes too
     CHECK(kept > 10'000);
 
     auto store = open<Cleaned>(world, {.log = log});
-    CHECK(follow(store, begin).error() == Errc::gap);
+    CHECK(subscribe(store, begin).error() == Errc::gap);
     std::string copied;
-    auto feed = copy_and_follow(store, [&](const Commit& commit) { copied += text(commit).substr(0, 6); }).value();
+    auto feed = copy_and_subscribe(store, [&](const Commit& commit) { copied += text(commit).substr(0, 6); }).value();
     CHECK(copied == "big=xx");
     store.put("after", "1").value();
     CHECK(rest(feed) == "after=1 \n");
@@ -152,7 +152,7 @@ TEST_CASE("on a full device, history makes room for the store itself") {
 TEST_CASE("a feed shows nothing that a power loss could take away") {
     MemoryWorld world;
     auto store = open<Cleaned>(world);
-    auto feed = follow(store).value();
+    auto feed = subscribe(store).value();
     store.put("a", "1").value();
     CHECK(rest(feed) == "a=1 \n");
     const std::string position = feed.position();
@@ -162,7 +162,7 @@ TEST_CASE("a feed shows nothing that a power loss could take away") {
     CHECK(recovered.get("a").value() == "1");
     CHECK(!recovered.get("lost").value());
     recovered.put("b", "3").value(); // gets the number of the write that was lost
-    auto again = follow(recovered, position).value();
+    auto again = subscribe(recovered, position).value();
     CHECK(rest(again) == "b=3 \n");
 }
 
@@ -171,7 +171,7 @@ TEST_CASE("a position of another history is a gap: of another store, or from aft
     auto store = open<Cleaned>(world);
     store.put("a", "1").value();
     store.checkpoint("backup").value();
-    auto feed = follow(store).value();
+    auto feed = subscribe(store).value();
     store.put("b", "2").value();
     CHECK(rest(feed) == "b=2 \n");
     const auto snapshot_of_disk = world.crash(CrashChoice::nothing_unsynced());
@@ -183,11 +183,11 @@ TEST_CASE("a position of another history is a gap: of another store, or from aft
     auto restored = open<Cleaned>(*snapshot_of_disk);
     for (Cleaned* one : {&backup, &other, &restored}) {
         for (int n = 0; n < 5; ++n) one->put("d", std::to_string(n)).value();
-        const auto followed = follow(*one, feed.position());
+        const auto followed = subscribe(*one, feed.position());
         REQUIRE(!followed);
         CHECK(followed.error() == Errc::gap);
     }
-    CHECK(follow(store, "nonsense").error() == Errc::invalid_argument);
+    CHECK(subscribe(store, "nonsense").error() == Errc::invalid_argument);
 }
 
 TEST_CASE("a store that is opened without history forgets it") {
@@ -195,7 +195,7 @@ TEST_CASE("a store that is opened without history forgets it") {
     std::string position;
     {
         auto store = open<Cleaned>(world, {.log = small_segments});
-        position = follow(store).value().position();
+        position = subscribe(store).value().position();
         overwrite(store);
     }
     const auto has_history = [&] {
@@ -208,7 +208,7 @@ TEST_CASE("a store that is opened without history forgets it") {
     open<CleanedWithout>(world).put("a", "1").value();
     CHECK(!has_history());
     auto store = open<Cleaned>(world);
-    CHECK(follow(store, position).error() == Errc::gap);
+    CHECK(subscribe(store, position).error() == Errc::gap);
 }
 
 TEST_CASE("an erased range is one change, and a bulk load is a gap") {
@@ -218,7 +218,7 @@ TEST_CASE("an erased range is one change, and a bulk load is a gap") {
     for (const char* key : {"a", "b", "c"}) store.put(key, "1").value();
     for (int n = 0; n < 100; ++n) store.put("a" + std::to_string(n), "1").value(); // few keys are erased one by one
     const auto write = [&](const Commit& commit) { return apply(copy, commit, "position"); };
-    auto feed = copy_and_follow(store, write).value();
+    auto feed = copy_and_subscribe(store, write).value();
     store.erase_range(range("a", "c")).value();
     store.flush().value();
     const auto erased = feed.next().value();
@@ -232,8 +232,8 @@ TEST_CASE("an erased range is one change, and a bulk load is a gap") {
     load.put("d", "1");
     load.commit().value();
     CHECK(feed.next().error() == Errc::gap);
-    CHECK(follow(store, feed.position()).error() == Errc::gap);
-    auto later = follow(store).value();
+    CHECK(subscribe(store, feed.position()).error() == Errc::gap);
+    auto later = subscribe(store).value();
     store.put("e", "1").value();
     CHECK(rest(later) == "e=1 \n");
 }
@@ -241,7 +241,7 @@ TEST_CASE("an erased range is one change, and a bulk load is a gap") {
 TEST_CASE("batches and transactions over shards stay whole, and each shard keeps its order") {
     MemoryWorld world;
     auto store = open<Shards>(world, {.memtable = {.entries_max = 20}, .partition = {.shards = 4}});
-    auto feed = follow(store).value();
+    auto feed = subscribe(store).value();
     for (int n = 0; n < 60; ++n) {
         const std::string value = std::to_string(n);
         store.put("single" + std::to_string(n % 7), value).value();
@@ -277,7 +277,7 @@ TEST_CASE("a table shows its changed rows") {
     auto store = open<Tree>(world);
     using Orders = Table<Order, PrimaryKey<&Order::user, &Order::id>, Index<&Order::cents>>;
     auto orders = Orders::open(store, "orders").value();
-    auto feed = follow(store).value();
+    auto feed = subscribe(store).value();
     orders.put({"ann", 7, 120}).value();
     orders.erase("ann", 7).value();
     std::string seen;
@@ -327,7 +327,7 @@ TEST_CASE("a range that is erased in several shards is one change, and later cha
     MemoryWorld world;
     auto store = open<Shards>(world, {.partition = {.shards = 4}});
     auto copy = open<Shards>(world, {.partition = {.shards = 3}}, "copy");
-    auto feed = follow(store).value();
+    auto feed = subscribe(store).value();
     for (int n = 0; n < 20; ++n) store.put(std::to_string(n), "old").value();
     Batch batch; // as erase_range() makes it
     batch.put("19", "gone");
@@ -354,7 +354,7 @@ TEST_CASE("a copy has the maps and deadlines of the original, and maps show thei
     hits.put("a", 1).value();
     store.put("short", "1", {.expires_in = 1h}).value();
     const auto write = [&](const Commit& commit) { return apply(copy, commit, "position"); };
-    auto feed = copy_and_follow(store, write).value();
+    auto feed = copy_and_subscribe(store, write).value();
     hits.put("b", 2).value();
     hits.erase("a").value();
     store.put("long", "1", {.expires_in = 2h}).value();
@@ -374,7 +374,7 @@ TEST_CASE("a copy has the maps and deadlines of the original, and maps show thei
     CHECK(!copied.get("a").value());
     auto loaded = open<Shards>(world, options, "loaded");
     BulkLoad load(loaded);
-    (void)copy_and_follow(store, [&](const Commit& commit) { load.add(commit.records()); }).value();
+    (void)copy_and_subscribe(store, [&](const Commit& commit) { load.add(commit.records()); }).value();
     load.commit().value();
     CHECK(loaded.get("short").value() == "1");
     world.clock().advance(1h);
@@ -389,7 +389,7 @@ TEST_CASE("a follower sleeps until there is news") {
     PosixClock clock;
     environment.clock = &clock;
     auto store = Shards::open("store", {.partition = {.shards = 2}}, environment).value();
-    auto feed = follow(store).value();
+    auto feed = subscribe(store).value();
     CHECK(!feed.next(1ms).value());
     std::thread writer([&] {
         for (int n = 0; n < 200; ++n) store.put(std::to_string(n), "1").value();

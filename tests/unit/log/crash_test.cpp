@@ -17,7 +17,7 @@ TEST_CASE_TEMPLATE("after a crash in any call, the log contains a prefix of the 
     const std::uint64_t first = chosen == 0 ? 1 : chosen;
     for (std::uint64_t seed = first; seed < first + (chosen == 0 ? 2 : 1); ++seed) {
         const std::uint64_t every = std::min<std::uint64_t>(crash_every(), 32); // some logs make only few calls
-        laws::LogCrashCampaign<L> crashes(seed, 40, every);
+        laws::LogCrashTester<L> crashes(seed, 40, every);
         CHECK(crashes.run() == "");
         CHECK(crashes.crashes() != 0);
         MESSAGE("seed " << seed << ": " << crashes.crashes() << " crashes");

@@ -96,8 +96,8 @@ TEST_CASE("percentiles are those of the sorted durations, at most an eighth high
         for (const double share : {0.0, 0.001, 0.5, 0.9, 0.99, 0.999, 1.0}) {
             const auto rank = static_cast<std::size_t>(std::ceil(share * static_cast<double>(all.size())));
             const std::chrono::nanoseconds exact(all[std::max<std::size_t>(rank, 1) - 1]);
-            CHECK(histogram.percentile_ns(share) >= exact);
-            CHECK(histogram.percentile_ns(share) <= exact + exact / 8 + 1ns);
+            CHECK(histogram.percentile(share) >= exact);
+            CHECK(histogram.percentile(share) <= exact + exact / 8 + 1ns);
         }
         const std::uint64_t bound = std::uint64_t{1} << random() % 40;
         CHECK(histogram.count_within(std::chrono::nanoseconds(bound)) ==
@@ -241,7 +241,7 @@ TEST_CASE("filters let a read skip the tables without its key") {
     REQUIRE(metrics.stats.runs == 3);
     CHECK(metrics[TableSearch::found] == 100);
     CHECK(metrics[TableSearch::skipped] > 180);
-    CHECK(metrics[TableSearch::skipped] + metrics[TableSearch::in_vain] <= 203);
+    CHECK(metrics[TableSearch::skipped] + metrics[TableSearch::not_found] <= 203);
 }
 
 TEST_CASE("monitored cursors follow the laws, and backward steps are timed") {

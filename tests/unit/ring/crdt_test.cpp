@@ -82,7 +82,7 @@ private:
             if (random_.one_in(2))
                 heal();
             else
-                store_->cluster().mend_all();
+                store_->cluster().heal_all();
             break;
         case 7:
             if (random_.one_in(3)) lose_power();
@@ -140,7 +140,7 @@ private:
     }
 
     void heal() {
-        store_->cluster().mend_all();
+        store_->cluster().heal_all();
         for (std::uint32_t n = 0; n < 5; ++n) store_->cluster().start(NodeId{n}).value();
         REQUIRE(store_->cluster().repair().value().skipped.empty());
         for (Item& item : items_) item.everywhere = true;

@@ -9,11 +9,11 @@ using namespace ring;
 TEST_CASE("the level of a request decides how many replicas must answer") {
     MemoryWorld world;
     auto store = presets::Cassandra::open("ring", small<presets::Cassandra>(), world.environment()).value();
-    CHECK(store.put("k", "v").value().copies >= 1);
+    CHECK(store.put("k", "v").value().replicas >= 1);
     const auto replicas = store.cluster().owners("k");
     for (const int away : {0, 1}) store.cluster().stop(replicas[static_cast<std::size_t>(away)]).value();
     const auto written = store.put("k", "w").value(); // one replica is enough by default
-    CHECK(written.copies == 1);
+    CHECK(written.replicas == 1);
     CHECK(written.hints == 2);
     CHECK(store.put("k", "x", level::quorum).error() == Errc::unavailable);
     CHECK(store.get("k").value() == "w");

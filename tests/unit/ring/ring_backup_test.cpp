@@ -62,7 +62,7 @@ TEST_CASE("a backup of a ring restores all nodes, and writes only what has chang
 
     CHECK(backups.restore("restored").value().lost_nodes.empty());
     auto restored = open(world, "restored");
-    CHECK(restored.cluster().nodes()[4].lives);
+    CHECK(restored.cluster().nodes()[4].is_up);
     check_all(restored, 1, 2010);
     CHECK_FALSE(restored.get(key(0)).value());
     CHECK_FALSE(restored.get(key(3000)).value());
@@ -90,7 +90,7 @@ TEST_CASE("nodes that are down or damaged in a backup are rebuilt from the other
 
     const auto check = [&](const std::string& directory, std::uint32_t lost) {
         auto restored = open(world, directory);
-        CHECK_FALSE(restored.cluster().nodes()[lost].lives);
+        CHECK_FALSE(restored.cluster().nodes()[lost].is_up);
         REQUIRE(restored.cluster().health().size() >= 1);
         check_all(restored, 0, 1100);
         restored.cluster().rebuild(NodeId{lost}).value();

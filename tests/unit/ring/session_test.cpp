@@ -57,7 +57,7 @@ private:
             cut_off(store_, {node});
             break;
         case 4:
-            store_.cluster().mend_all();
+            store_.cluster().heal_all();
             break;
         case 5:
             if (random_.one_in(3)) (void)store_.cluster().repair(); // also removes tombstones
@@ -130,7 +130,7 @@ TEST_CASE("a session on a ring with leaders asks the leader if another replica i
     Session session(client);
     cut_off(store, {store.cluster().owners("k")[0]});
     session.put("k", "new").value();
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     CHECK(client.get("k", level::one).value() == "old");
     CHECK(session.get("k", level::one).value() == "new");
 }

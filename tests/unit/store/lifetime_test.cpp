@@ -101,7 +101,7 @@ TEST_CASE("collections, scans and snapshots fail with Errc::closed once their st
 TEST_CASE("close() takes back the files of scans, feeds and bulk loads, and unlocks the directory") {
     MemoryWorld world;
     auto store = Shards::open("store", {}, world.environment()).value();
-    auto feed = follow(store).value();
+    auto feed = subscribe(store).value();
     for (const char* key : {"a", "b", "c"}) store.put(key, long_text).value();
     REQUIRE(feed.next().value());
     const std::string position = feed.position();
@@ -153,7 +153,7 @@ TEST_CASE("close() is refused in a callback after which the call still uses the 
     };
     MemoryWorld world;
     Shards shards = Shards::open("store", {}, world.environment()).value();
-    copy_and_follow(shards, check_reads(shards)).value();
+    copy_and_subscribe(shards, check_reads(shards)).value();
     CHECK(refused == 10);
 
     Store<> store;

@@ -9,7 +9,7 @@
 #include <kvilt/table.hpp>
 #include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
-#include <kvilt/testing/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/crash_tester.hpp>
 #include <kvilt/testing/sim/random.hpp>
 #include <kvilt/transaction.hpp>
 
@@ -236,7 +236,7 @@ TEST_CASE("a crash leaves a whole bulk load or nothing of it") {
     for (std::uint64_t n = 20; n < 90; ++n) loaded[key_of(n)] = "new";
     loaded["unsynced"] = "old";
     bool committed = false;
-    sim::CrashCampaign crashes({.every = crash_every()}, [&](const sim::CrashState& crash) -> std::string {
+    sim::CrashTester crashes({.every = crash_every()}, [&](const sim::CrashState& crash) -> std::string {
         const auto world = crash.world();
         auto store = One::open("store", small<One>(), world->environment());
         if (!store) return "opening fails: " + store.error().message();
@@ -261,7 +261,7 @@ TEST_CASE("a crash leaves a whole bulk load or nothing of it") {
         load.commit().value();
         committed = true;
         crashes.point(world, "after the commit");
-        sim::CrashCampaign::unwatch(world);
+        sim::CrashTester::unwatch(world);
         REQUIRE(crashes.violation() == "");
     }
     MESSAGE(crashes.points() << " crash points, " << crashes.crash_states() << " crashes");

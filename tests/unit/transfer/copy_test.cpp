@@ -118,7 +118,7 @@ TEST_CASE("a copy has all pairs, maps, tables and deadlines, and goes to an empt
     const CopyOptions options{.memory_bytes_max = 10'000, .on_progress = [&](const CopyProgress&) { ++parts; }};
     const CopyProgress copied = copy(old, moved, options).value();
     const auto expected = content(old);
-    CHECK(copied.pairs == expected.size() - 3); // all but the catalogue: its root and two entries
+    CHECK(copied.entries == expected.size() - 3); // all but the catalogue: its root and two entries
     CHECK(parts > 10);
     CHECK(content(moved) == expected);
     CHECK(Orders::open(moved, "orders").value().verify().value() > 0);

@@ -135,7 +135,8 @@ struct CanHoldMaps {
 
 // Whether a write of this store must name the version that it replaces.
 template <class S>
-concept WritesNameVersions = S::template has<Capability::total_order> && BackendOf<S>::Ring::Conflict::needs_present;
+concept WritesNameVersions =
+    S::template has<Capability::total_order> && BackendOf<S>::Ring::Conflict::needs_current_value;
 
 template <class S>
 struct CanHoldTables {

@@ -15,20 +15,23 @@ namespace kvilt::compose {
 /// template for each. A default-constructed value is the identity of `|`.
 struct Facts {
     Capabilities provides{};
-    Capabilities needs{};        ///< Capabilities that some policy of the composition must provide.
-    std::size_t copies = 1;      ///< The replication factor, N.
-    std::size_t stamp_bytes = 0; ///< Minimum size of the conflict policy's version stamp; 0 if it has none.
-    std::size_t reads = 1;       ///< The read quorum, R.
-    std::size_t writes = 1;      ///< The write quorum, W.
-    bool needs_present = false;  ///< Whether a write must read the replica's current value first.
+    Capabilities needs{};               ///< Capabilities that some policy of the composition must provide.
+    std::size_t replication_factor = 1; ///< The number of replicas of each key, N.
+    std::size_t stamp_bytes = 0;        ///< Minimum size of the conflict policy's version stamp; 0 if it has none.
+    std::size_t reads = 1;              ///< The read quorum, R.
+    std::size_t writes = 1;             ///< The write quorum, W.
+    bool needs_current_value = false;   ///< Whether a write must read the replica's current value first.
 
     constexpr bool has(Capability one) const noexcept { return provides.has(one); }
 
     friend constexpr Facts operator|(const Facts& a, const Facts& b) noexcept {
-        return {a.provides | b.provides,           a.needs | b.needs,
-                std::max(a.copies, b.copies),      std::max(a.stamp_bytes, b.stamp_bytes),
-                std::max(a.reads, b.reads),        std::max(a.writes, b.writes),
-                a.needs_present || b.needs_present};
+        return {a.provides | b.provides,
+                a.needs | b.needs,
+                std::max(a.replication_factor, b.replication_factor),
+                std::max(a.stamp_bytes, b.stamp_bytes),
+                std::max(a.reads, b.reads),
+                std::max(a.writes, b.writes),
+                a.needs_current_value || b.needs_current_value};
     }
 };
 
@@ -40,7 +43,7 @@ constexpr Facts facts_of() noexcept {
         if (P::Threads::many) facts.provides |= {Capability::threads_many};
     }
     if constexpr (P::slot == Slot::replication) {
-        facts.copies = P::copies;
+        facts.replication_factor = P::replication_factor;
         // Only quorum policies declare R and W. A policy that claims to be linearizable without them and without a
         // leader keeps R = W = 1, so the rule linearizable_quorums_intersect rejects it.
         if constexpr (requires { P::reads; }) facts.reads = P::reads;
@@ -48,7 +51,7 @@ constexpr Facts facts_of() noexcept {
     }
     if constexpr (P::slot == Slot::conflict) {
         facts.stamp_bytes = P::stamp_bytes;
-        if constexpr (P::stamp_bytes > 0) facts.needs_present = P::needs_present;
+        if constexpr (P::stamp_bytes > 0) facts.needs_current_value = P::needs_current_value;
     }
     return facts;
 }

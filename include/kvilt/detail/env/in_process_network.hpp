@@ -54,7 +54,7 @@ public:
         if (!cut_[link_index(from, to)].exchange(true)) cuts_.fetch_add(1);
     }
     void heal(NodeId from, NodeId to) noexcept { heal(link_index(from, to)); }
-    void mend_all() noexcept {
+    void heal_all() noexcept {
         for (std::size_t at = 0; at < endpoints_.size() * endpoints_.size(); ++at) heal(at);
     }
 

@@ -43,7 +43,7 @@ inline std::string encode_positions(std::span<const engine::HistoryPosition> pos
 }
 inline Result<std::vector<engine::HistoryPosition>> decode_positions(Bytes text, std::size_t shards) {
     if (text.size() != 1 + shards * 24 || text.front() != position_version)
-        return failure(Errc::invalid_argument, "follow store",
+        return failure(Errc::invalid_argument, "subscribe",
                        "these bytes are no position in the changes of a store with " + std::to_string(shards) +
                            " shards");
     std::vector<engine::HistoryPosition> positions;
@@ -53,7 +53,7 @@ inline Result<std::vector<engine::HistoryPosition>> decode_positions(Bytes text,
     return positions;
 }
 
-// Returned by follow(). Movable, for one thread at a time. The store may be moved. Once it is closed or
+// Returned by subscribe(). Movable, for one thread at a time. The store may be moved. Once it is closed or
 // destroyed, next() fails with Errc::closed, and position() still works.
 template <class Backend>
 class ChangeFeed {
@@ -79,7 +79,7 @@ public:
     }
 
     // Returns the next commit, or nothing if this feed has shown all that were made before the call. First makes
-    // durable what it shows: after a power loss the store could otherwise lack what a follower has.
+    // durable what it shows: after a power loss the store could otherwise lack what a subscriber has.
     // Errc::gap: the store no longer has the next changes.
     [[nodiscard]] Answer<std::optional<Commit>> next() {
         KVILT_TRY(backend_.check());
@@ -123,7 +123,7 @@ public:
         return false;
     }
 
-    // Where follow() goes on after the last commit that next() has returned: a few bytes, for any follower of this
+    // Where subscribe() goes on after the last commit that next() has returned: a few bytes, for any subscriber of this
     // store.
     [[nodiscard]] std::string position() const { return position_; }
 

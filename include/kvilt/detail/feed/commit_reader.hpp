@@ -26,7 +26,7 @@ HistoryPosition present_position(const State<P>& state, LogPosition end, Sequenc
 }
 
 [[gnu::cold]] inline std::unexpected<Error> history_gap(const std::string& why) {
-    return failure(Errc::gap, "read changes", why + "; copy the store anew with kvilt::copy_and_follow()");
+    return failure(Errc::gap, "read changes", why + "; copy the store anew with kvilt::copy_and_subscribe()");
 }
 
 // For one thread. Holds no lock and no pin, so the store does not wait for it. It keeps the segment that it reads.
@@ -103,7 +103,7 @@ private:
         case FrameKind::copy:
         case FrameKind::seal:
             break;
-        default: // a kind that was added later, and that followers must not miss
+        default: // a kind that was added later, and that subscribers must not miss
             return history_gap("the log has a change that this program cannot show");
         }
         if (highest_ <= position_.seen) {
@@ -118,7 +118,7 @@ private:
     std::unexpected<Error> missing() const {
         return history_gap(
             "the changes after number " + std::to_string(position_.seen) +
-            " are not in the history: they were loaded in bulk, or the history is too short for this follower");
+            " are not in the history: they were loaded in bulk, or the history is too short for this subscriber");
     }
 
     const State<P>* state_;

@@ -82,7 +82,8 @@ engine::EngineOptions<EnginePolicies> engine_options(const typename C::Options& 
         add("log", C::Log::format);
         add("table", C::Table::format);
         add("partition", C::Partition::format);
-        add("partition layout", typename C::Partition::Map(options.partition, C::Replication::copies).layout());
+        add("partition layout",
+            typename C::Partition::Map(options.partition, C::Replication::replication_factor).layout());
         add("replication", C::Replication::format);
         add("conflict", EnginePolicies::Conflict::format);
     }

@@ -224,7 +224,7 @@ struct FoundIn<P> {
     struct type : TablesOf<P>::type::Found {
         void count_search(const auto& table, std::uint64_t hash, bool hit) noexcept {
             ++searches[static_cast<std::size_t>(hit                          ? TableSearch::found
-                                                : table.prefetch_entry(hash) ? TableSearch::in_vain
+                                                : table.prefetch_entry(hash) ? TableSearch::not_found
                                                                              : TableSearch::skipped)];
         }
         void report_to(const State<P>& state) const { state.monitor.shared().sampler().count(searches); }

@@ -134,7 +134,8 @@ public:
         const auto write_once = [&](Coordinator& coordinator) -> Result<WriteSummary> {
             const typename Gate::Pass pass(nodes_.gate());
             const ShardId shard = placement().shard_of(request.key);
-            nodes_.template prefetch<Ring::Replication::copies>(shard, request.key, engine::LookupPurpose::write);
+            nodes_.template prefetch<Ring::Replication::replication_factor>(shard, request.key,
+                                                                            engine::LookupPurpose::write);
             typename Ring::Write operation(coordinator, request, shard);
             if (const auto& done = operation.run(); !done) return std::unexpected(done.error());
             load_meter_.count(operation.number(), shard, request.key, request.value.size());
@@ -272,7 +273,7 @@ private:
         for (std::uint32_t node = 0; node < engines.size(); ++node) {
             if constexpr (P::on_disk) node_slot(NodeId{node}).set_directory(opening.directory_of(NodeId{node}));
             if (engines[node] == nullptr) {
-                node_slot(NodeId{node}).set_down_reason(*opening.why_down(NodeId{node}));
+                node_slot(NodeId{node}).set_down_reason(*opening.down_reason(NodeId{node}));
                 continue;
             }
             NodeMetadata<P> metadata(*engines[node]);

@@ -165,7 +165,7 @@ public:
         for (const ShardMove& move : members_->received_moves()) {
             const bool is_there = placement.is_member(move.from);
             if (is_there) shards[{move.from, true}].push_back(move.shard);
-            if (is_there && !Ring::Conflict::needs_present) continue;
+            if (is_there && !Ring::Conflict::needs_current_value) continue;
             for (const NodeId replica : placement.replicas(move.shard))
                 if (replica != coordinator_->self() && placement.is_member(replica))
                     shards[{replica, false}].push_back(move.shard);

@@ -74,7 +74,7 @@ public:
     }
     // Records why the node could not be started.
     void set_down_reason(const Error& why) {
-        change_record([&](NodeRecord& record) { record.why_down = why; });
+        change_record([&](NodeRecord& record) { record.down_reason = why; });
     }
 
     // While a thread has a CallGuard that is true, it may use member().

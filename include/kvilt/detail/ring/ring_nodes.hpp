@@ -35,7 +35,8 @@ public:
         std::conditional_t<Ring::has_leader && !members_can_change<Ring>, threads::One, typename Ring::Threads>>;
 
     RingNodes(const typename Ring::Partition::Options& partition, const Clock& clock)
-        : placement_(typename Ring::Partition::Map(partition, Ring::Replication::copies), Ring::Replication::copies),
+        : placement_(typename Ring::Partition::Map(partition, Ring::Replication::replication_factor),
+                     Ring::Replication::replication_factor),
           front_{static_cast<std::uint32_t>(placement_.nodes())}, clock_(clock), network_(placement_.nodes() + 1) {
         grow(placement_.nodes());
     }

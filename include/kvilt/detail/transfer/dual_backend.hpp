@@ -224,7 +224,7 @@ private:
             (*values)[n].add_to(batch, keys[n]);
             progress_.bytes += keys[n].size() + ((*values)[n].value ? (*values)[n].value->size() : 0);
         }
-        progress_.pairs += keys.size();
+        progress_.entries += keys.size();
         if (values) written = CopyTarget<To>(to_).write(batch);
         const bool unsure = !written && written.error() == Errc::unknown;
         const auto now = read_present(from_, keys);

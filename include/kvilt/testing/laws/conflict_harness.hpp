@@ -144,7 +144,7 @@ private:
         const std::string value = kind == Kind::put ? new_value() : std::string();
         const WriteStamp stamp = stamp_of(replica);
         const Cell there = replica.now.owned.cell();
-        const Cell* const present = C::needs_present && replica.now.there ? &there : nullptr;
+        const Cell* const present = C::needs_current_value && replica.now.there ? &there : nullptr;
         std::string scratch, other_room;
         const Result<Cell> left = C::write(present, context, stamp, kind, value, scratch);
         if (!left) {
@@ -167,7 +167,7 @@ private:
     // Creates the model of a write from the cells that it was given.
     Copy modelled(const Copy& present, const Copy& told, Kind kind, const Cell& left) const {
         Copy fresh{.owned = OwnedCell(left), .known = told.known, .there = true};
-        if (C::needs_present) {
+        if (C::needs_current_value) {
             fresh.known |= present.known;
             fresh.live = present.live & ~told.known;
         }

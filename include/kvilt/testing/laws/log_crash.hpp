@@ -14,9 +14,9 @@ namespace kvilt::laws {
 //   - A recovery that is interrupted and started again finds the same.
 //   - What is written after a recovery is not lost.
 template <LogPolicy L>
-class LogCrashCampaign {
+class LogCrashTester {
 public:
-    explicit LogCrashCampaign(std::uint64_t seed, std::uint64_t steps = 60, std::uint64_t calls_every = 1)
+    explicit LogCrashTester(std::uint64_t seed, std::uint64_t steps = 60, std::uint64_t calls_every = 1)
         : seed_(seed), steps_(steps), calls_every_(calls_every) {}
 
     // Returns an empty string if the laws hold, otherwise a sentence.
@@ -120,7 +120,7 @@ private:
 
 template <LogPolicy L>
 std::string check_log_crashes(std::uint64_t seed, std::uint64_t steps = 60) {
-    return LogCrashCampaign<L>(seed, steps).run();
+    return LogCrashTester<L>(seed, steps).run();
 }
 
 } // namespace kvilt::laws

@@ -17,7 +17,7 @@ struct AddressSpace {
     std::size_t bytes = 0;
 };
 
-// Reuses the address space of small files, filled with zeros again. A campaign opens hundreds of thousands of files,
+// Reuses the address space of small files, filled with zeros again. A simulation opens hundreds of thousands of files,
 // and mapping each anew took half of its time. Thread-safe.
 class AddressSpacePool {
 public:

@@ -21,7 +21,7 @@ public:
     static constexpr bool has_log = Store::template has<Capability::durable>;
     static constexpr bool has_tables = Store::template has<Capability::tables>;
     static constexpr bool survives_process = has_log && Log::survives_process;
-    static constexpr bool erases_ranges = detail::can_erase_ranges<Store>;
+    static constexpr bool erases_ranges = kvilt::detail::can_erase_ranges<Store>;
 
     struct Options {
         typename Store::Options store{};
@@ -255,7 +255,7 @@ public:
 
 private:
     static constexpr const char* directory = "store";
-    static constexpr std::uint64_t later_values = 1'000'000'000; // greater than any value number of a campaign
+    static constexpr std::uint64_t later_values = 1'000'000'000; // greater than any value number of a run
 
     // Each node has one engine, and so one history of commits.
     CommitHistory::ShardOf engine_of() const {

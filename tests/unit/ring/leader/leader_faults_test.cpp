@@ -27,7 +27,7 @@ public:
             inject_fault();
             request(step + 1);
         }
-        store_.cluster().mend_all();
+        store_.cluster().heal_all();
         if (down_ != no_node) store_.cluster().start(down_).value();
         store_.cluster().repair().value();
         if (store_.cluster().differences().value() != 0) return "copies differ after a repair";
@@ -58,7 +58,7 @@ private:
             handle.cut(any_node(), any_node());
             break;
         case 5:
-            handle.mend_all();
+            handle.heal_all();
             break;
         case 6:
             (void)handle.repair();

@@ -44,7 +44,7 @@ TEST_CASE("without faults a write is on all three replicas, and it survives clos
     MemoryWorld world;
     {
         auto store = open<Majority>(world);
-        CHECK(store.put(key(1), value(1)).value().copies >= 2);
+        CHECK(store.put(key(1), value(1)).value().replicas >= 2);
         put_all(store, 0, 300);
         check_all(store, 0, 300);
         store.erase(key(7)).value();
@@ -123,7 +123,7 @@ TEST_CASE("an isolated leader acknowledges nothing, and becomes a follower after
     CHECK(store.via(other).get("k").value() == "new");
     CHECK(store.via(old_leader).get("k").error() == Errc::unavailable);
     CHECK(store.via(old_leader).get("k", {.level = ConsistencyLevel::one}).value() == "old");
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     CHECK(store.via(old_leader).get("k").value() == "new");
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
@@ -145,7 +145,7 @@ TEST_CASE("writes that only an isolated old leader accepted are lost when a majo
     store.via(old_leader).put(k, "alone", {.level = ConsistencyLevel::one}).value();
     CHECK(store.via(old_leader).get(k, {.level = ConsistencyLevel::one}).value() == "alone");
     store.via(other).put(k, "together").value();
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
     for (const NodeId replica : store.cluster().owners(k))
@@ -164,7 +164,7 @@ TEST_CASE("a dead leader can lose acknowledged writes with Ack::async, but not w
             if (other.node != leader) store.cluster().cut(leader, other.node);
         const auto written = store.via(leader).put("k", "new");
         store.cluster().crash(leader).value();
-        store.cluster().mend_all();
+        store.cluster().heal_all();
         const auto found = store.get("k").value();
         REQUIRE(found);
         CHECK((*found == "old" || *found == "new"));
@@ -178,11 +178,11 @@ TEST_CASE("a dead leader can lose acknowledged writes with Ack::async, but not w
 TEST_CASE("with Ack::all a write needs every replica, and is refused while one is down") {
     MemoryWorld world;
     auto store = open<All>(world);
-    CHECK(store.put("k", "v").value().copies == 3);
+    CHECK(store.put("k", "v").value().replicas == 3);
     store.cluster().stop(store.cluster().owners("k")[2]).value();
     CHECK(store.put("k", "w").error() == Errc::unavailable);
     CHECK(store.get("k").value() == "v"); // two of three replicas are enough for a read
-    CHECK(store.put("k", "w", {.level = ConsistencyLevel::quorum}).value().copies == 2);
+    CHECK(store.put("k", "w", {.level = ConsistencyLevel::quorum}).value().replicas == 2);
 }
 
 TEST_CASE("with two replicas the follower becomes leader by votes of all nodes") {
@@ -216,11 +216,11 @@ TEST_CASE("a voter that has lost its disk does not vote twice in one term") {
     const NodeId voter{3 - leader.number - follower.number};
     cut_off(store, {follower}); // it does not learn about the term of the other two nodes' election
     store.via(leader).put("k", "new").value();
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     store.cluster().rebuild(voter).value();
     cut_off(store, {leader});
     store.via(follower).put("k", "newest").value();
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
     for (const NodeId replica : {leader, follower})

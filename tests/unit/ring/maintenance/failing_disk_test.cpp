@@ -116,7 +116,7 @@ struct FullRing {
     }
 
     void check_nothing_lost() {
-        for (const NodeStatus& node : store->cluster().nodes()) CHECK(node.lives);
+        for (const NodeStatus& node : store->cluster().nodes()) CHECK(node.is_up);
         for (int n = 0; n < written; ++n) REQUIRE(store->get(key(n)).value() == large(n));
     }
 };
@@ -293,7 +293,7 @@ TEST_CASE("restarts do not use up the reserve of a full ring") {
                 CAPTURE(restart);
                 if (closes) full.store->close().value();
                 full.open();
-                REQUIRE(full.store->cluster().nodes().back().lives);
+                REQUIRE(full.store->cluster().nodes().back().is_up);
             }
             full.check_nothing_lost();
             full.store->cluster().replace(NodeId{0}, {.directory = "3"}).value();

@@ -61,7 +61,7 @@ public:
             else
                 do_harm(chance);
         }
-        store_->cluster().mend_all();
+        store_->cluster().heal_all();
         for (int round = 0; round < 10 && problems(*store_) != ""; ++round) maintain(1h);
         CHECK(problems(*store_) == "");
         maintain(48h);
@@ -132,7 +132,7 @@ private:
         } else if (chance < 95) {
             store_->cluster().cut(NodeId{node}, NodeId{(node + 1) % nodes});
         } else if (chance < 96) {
-            store_->cluster().mend_all();
+            store_->cluster().heal_all();
         } else if (problems(*store_) == "" && store_->verify()) {
             if (chance % 2 == 0 && flip_bits(node)) return;
             store_->cluster().crash(NodeId{node}).value();
@@ -179,9 +179,9 @@ TEST_CASE("a node that has crashed starts again, but one that was stopped only i
     store.cluster().crash(NodeId{3}).value();
     store.cluster().stop(NodeId{3}).value(); // is down already
     maintain_all(store);
-    CHECK(store.cluster().nodes()[1].lives);
-    CHECK_FALSE(store.cluster().nodes()[2].lives);
-    CHECK_FALSE(store.cluster().nodes()[3].lives);
+    CHECK(store.cluster().nodes()[1].is_up);
+    CHECK_FALSE(store.cluster().nodes()[2].is_up);
+    CHECK_FALSE(store.cluster().nodes()[3].is_up);
 }
 
 TEST_CASE("a lost disk is filled again only if the caller has said after which time") {
@@ -192,13 +192,13 @@ TEST_CASE("a lost disk is filled again only if the caller has said after which t
     lose_disk(world, "ring/node-1");
     world.clock().advance(1000h);
     maintain_all(store);
-    CHECK_FALSE(store.cluster().nodes()[1].lives);
+    CHECK_FALSE(store.cluster().nodes()[1].is_up);
     world.clock().advance(1h);
     maintain_all(store, {.rebuild_after = 2000h});
-    CHECK_FALSE(store.cluster().nodes()[1].lives);
+    CHECK_FALSE(store.cluster().nodes()[1].is_up);
     world.clock().advance(1h);
     maintain_all(store, {.rebuild_after = 1h});
-    CHECK(store.cluster().nodes()[1].lives);
+    CHECK(store.cluster().nodes()[1].is_up);
     CHECK(problems(store) == "");
     CHECK(store.cluster().differences().value() == 0);
 }
@@ -241,7 +241,7 @@ TEST_CASE("in a ring in memory, a crashed node gets its data from the others") {
     CHECK(store.cluster().health().front().kind == ProblemKind::node_lost);
     store.cluster().crash(NodeId{3}).value();
     CHECK(maintain_all(store, {.rebuild_after = 0s}) > 0);
-    CHECK(store.cluster().nodes()[3].lives);
+    CHECK(store.cluster().nodes()[3].is_up);
     for (int n = 0; n < 100; ++n) CHECK(store.get(key(n)).value() == value(n));
 }
 

@@ -75,15 +75,15 @@ TEST_CASE_TEMPLATE("a node that was in the lost directory of the store is down u
     auto store = Store::open("ring", options, world.environment()).value();
     CHECK(absent(store, 100) == 0);
     const NodeStatus lost = store.cluster().nodes()[0];
-    CHECK(!lost.lives);
-    REQUIRE(lost.why_down.has_value());
-    CHECK(*lost.why_down == Errc::not_found);
+    CHECK(!lost.is_up);
+    REQUIRE(lost.down_reason.has_value());
+    CHECK(*lost.down_reason == Errc::not_found);
     store.cluster().rebuild(NodeId{0}).value();
     store.cluster().repair().value();
     CHECK(absent(store, 100) == 0);
     store.close().value();
     auto again = Store::open("ring", options, world.environment()).value(); // its manifest exists again
-    CHECK(again.cluster().nodes()[0].lives);
+    CHECK(again.cluster().nodes()[0].is_up);
 }
 
 TEST_CASE("if no node is left, a new ring is created") {
@@ -96,7 +96,7 @@ TEST_CASE("if no node is left, a new ring is created") {
     lose_disk(world, "disk-3");
     lose_disk(world, "ring");
     auto store = Copies<>::open("ring", options, world.environment()).value();
-    for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.lives);
+    for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
 }
 
 TEST_CASE("another number of replicas is refused, but other quorum sizes are accepted") {
@@ -200,9 +200,9 @@ TEST_CASE_TEMPLATE("a node that was restored from an old backup is rebuilt, and 
                 store.reset();
                 restore(world, "disk-1", before);
                 store.emplace(Store::open("ring", options, world.environment()).value());
-                REQUIRE(store->cluster().nodes()[1].why_down.has_value());
+                REQUIRE(store->cluster().nodes()[1].down_reason.has_value());
             }
-            CHECK(!store->cluster().nodes()[1].lives);
+            CHECK(!store->cluster().nodes()[1].is_up);
             (void)store->cluster().repair();
             CHECK(absent(*store, 50) == 50);
             store->cluster().rebuild(NodeId{1}).value();
@@ -231,7 +231,7 @@ TEST_CASE("a ring of version 0.1.0 is accepted, and its nodes are recorded") {
     const Files old = copy(world, "disk-1");
     {
         auto store = Copies<>::open("ring", options, world.environment()).value();
-        for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.lives);
+        for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
         CHECK(absent(store, 50) == 0);
         store.close().value();
     }
@@ -239,5 +239,5 @@ TEST_CASE("a ring of version 0.1.0 is accepted, and its nodes are recorded") {
           Errc::incompatible);
     restore(world, "disk-1", old);
     auto store = Copies<>::open("ring", options, world.environment()).value();
-    CHECK(!store.cluster().nodes()[1].lives);
+    CHECK(!store.cluster().nodes()[1].is_up);
 }

@@ -78,7 +78,7 @@ TEST_CASE("relative directories of nodes are resolved once, and a renamed ring k
     REQUIRE(::chdir("..") == 0);
     CHECK_FALSE(files.exists("ring").value());
     auto again = Strict::open("renamed", options).value();
-    for (const NodeStatus& node : again.cluster().nodes()) CHECK(node.lives);
+    for (const NodeStatus& node : again.cluster().nodes()) CHECK(node.is_up);
     for (int i = 0; i < 100; ++i) REQUIRE(again.get(key(i)).value() == value(i));
     REQUIRE(::chdir("/") == 0);
 }

@@ -69,7 +69,7 @@ TEST_CASE("a disk that is not mounted gets no data, and its node goes on when it
     CHECK(world.files().list("b").value() == std::vector<std::string>{"LOCK"});
     for (const auto& [name, text] : disk) world.replace("b/" + name, text).value();
     auto store = Slotted::open("ring", on_disks(), world.environment()).value();
-    for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.lives);
+    for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
     store.cluster().repair().value();
     CHECK(missing(store) == 0);
     CHECK(store.cluster().health().empty());

@@ -104,8 +104,9 @@ private:
     // ---- nodes
 
     static std::unique_ptr<Placement> first_placement() {
-        return std::make_unique<Placement>(typename Ring::Partition::Map({.nodes = first_nodes}, Replication::copies),
-                                           Replication::copies);
+        return std::make_unique<Placement>(
+            typename Ring::Partition::Map({.nodes = first_nodes}, Replication::replication_factor),
+            Replication::replication_factor);
     }
     void add_node() {
         Node& node = nodes_.emplace_back();
@@ -265,7 +266,7 @@ private:
             if (table.members[node].state == MemberState::present) present.push_back(node);
         const std::uint32_t chosen = present[random_.below(present.size())];
         change_ = {};
-        if (present.size() <= Replication::copies || random_.below(2) == 0) {
+        if (present.size() <= Replication::replication_factor || random_.below(2) == 0) {
             change_ = {.kind = MemberChange::Kind::join, .node = {static_cast<std::uint32_t>(nodes_.size())}};
             add_node();
         } else if (Replication::writes == 1 || random_.below(2) == 0) {

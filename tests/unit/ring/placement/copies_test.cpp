@@ -1,6 +1,6 @@
 // A ring gets another number of replicas when a program opens it that wants another one.
 #include <kvilt/partition/slots.hpp>
-#include <kvilt/testing/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/crash_tester.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
 #include "../../../from_environment.hpp"
@@ -133,14 +133,14 @@ private:
 
     template <class Store>
     void use(Store& store) {
-        constexpr std::size_t copies = Store::Composition::Replication::copies;
+        constexpr std::size_t copies = Store::Composition::Replication::replication_factor;
         auto cluster = store.cluster();
         if (std::exchange(settled_, false) && copies != 1) check(store, "after opening");
         world_->clear_faults();
         (void)store.resume();
         for (const NodeStatus& node : cluster.nodes()) (void)cluster.start(node.node);
         for (const NodeStatus& node : cluster.nodes())
-            if (!node.lives) cluster.rebuild(node.node).value();
+            if (!node.is_up) cluster.rebuild(node.node).value();
         if (!cluster.health().empty()) cluster.continue_moves().value(); // the disk may have failed during a change
         check(store, "after all nodes have started");
         if (random_.below(3) != 0) cluster.continue_moves().value();
@@ -238,7 +238,7 @@ TEST_CASE("a ring with more replicas than before is usable at once, and maintena
     CHECK(wrong(store, model, keys) == "");
     const auto health = store.cluster().health();
     REQUIRE(health.size() == 1);
-    CHECK(health.front().kind == ProblemKind::copies_missing);
+    CHECK(health.front().kind == ProblemKind::under_replicated);
     CHECK(health.front().text.find("16 shards have too few copies") == 0);
     std::uint64_t moved = 0;
     for (int calls = 0; !store.cluster().health().empty(); ++calls) {
@@ -318,8 +318,8 @@ TEST_CASE("after a crash at any point of the change, the ring opens with either 
             return crash.draw % 2 == 0 ? check_with(former, *after, crash.draw / 2)
                                        : check_with(next, *after, crash.draw / 2);
         };
-        sim::CrashCampaign crashes({.every = 128 * crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)},
-                                   check);
+        sim::CrashTester crashes({.every = 128 * crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)},
+                                 check);
         typename Copies<to>::Options options;
         options.log.sync = Sync::every_write;
         crashes.watch(world);

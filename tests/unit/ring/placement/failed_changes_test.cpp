@@ -116,7 +116,7 @@ TEST_CASE("a node keeps running if it cannot move to another directory") {
     world.files().create_directory("disk").value();
     world.replace("disk/letter", "of somebody else").value();
     CHECK(store.cluster().replace(NodeId{1}, {.directory = "disk"}).error() == Errc::exists);
-    CHECK(store.cluster().nodes()[1].lives);
+    CHECK(store.cluster().nodes()[1].is_up);
     CHECK(store.cluster().join({.directory = "disk"}).error() == Errc::exists);
     CHECK(world.contents("disk/letter") == "of somebody else");
     CHECK(store.cluster().nodes().size() == 4);
@@ -153,7 +153,7 @@ TEST_CASE("a ring opens although the disk of one node is full, also after its me
             world.inject({.kind = kind, .os_code = ENOSPC, .for_ever = true, .path = "node-2"});
             store.emplace(Slotted::open("ring", options, world.environment()).value());
             CHECK(wrong(*store) == "");
-            CHECK(!store->cluster().nodes()[2].lives);
+            CHECK(!store->cluster().nodes()[2].is_up);
             world.clear_faults();
             store->cluster().start(NodeId{2}).value();
             store->cluster().repair().value();
@@ -228,7 +228,7 @@ TEST_CASE("a ring opens without its own directory, although all nodes have left 
     lose_disk(world, "ring");
     store = Slotted::open("ring", options, world.environment()).value();
     CHECK(wrong(store) == "");
-    for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.lives);
+    for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
     store.cluster().join({.directory = "a"}).value(); // which has only the list of the members
     const auto nodes = store.cluster().nodes();
     store.close().value();

@@ -1,7 +1,7 @@
 // Nodes join and leave a ring that is in use.
 #include <kvilt/backup.hpp>
 #include <kvilt/partition/slots.hpp>
-#include <kvilt/testing/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/crash_tester.hpp>
 
 #include "../../../from_environment.hpp"
 #include "../model.hpp"
@@ -54,7 +54,7 @@ TEST_CASE_TEMPLATE("keys stay readable and writable while nodes join and leave, 
     reopen(); // the members also change if no leader is known yet
     const MoveReport joined = store->cluster().join({}, check).value();
     CHECK(joined.node == NodeId{5}); // 4 is the store itself
-    CHECK(joined.shards == 64 * Store::Composition::Replication::copies / 5);
+    CHECK(joined.shards == 64 * Store::Composition::Replication::replication_factor / 5);
     CHECK(numbers(store->cluster().nodes()) == std::vector<std::uint32_t>{0, 1, 2, 3, 5});
     reopen();
     CHECK(numbers(store->cluster().nodes()) == std::vector<std::uint32_t>{0, 1, 2, 3, 5});
@@ -130,7 +130,7 @@ TEST_CASE_TEMPLATE("a node gets another disk, whether the former one is lost or 
     CHECK(wrong(*store, model, keys) == "");
     store->close().value();
     store.emplace(Store::open("ring", options, world.environment()).value());
-    for (const NodeStatus& node : store->cluster().nodes()) CHECK(node.lives);
+    for (const NodeStatus& node : store->cluster().nodes()) CHECK(node.is_up);
     store->cluster().repair().value();
     CHECK(store->cluster().differences().value() == 0);
     CHECK(wrong(*store, model, keys) == "");
@@ -141,7 +141,7 @@ TEST_CASE_TEMPLATE("a node gets another disk, whether the former one is lost or 
     CHECK(backups.restore("restored").value().lost_nodes.empty());
     Store restored = Store::open("restored", options, world.environment()).value(); // beside the other one
     CHECK(numbers(restored.cluster().nodes()) == std::vector<std::uint32_t>{0, 1, 2, 3, 5});
-    for (const NodeStatus& node : restored.cluster().nodes()) CHECK(node.lives);
+    for (const NodeStatus& node : restored.cluster().nodes()) CHECK(node.is_up);
     store->close().value();
     restored.close().value();
     restored = Store::open("restored", options, world.environment()).value();
@@ -191,14 +191,14 @@ TEST_CASE_TEMPLATE("after a crash at any point of a change nothing is lost, and 
         if (!store) return "the ring does not open: " + store.error().message();
         if (auto text = wrong(*store, model, keys); !text.empty()) return text;
         for (const NodeStatus& node : store->cluster().nodes())
-            if (const auto rebuilt = rebuilds && !node.lives ? store->cluster().rebuild(node.node) : RebuildReport();
+            if (const auto rebuilt = rebuilds && !node.is_up ? store->cluster().rebuild(node.node) : RebuildReport();
                 !rebuilt)
                 return "a node cannot be rebuilt: " + rebuilt.error().message();
         const auto continued = store->cluster().continue_moves();
         if (!continued) return "the change does not continue: " + continued.error().message();
         if (auto text = wrong(*store, model, keys); !text.empty()) return text + " after the change";
         for (const NodeStatus& node : store->cluster().nodes())
-            if (!node.lives) return "node " + std::to_string(node.node.number) + " is down";
+            if (!node.is_up) return "node " + std::to_string(node.node.number) + " is down";
         const auto nodes = store->cluster().nodes(); // without any of them, the others have everything
         store->cluster().crash(nodes[crash.draw % nodes.size()].node).value();
         return wrong(*store, model, keys);
@@ -210,7 +210,7 @@ TEST_CASE_TEMPLATE("after a crash at any point of a change nothing is lost, and 
         for (int round = 0; round < 7; ++round) write_some(store, model, keys, round);
         prepare(store.cluster());
         const bool has_leader = std::is_same_v<Store, Led>; // then there are more writes to crash in
-        sim::CrashCampaign crashes(
+        sim::CrashTester crashes(
             {.every = (has_leader ? 100 : 8) * crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
         crashes.watch(world);
         change(store.cluster()).value();

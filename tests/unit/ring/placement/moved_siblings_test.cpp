@@ -33,7 +33,7 @@ std::size_t lost_values(std::uint64_t seed) {
         const std::vector<NodeId> present = nodes();
         const auto any = [&] { return present[random.below(present.size())]; };
         if (random.below(15) == 0) {
-            cluster.mend_all();
+            cluster.heal_all();
             if (present.size() < 5)
                 cluster.join().value();
             else
@@ -41,12 +41,12 @@ std::size_t lost_values(std::uint64_t seed) {
             continue;
         }
         if (random.below(3) == 0) cluster.cut(any(), any());
-        if (random.below(6) == 0) cluster.mend_all();
+        if (random.below(6) == 0) cluster.heal_all();
         const std::string name = key(static_cast<int>(random.below(6)));
         const std::string text = value(step);
         if (store.via(any()).put(name, text)) written[name].insert(text);
     }
-    cluster.mend_all();
+    cluster.heal_all();
     cluster.repair().value();
     std::size_t lost = 0;
     for (const auto& [name, values] : written) {

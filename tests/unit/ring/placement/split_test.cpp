@@ -1,7 +1,7 @@
 // Shards are split while the ring is in use, and its nodes change.
 #include <kvilt/ring/rebalancer.hpp>
 #include <kvilt/table.hpp>
-#include <kvilt/testing/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/crash_tester.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
 #include "../../../from_environment.hpp"
@@ -220,7 +220,7 @@ TEST_CASE_TEMPLATE("after a crash at any point of a split nothing is lost, and t
         reopened->cluster().crash(NodeId{static_cast<std::uint32_t>(crash.draw % 4)}).value();
         return wrong(*reopened);
     };
-    sim::CrashCampaign crashes({.every = 16 * crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
+    sim::CrashTester crashes({.every = 16 * crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
     crashes.watch(world);
     store.cluster().split(key(1'040)).value();
     store.cluster().split(key(1'020)).value();

@@ -1,5 +1,5 @@
 // Vector clocks over many restarts without close(). A key that is always written with its context must stay writable.
-#include <kvilt/testing/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/crash_tester.hpp>
 
 #include "../../../from_environment.hpp"
 #include "../ring.hpp"
@@ -89,14 +89,14 @@ TEST_CASE("after a crash while a ring is made, opened or closed, it opens with a
         auto store = Carts::open("ring", options, world->environment());
         if (!store) return "the ring does not open: " + store.error().message();
         for (const NodeStatus& node : store->cluster().nodes())
-            if (!node.lives) return node.why_down->message();
+            if (!node.is_up) return node.down_reason->message();
         for (int n = 0; n < 10; ++n)
             if (store->get(key(n)).value() != (written ? std::optional(value(n)) : std::nullopt))
                 return "a key is wrong";
         return {};
     };
     MemoryWorld world({.file_bytes_max = 1_MiB});
-    sim::CrashCampaign crashes({.every = crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
+    sim::CrashTester crashes({.every = crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
     const auto watch = [&] { // between two syncs a power loss finds the same
         world.on_call([&](const Call& call) {
             if (call.kind == CallKind::sync && !call.done) crashes.point(world, "before a sync of " + call.path);

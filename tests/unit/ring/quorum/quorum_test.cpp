@@ -24,14 +24,14 @@ TEST_CASE("every key has three replicas, a write returns how many have it, and a
     {
         auto store = open(world);
         const auto written = store.put(key(1), value(1)).value();
-        CHECK(written.copies == 3);
+        CHECK(written.replicas == 3);
         CHECK(written.hints == 0);
         put_all(store, 0, 300);
         check_all(store, 0, 300);
         CHECK(store.get("absent").value() == std::nullopt);
         std::uint64_t keys = 0;
         for (const NodeStatus& node : store.cluster().nodes()) {
-            CHECK(node.lives);
+            CHECK(node.is_up);
             keys += node.memtable_keys;
         }
         CHECK(keys >= 900);
@@ -64,7 +64,7 @@ TEST_CASE("reads and writes continue while a node is stopped, and it catches up 
     CHECK(hints > 50);
     store.cluster().start(NodeId{2}).value();
     for (const NodeStatus& node : store.cluster().nodes()) {
-        CHECK(node.lives);
+        CHECK(node.is_up);
         CHECK(node.hints == 0);
     }
     CHECK(store.cluster().differences().value() == 0);
@@ -100,7 +100,7 @@ TEST_CASE("in a partitioned network the majority continues, and the minority ref
     CHECK(minority.get("k").error() == Errc::unavailable);
     majority.put("k", "after").value();
     CHECK(majority.get("k").value() == "after");
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     CHECK(minority.get("k").value() == "after");
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
@@ -121,18 +121,18 @@ TEST_CASE("replicas that cannot answer get no request, and the write is refused"
 TEST_CASE("a level is either fulfilled or refused, but never weakened") {
     MemoryWorld world;
     auto store = open(world);
-    CHECK(store.put("k", "v", {.level = ConsistencyLevel::all}).value().copies == 3);
+    CHECK(store.put("k", "v", {.level = ConsistencyLevel::all}).value().replicas == 3);
     CHECK(store.get("k", level::all).value() == "v");
     CHECK(store.get("k", {.level = ConsistencyLevel::linearizable}).error() == Errc::invalid_argument);
     CHECK(store.put("k", "w", {.level = ConsistencyLevel::linearizable}).error() == Errc::invalid_argument);
     const auto replicas = store.cluster().owners("k");
     store.cluster().stop(replicas[2]).value();
     CHECK(store.put("k", "w", {.level = ConsistencyLevel::all}).error() == Errc::unavailable);
-    CHECK(store.put("k", "w", {.level = ConsistencyLevel::two}).value().copies == 2);
+    CHECK(store.put("k", "w", {.level = ConsistencyLevel::two}).value().replicas == 2);
     CHECK(store.get("k", level::all).error() == Errc::unavailable);
     CHECK(store.get("k", level::quorum).value() == "w");
     store.cluster().stop(replicas[1]).value();
-    CHECK(store.put("k", "x", {.level = ConsistencyLevel::one}).value().copies == 1);
+    CHECK(store.put("k", "x", {.level = ConsistencyLevel::one}).value().replicas == 1);
     CHECK(store.get("k", level::one).value() == "x");
 }
 
@@ -143,7 +143,7 @@ TEST_CASE("a read repairs replicas with older data") {
     store.put("k", "old").value();
     cut_off(store, {replicas[0]});
     store.via(replicas[1]).put("k", "new").value();
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     const auto fetched = store.via(replicas[0]).fetch("k").value();
     CHECK(fetched.values == std::vector<std::string>{"new"});
     CHECK(fetched.replies == 2);
@@ -200,12 +200,12 @@ TEST_CASE("a ring opens although the disk of a node is missing, and reports why 
     lose_disk(world, "ring/node-4");
     auto store = open(world);
     const NodeStatus down = store.cluster().nodes()[4];
-    CHECK(!down.lives);
-    REQUIRE(down.why_down.has_value());
-    CHECK(*down.why_down == Errc::not_found);
+    CHECK(!down.is_up);
+    REQUIRE(down.down_reason.has_value());
+    CHECK(*down.down_reason == Errc::not_found);
     check_all(store, 0, 100);
     store.cluster().rebuild(NodeId{4}).value();
-    CHECK(store.cluster().nodes()[4].lives);
+    CHECK(store.cluster().nodes()[4].is_up);
     CHECK(store.cluster().differences().value() == 0);
 }
 

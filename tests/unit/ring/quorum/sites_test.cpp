@@ -71,12 +71,12 @@ TEST_CASE("both sites read and write while they are cut off from each other, and
     MemoryWorld world;
     auto store = open(world);
     auto here = store.via(bern[0]), there = store.via(oslo[0]);
-    CHECK(here.put("k", "old").value().copies == 6);
+    CHECK(here.put("k", "old").value().replicas == 6);
     CHECK(there.get("k").value() == "old");
     cut_off(store, bern);
     for (int i = 0; i < 50; ++i) {
         const auto written = here.put(key(i), value(i)).value();
-        CHECK(written.copies == 3);
+        CHECK(written.replicas == 3);
         CHECK(written.hints == 3);
         there.put(key(i + 50), value(i + 50)).value();
     }
@@ -88,7 +88,7 @@ TEST_CASE("both sites read and write while they are cut off from each other, and
     REQUIRE(!refused);
     CHECK(refused.error() == Errc::unavailable);
     CHECK(refused.error().message().find("0 of 3 replicas of the key at one of the sites") != std::string::npos);
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
     for (int i = 0; i < 100; ++i) {
@@ -109,8 +109,8 @@ TEST_CASE("a site needs a majority of its own replicas, whatever the other one h
     CHECK(refused.error().message().find("1 of 3 replicas of the key at the site of the coordinator") !=
           std::string::npos);
     CHECK(here.get("k").error() == Errc::unavailable);
-    CHECK(here.put("k", "v", level::one).value().copies == 4);
-    CHECK(store.put("k", "w").value().copies == 4); // the coordinator of the store is in Oslo
+    CHECK(here.put("k", "v", level::one).value().replicas == 4);
+    CHECK(store.put("k", "w").value().replicas == 4); // the coordinator of the store is in Oslo
     CHECK(store.get("k").value() == "w");
     CHECK(here.get("k", level::one).value() == "w");
     CHECK(store.get("k", level::quorum).error() == Errc::unavailable);
@@ -126,12 +126,12 @@ TEST_CASE("a read at quorum sees what any site has acknowledged, and every site 
     // Only these two have the write.
     cut_off(store, {there[0], there[1]});
     store.via(there[0]).put("k", "new").value();
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     CHECK(store.via(here[0]).get("k").value() == std::nullopt);
     CHECK(store.via(here[0]).get("k", level::quorum).value() == "new");
     cut_off(store, {here[0], there[0]}); // these two miss the next one
     store.via(here[1]).put("k", "for all", level::quorum).value();
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     CHECK(store.via(here[0]).get("k").value() == "for all");
     CHECK(store.via(there[0]).get("k").value() == "for all");
 }

@@ -62,13 +62,13 @@ TEST_CASE("both sides of a partition accept writes, and healing loses only value
     auto right = store.via(NodeId{3});
     const auto seen_left = left.fetch("k").value();
     const auto seen_right = right.fetch("k").value();
-    CHECK(left.put("k", "left", {.context = seen_left.context}).value().copies >= 2);
-    CHECK(right.put("k", "right", {.context = seen_right.context}).value().copies >= 2);
+    CHECK(left.put("k", "left", {.context = seen_left.context}).value().replicas >= 2);
+    CHECK(right.put("k", "right", {.context = seen_right.context}).value().replicas >= 2);
     for (int i = 0; i < 50; ++i) {
         left.put(key(i), "left").value();
         right.put(key(i + 25), "right").value();
     }
-    store.cluster().mend_all();
+    store.cluster().heal_all();
     const RepairReport report = store.cluster().repair().value();
     CHECK(report.hints_delivered > 0);
     CHECK(store.cluster().differences().value() == 0);

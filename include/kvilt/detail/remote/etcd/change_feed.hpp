@@ -32,7 +32,7 @@ struct Position {
     std::optional<std::uint64_t> digest{}; ///< Absent if it is not computed yet, and in positions of kvilt 0.6.0.
 };
 
-// Returned by follow(). Movable, for one thread at a time. Once the store is closed or destroyed, next() fails
+// Returned by subscribe(). Movable, for one thread at a time. Once the store is closed or destroyed, next() fails
 // with Errc::closed, and position() still works.
 class ChangeFeed {
 public:
@@ -47,7 +47,7 @@ public:
 
     // Returns the next commit, or nothing if this feed has shown all that were made before the call. If other programs
     // have used the cluster since then, this takes two small writes: the feed shows all changes before them.
-    // After it has lost its connection, it reads the whole store once, as follow() does.
+    // After it has lost its connection, it reads the whole store once, as subscribe() does.
     // Errc::gap: etcd has compacted the next changes, or was restored from a backup or replaced.
     [[nodiscard]] Answer<std::optional<Commit>> next() {
         KVILT_TRY(check_usable());
@@ -66,7 +66,7 @@ public:
         return take();
     }
 
-    // Where follow() goes on after the last commit that next() has returned: a few bytes, for any follower of this
+    // Where subscribe() goes on after the last commit that next() has returned: a few bytes, for any subscriber of this
     // store.
     [[nodiscard]] std::string position() const { return ready_.empty() ? encode(seen_) : encode(shown_); }
 
@@ -96,7 +96,7 @@ public:
         const bool has_digest = text.size() == 25 && text.front() == version_with_digest;
         const bool has_none = text.size() == 17 && text.front() == version_without_digest;
         if ((!has_digest && !has_none) || static_cast<Revision>(number(1)) < 1)
-            return failure(Errc::invalid_argument, "follow store",
+            return failure(Errc::invalid_argument, "subscribe",
                            "these bytes are no position in the changes of a store on etcd");
         return Position{number(0), static_cast<Revision>(number(1)),
                         has_digest ? std::optional(number(2)) : std::nullopt};
@@ -150,10 +150,11 @@ private:
         return next;
     }
 
-    static std::unexpected<Error> gap(const char* why) { return failure(Errc::gap, "follow store", why); }
+    static std::unexpected<Error> gap(const char* why) { return failure(Errc::gap, "subscribe", why); }
     static std::unexpected<Error> compacted() {
-        return gap("etcd has compacted the next changes: call copy_and_follow(), and let the servers keep changes for "
-                   "longer (--auto-compaction-retention)");
+        return gap(
+            "etcd has compacted the next changes: call copy_and_subscribe(), and let the servers keep changes for "
+            "longer (--auto-compaction-retention)");
     }
 
     // Finds a gap at once. It is also one if etcd has compacted the last change that was seen: then it no longer has
@@ -162,19 +163,20 @@ private:
         KVILT_TRY_ASSIGN(present, present_header());
         if (present.cluster != seen_.cluster || present.revision < seen_.revision)
             return gap("the position belongs to another cluster, or to a newer state of this one: call "
-                       "copy_and_follow()");
+                       "copy_and_subscribe()");
         const auto digest = read_content(*keys_, seen_.revision, [](Scan&) { return Result<void>(); });
         if (!digest) return digest.error() == Errc::gap ? compacted() : std::unexpected(digest.error());
         if (seen_.digest.value_or(*digest) != *digest)
             return gap("the store has another content at this position, so etcd was restored from a backup or the "
-                       "position belongs to another store: call copy_and_follow()");
+                       "position belongs to another store: call copy_and_subscribe()");
         seen_.digest = *digest;
         return {};
     }
     Result<Header> present_header() const {
         Result<Header> present = keys_->present();
         if (present || present.error() != Errc::incompatible) return present;
-        return gap("the endpoints lead to another etcd cluster now: open the store again, then call copy_and_follow()");
+        return gap(
+            "the endpoints lead to another etcd cluster now: open the store again, then call copy_and_subscribe()");
     }
 
     // Reads the changes that come until then, or those that are there already.
@@ -188,7 +190,7 @@ private:
                 stream_ = {}; // the next call must fail again, and not wait on a stream that sends nothing
                 if (reply.compacted != 0) return compacted();
                 if (outcome_of(GRPC_STATUS_UNKNOWN, reply.reason) == Outcome::refused)
-                    return refusal("follow store", reply.reason);
+                    return refusal("subscribe", reply.reason);
                 return end_stream();
             }
             if (!ready_.empty()) until = gpr_time_0(GPR_CLOCK_MONOTONIC);
@@ -285,7 +287,7 @@ private:
         while (seen_.revision < target) {
             KVILT_TRY(receive(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_millis(100, GPR_TIMESPAN))));
             if (gpr_time_cmp(gpr_now(GPR_CLOCK_MONOTONIC), end) >= 0 && seen_.revision < target)
-                return failure(Errc::unavailable, "follow store", "the servers do not send the changes in time");
+                return failure(Errc::unavailable, "subscribe", "the servers do not send the changes in time");
         }
         return {};
     }
@@ -296,8 +298,8 @@ private:
         const auto put = [&](pbf_writer& to) { write_put(to, marker, {}, 0); };
         const auto erase = [&](pbf_writer& to) { write_erase(to, marker); };
         for (;;) {
-            KVILT_TRY(keys_->send(Method::put, "follow store", put, false));
-            KVILT_TRY_ASSIGN(reply, keys_->send(Method::erase, "follow store", erase, false));
+            KVILT_TRY(keys_->send(Method::put, "subscribe", put, false));
+            KVILT_TRY_ASSIGN(reply, keys_->send(Method::erase, "subscribe", erase, false));
             KVILT_TRY_ASSIGN(header, parse(reply.bytes(), read_reply_header));
             KVILT_TRY_ASSIGN(count, parse(reply.bytes(), read_erased_count));
             if (count != 0) return header.revision; // else the request was sent twice, and the first one erased it

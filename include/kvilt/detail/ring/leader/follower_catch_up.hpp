@@ -111,9 +111,11 @@ private:
     }
 
     // The number tells replies about followers of the present leader from those about followers of a former one.
-    std::uint64_t round_of(std::size_t at) const noexcept { return generation_ * R::copies + at; }
-    bool is_current(const SentRequest& sent) const noexcept { return sent.round / R::copies == generation_; }
-    static std::size_t follower_index(const SentRequest& sent) noexcept { return sent.round % R::copies; }
+    std::uint64_t round_of(std::size_t at) const noexcept { return generation_ * R::replication_factor + at; }
+    bool is_current(const SentRequest& sent) const noexcept {
+        return sent.round / R::replication_factor == generation_;
+    }
+    static std::size_t follower_index(const SentRequest& sent) noexcept { return sent.round % R::replication_factor; }
 
     void fail_follower(std::size_t at) {
         end_turn();

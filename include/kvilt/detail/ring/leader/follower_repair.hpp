@@ -150,7 +150,7 @@ private:
         this->set_target({status.current_term, sent.node}, status.position);
         waiting_ = 0;
         sweeps_.clear();
-        sweeps_.reserve(R::copies); // pending messages point into it
+        sweeps_.reserve(R::replication_factor); // pending messages point into it
         for (const NodeId replica : this->replicas()) {
             if (replica == sent.node || (local_handler_ ? replica != node_ : !this->can_answer(replica))) continue;
             ++waiting_;
@@ -206,9 +206,9 @@ private:
         bool of_leader() const noexcept { return step % 2 != 0; }
     };
 
-    std::uint64_t round_of(std::size_t sweep) const noexcept { return round_ * R::copies + sweep; }
+    std::uint64_t round_of(std::size_t sweep) const noexcept { return round_ * R::replication_factor + sweep; }
     TombstoneSweep* sweep_of(const SentRequest& sent) noexcept {
-        return sent.round / R::copies == round_ ? &sweeps_[sent.round % R::copies] : nullptr;
+        return sent.round / R::replication_factor == round_ ? &sweeps_[sent.round % R::replication_factor] : nullptr;
     }
 
     Message about(const TombstoneSweep& sweep, MessageKind kind, Bytes context, Bytes payload) const {
@@ -252,7 +252,7 @@ private:
                                  about(*of, MessageKind::drop_tombstones, {}, of->key_digests));
         }
         ++of->step;
-        sweep(sent.round % R::copies);
+        sweep(sent.round % R::replication_factor);
     }
 
     // Returns the entries of `key_digests` whose keys have no cell in `cells`.

@@ -56,7 +56,7 @@ private:
         this->set_group(this->coordinator().placement().group_of(shard_));
         if (const std::size_t alive = this->alive_replicas(); alive < needed_)
             return this->fail(Errc::unavailable, name_,
-                              std::to_string(alive) + " of " + std::to_string(R::copies) +
+                              std::to_string(alive) + " of " + std::to_string(R::replication_factor) +
                                   " replicas of the key can be reached, " + std::to_string(needed_) + " are needed");
         level_ == ConsistencyLevel::one ? ask_any() : this->find_leader();
     }

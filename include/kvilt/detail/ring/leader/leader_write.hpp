@@ -37,7 +37,7 @@ public:
             return this->fail(Errc::unavailable, "write",
                               "the leader of the key does not answer; nothing was written: try again");
         this->fail(Errc::unknown, "write",
-                   std::to_string(written_.copies) + " of " + std::to_string(needed_) +
+                   std::to_string(written_.replicas) + " of " + std::to_string(needed_) +
                        " needed nodes have answered; the write may have taken effect or may still do so: read before "
                        "you repeat it");
     }
@@ -54,7 +54,7 @@ private:
         this->set_group(this->coordinator().placement().group_of(shard_));
         if (const std::size_t alive = this->alive_replicas(); alive < needed_)
             return this->fail(Errc::unavailable, "write",
-                              std::to_string(alive) + " of " + std::to_string(R::copies) +
+                              std::to_string(alive) + " of " + std::to_string(R::replication_factor) +
                                   " replicas of the key can be reached, " + std::to_string(needed_) +
                                   " are needed; nothing was written");
         this->find_leader();
@@ -91,7 +91,7 @@ private:
         const Position at = C::position(*reply.cell);
         this->coordinator().leader_cache().confirm_leader(this->group(), {at.term, sent.node});
         this->set_target({at.term, sent.node}, at);
-        written_.copies = 1;
+        written_.replicas = 1;
         send_to_followers(before);
         conclude();
     }
@@ -122,7 +122,7 @@ private:
     }
 
     void on_caught_up(NodeId) override {
-        ++written_.copies;
+        ++written_.replicas;
         conclude();
     }
     void on_catch_up_failed(NodeId) override {}
@@ -130,7 +130,7 @@ private:
     void on_deposed() override {}
 
     void conclude() {
-        if (written_.copies >= needed_) this->finish();
+        if (written_.replicas >= needed_) this->finish();
     }
 
     WriteRequest request_;

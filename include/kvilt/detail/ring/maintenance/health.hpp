@@ -97,9 +97,9 @@ private:
     void check_down(NodeId node) {
         const NodeRecord record = cluster_.node_slot(node).record();
         const std::string since = " for " + duration(cluster_.node_slot(node).down_us());
-        if (record.why_down && lost(*record.why_down)) {
+        if (record.down_reason && lost(*record.down_reason)) {
             add(ProblemKind::node_lost, node,
-                name_of(node) + " has lost its data, and has been down" + since + " (" + record.why_down->reason() +
+                name_of(node) + " has lost its data, and has been down" + since + " (" + record.down_reason->reason() +
                     "): " + shards_of(node) + why_not_mended(record));
         } else if (record.stopped) {
             add(ProblemKind::node_stopped, node,
@@ -107,9 +107,9 @@ private:
         } else {
             add(ProblemKind::node_down, node,
                 name_of(node) + " has been down" + since +
-                    (record.why_down ? " (" + record.why_down->message() + ")" : std::string()) +
+                    (record.down_reason ? " (" + record.down_reason->message() + ")" : std::string()) +
                     ": other nodes store its writes until maintain() or start() starts it" +
-                    (record.why_down && is_damage(*record.why_down) ? if_disk_lost : ""));
+                    (record.down_reason && is_damage(*record.down_reason) ? if_disk_lost : ""));
         }
         if (cluster_.upkeep().has_tombstones.load())
             add(ProblemKind::tombstones_kept, node,
@@ -119,7 +119,7 @@ private:
 
     // If maintain() has tried in vain to rebuild the node.
     static std::string why_not_mended(const NodeRecord& record) {
-        if (!record.why_not_mended || record.why_not_mended->reason() == record.why_down->reason()) return {};
+        if (!record.why_not_mended || record.why_not_mended->reason() == record.down_reason->reason()) return {};
         return "; maintain() could not do that: " + record.why_not_mended->reason();
     }
 
@@ -148,7 +148,7 @@ private:
     void check_moves() {
         const std::size_t shards = cluster_.placement().shards_with_dead_replicas();
         if (shards != 0)
-            add(ProblemKind::copies_missing, no_node,
+            add(ProblemKind::under_replicated, no_node,
                 count(shards, "shard") + (shards == 1 ? " has" : " have") +
                     " too few copies: maintain() makes the others little by little, and continue_moves() at once");
         else if (cluster_.upkeep().changes.load() == 0)

@@ -144,7 +144,7 @@ public:
     }
 
 private:
-    static constexpr std::size_t copies = Ring::Replication::copies;
+    static constexpr std::size_t copies = Ring::Replication::replication_factor;
     using Node = Member<Ring>;
     using Gate = typename RingNodes<Ring>::Gate;
 

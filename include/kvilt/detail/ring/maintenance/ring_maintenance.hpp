@@ -108,7 +108,8 @@ void deliver_hints_after_opening(Cluster& cluster) {
         });
     }
     std::uint64_t bytes = 0;
-    if (must_prune && cluster.placement().copies() == Cluster::Ring::Replication::copies) (void)purge(cluster, bytes);
+    if (must_prune && cluster.placement().copies() == Cluster::Ring::Replication::replication_factor)
+        (void)purge(cluster, bytes);
 }
 
 // After a change of the members that has reached only some nodes, the others refuse all requests, because these name

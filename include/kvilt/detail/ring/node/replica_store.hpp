@@ -212,7 +212,7 @@ public:
 private:
     // If only the time decides, a cell that is newer than everything here replaces the present one, which need not be
     // read.
-    static constexpr bool newest_wins = C::total_order && !C::needs_present;
+    static constexpr bool newest_wins = C::total_order && !C::needs_current_value;
     // A node that restarts makes stamps up to this far ahead of its clock. A fifth of the default `drift_max`, so
     // that other nodes do not refuse them.
     static constexpr std::uint64_t time_step = std::uint64_t{100'000} << 12; // us, shifted as in a hybrid clock

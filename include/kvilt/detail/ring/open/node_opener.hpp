@@ -110,7 +110,7 @@ public:
     }
 
     std::vector<std::unique_ptr<Engine>> take_engines() noexcept { return std::move(engines_); }
-    const std::optional<Error>& why_down(NodeId node) const noexcept { return why_down_[node.number]; }
+    const std::optional<Error>& down_reason(NodeId node) const noexcept { return down_reason_[node.number]; }
 
     // Call it when all nodes of a new store have started.
     Result<void> create_manifest() {
@@ -171,7 +171,7 @@ public:
     // promises that they see every write.
     bool reads_may_miss() const {
         if constexpr (P::on_disk && !Ring::has_leader && Ring::Replication::provides.has(Capability::reads_see_writes))
-            return Ring::Replication::reads + ring_identity_->written() <= Ring::Replication::copies;
+            return Ring::Replication::reads + ring_identity_->written() <= Ring::Replication::replication_factor;
         return false;
     }
     void set_all_written() noexcept { ring_identity_->set_written(written_copies); }
@@ -246,7 +246,7 @@ private:
         if constexpr (requires { Ring::Replication::writes; })
             return Ring::Replication::writes;
         else
-            return Ring::Replication::copies; // a leader knows which replicas have a write
+            return Ring::Replication::replication_factor; // a leader knows which replicas have a write
     }();
 
     Result<void> check_free(NodeId node, const NodeSpec& spec, const Placement& placement) const {
@@ -282,7 +282,7 @@ private:
     Error why_none_runs(const Placement& placement) const {
         std::uint32_t first = 0;
         while (!placement.is_member(NodeId{first})) ++first;
-        Error why = *why_down_[first];
+        Error why = *down_reason_[first];
         if (!left_behind_.empty())
             why.subject += "; " + left_behind_ + " names the nodes of this ring: remove it to make a new ring";
         return why;
@@ -333,7 +333,7 @@ private:
     // Opens the nodes, or opens them again in other directories.
     Result<void> begin(const std::vector<NodeId>& nodes, const Placement& placement) {
         engines_.resize(std::max<std::size_t>(engines_.size(), placement.nodes()));
-        why_down_.resize(engines_.size());
+        down_reason_.resize(engines_.size());
         for (const NodeId node : nodes) engines_[node.number].reset(); // two may exchange their directories
         const auto open_one = [&](std::size_t number) { return begin(nodes[number], placement); };
         for (Result<void>& begun : in_parallel(environment_.executor, nodes.size(), open_one))
@@ -342,13 +342,13 @@ private:
     }
     Result<void> begin(NodeId node, const Placement& placement) {
         if (!placement.is_member(node)) {
-            why_down_[node.number] = Error{Errc::not_found, 0, "open node", "it has left the ring"};
+            down_reason_[node.number] = Error{Errc::not_found, 0, "open node", "it has left the ring"};
             return {};
         }
         auto engine = open_engine(node, !exists_already_);
         if (!engine) {
             if (!can_go_on_without(engine.error())) return std::unexpected(std::move(engine).error());
-            why_down_[node.number] = std::move(engine).error();
+            down_reason_[node.number] = std::move(engine).error();
             return {};
         }
         NodeMetadata<P> metadata(**engine);
@@ -358,7 +358,7 @@ private:
         if (is_complete)
             engines_[node.number] = std::move(*engine);
         else
-            why_down_[node.number] = incomplete_error(node);
+            down_reason_[node.number] = incomplete_error(node);
         return {};
     }
 
@@ -375,7 +375,7 @@ private:
     // Compares what the nodes have recorded about the ring. Nodes that are older than the others know them stay down.
     // The others begin a new generation, which becomes durable when they start.
     Result<void> check_identities(Placement& placement) {
-        ring_identity_.emplace(first_nodes_, Ring::Replication::copies, copies_can_change<Ring>);
+        ring_identity_.emplace(first_nodes_, Ring::Replication::replication_factor, copies_can_change<Ring>);
         ring_identity_->grow(engines_.size());
         const auto each = [&](auto act) -> Result<void> {
             for (std::uint32_t node = 0; node < engines_.size(); ++node)
@@ -389,12 +389,13 @@ private:
                 placement = first_placement<Ring>(placement.map().nodes(), ring_identity_->copies());
             ring_identity_->set_copies(placement.copies());
         }
-        if (!copies_can_change<Ring> || placement.copies() == Ring::Replication::copies) // else it cannot write yet
+        if (!copies_can_change<Ring> ||
+            placement.copies() == Ring::Replication::replication_factor) // else it cannot write yet
             ring_identity_->set_written(std::min(ring_identity_->written(), written_copies));
         for (std::uint32_t node = 0; node < engines_.size(); ++node) {
             if (engines_[node] == nullptr) continue;
             if (auto present = ring_identity_->check_current(NodeId{node}); !present) {
-                why_down_[node] = std::move(present).error();
+                down_reason_[node] = std::move(present).error();
                 engines_[node].reset();
             }
         }
@@ -403,7 +404,7 @@ private:
             Result<void> written = directories_.owner(node).claim();
             if (written) written = ring_identity_->write_generation(node, engine);
             if (written || !can_go_on_without(written.error())) return written;
-            why_down_[node.number] = std::move(written).error();
+            down_reason_[node.number] = std::move(written).error();
             engines_[node.number].reset();
             return {};
         });
@@ -420,7 +421,7 @@ private:
     bool exists_already_ = false;                    // the ring is not new
     std::optional<RingIdentity<P>> ring_identity_{}; // only for rings on disk
     std::vector<std::unique_ptr<Engine>> engines_{};
-    std::vector<std::optional<Error>> why_down_{};
+    std::vector<std::optional<Error>> down_reason_{};
 };
 
 } // namespace kvilt::cluster

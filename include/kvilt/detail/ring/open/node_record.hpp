@@ -17,7 +17,7 @@ namespace kvilt::cluster {
 // others: the node was down, was cut off, or was not closed.
 struct NodeRecord {
     std::string directory{};                 // where the node is, or should be
-    std::optional<Error> why_down{};         // if the node could not be started
+    std::optional<Error> down_reason{};      // if the node could not be started
     std::uint64_t down_since_us = 0;         // of a node that is down
     bool stopped = false;                    // the operator has stopped it, so only he starts it again
     std::uint64_t runs = 0;                  // how often it was started

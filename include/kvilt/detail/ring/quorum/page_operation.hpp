@@ -37,7 +37,7 @@ class PageOperation final : public Operation {
 public:
     using C = typename Coordinator::Conflict;
     using R = typename Coordinator::Replication;
-    static constexpr std::size_t copies = R::copies;
+    static constexpr std::size_t copies = R::replication_factor;
 
     PageOperation(Coordinator& coordinator, PageRequest request)
         : Operation(coordinator.next_operation()), coordinator_(coordinator), request_(std::move(request)),

@@ -27,7 +27,7 @@ class ReadOperation final : public Operation {
 public:
     using C = typename Coordinator::Conflict;
     using R = typename Coordinator::Replication;
-    static constexpr std::size_t copies = R::copies;
+    static constexpr std::size_t copies = R::replication_factor;
 
     // `key` must stay valid until the operation is done.
     ReadOperation(Coordinator& coordinator, Bytes key, ConsistencyLevel level)

@@ -91,8 +91,8 @@ private:
 // What the operations of a ring use. <kvilt/ring/multi_leader.hpp> adds that of rings with several sites.
 template <ReplicationPolicy R>
 struct ReplicaSetsOf {
-    using ForRead = ReplicaSet<R::copies>;
-    using ForWrite = ReplicaSet<R::copies>;
+    using ForRead = ReplicaSet<R::replication_factor>;
+    using ForWrite = ReplicaSet<R::replication_factor>;
 };
 
 } // namespace kvilt::cluster

@@ -15,18 +15,19 @@ namespace kvilt::cluster {
 // The replicas at the coordinator's site come first. Depending on the level, only they count, or as many at every site
 // must answer. A read asks only those that count, a write all.
 template <ReplicationPolicy R, bool reads>
-class SiteReplicaSet : public ReplicaSet<R::copies> {
+class SiteReplicaSet : public ReplicaSet<R::replication_factor> {
 public:
-    using Base = ReplicaSet<R::copies>;
+    using Base = ReplicaSet<R::replication_factor>;
     using typename Base::State;
     using typename Base::Target;
 
     template <class Coordinator>
     SiteReplicaSet(const Coordinator& coordinator, ShardId shard, ConsistencyLevel level)
-        : Base(own_site_first(coordinator, shard)), counted_(R::asks_every_site(level) ? R::copies : at_each_site) {}
+        : Base(own_site_first(coordinator, shard)),
+          counted_(R::asks_every_site(level) ? R::replication_factor : at_each_site) {}
 
     std::span<Target> targets() noexcept {
-        return std::span<Target>(Base::targets()).first(reads ? counted_ : R::copies);
+        return std::span<Target>(Base::targets()).first(reads ? counted_ : R::replication_factor);
     }
 
     template <class Coordinator>
@@ -47,14 +48,14 @@ public:
     }
 
 private:
-    static constexpr std::size_t at_each_site = R::copies / R::sites;
+    static constexpr std::size_t at_each_site = R::replication_factor / R::sites;
 
     template <class Coordinator>
-    static std::array<NodeId, R::copies> own_site_first(const Coordinator& coordinator, ShardId shard) {
+    static std::array<NodeId, R::replication_factor> own_site_first(const Coordinator& coordinator, ShardId shard) {
         const auto& placement = coordinator.placement();
         const std::span<const NodeId> replicas = placement.replicas(shard);
         const std::size_t own = placement.site_of(coordinator.self(), coordinator.replication().site) * at_each_site;
-        std::array<NodeId, R::copies> order;
+        std::array<NodeId, R::replication_factor> order;
         std::rotate_copy(replicas.begin(), replicas.begin() + static_cast<std::ptrdiff_t>(own), replicas.end(),
                          order.begin());
         return order;

@@ -35,7 +35,7 @@ class WriteOperation final : public Operation {
 public:
     using C = typename Coordinator::Conflict;
     using R = typename Coordinator::Replication;
-    static constexpr std::size_t copies = R::copies;
+    static constexpr std::size_t copies = R::replication_factor;
 
     WriteOperation(Coordinator& coordinator, const WriteRequest& request)
         : WriteOperation(coordinator, request, coordinator.placement().shard_of(request.key)) {}
@@ -52,7 +52,7 @@ public:
             const std::size_t needed = std::max(plan_->needed, plan_->versions_needed);
             if (alive < needed) return refuse(alive, needed);
         }
-        if constexpr (C::needs_present)
+        if constexpr (C::needs_current_value)
             begin_update();
         else if (plan_->version_first)
             begin_versions();
@@ -85,10 +85,10 @@ public:
         // A refusal with Errc::unavailable is reported as Errc::unknown, because `unavailable` promises that nothing
         // was written. But a request that arrived twice may have been carried out before its second copy was refused,
         // and a hint may have been stored.
-        if (phase_ == Phase::write && refusal_ && *refusal_ != Errc::unavailable && written_.copies == 0 &&
+        if (phase_ == Phase::write && refusal_ && *refusal_ != Errc::unavailable && written_.replicas == 0 &&
             replicas_.count(State::asked) == 0)
             return fail(*refusal_, "write", "every replica that was reached refuses the write: " + why_refused_);
-        const std::string so_far = std::to_string(replicas_.counted(written_.copies)) + " of " +
+        const std::string so_far = std::to_string(replicas_.counted(written_.replicas)) + " of " +
                                    std::to_string(plan_->needed) + " needed nodes have answered";
         if (phase_ == Phase::write ? !sent_ : phase_ == Phase::versions || !sent_)
             return fail(Errc::unavailable, "write",
@@ -202,7 +202,7 @@ private:
             if (target.replica == updater_) {
                 replicas_.ask(target, target.replica);
                 replicas_.record_reply(target.replica, true);
-                ++written_.copies;
+                ++written_.replicas;
             } else if (target.alive) {
                 write_to(write, target, target.replica);
             } else {
@@ -270,12 +270,12 @@ private:
         }
         const bool hint = target->asked != target->replica;
         written_.hints += hint;
-        if (!hint || plan_->uses_fallback_nodes) ++written_.copies;
+        if (!hint || plan_->uses_fallback_nodes) ++written_.replicas;
         conclude();
     }
 
     void conclude() {
-        if (replicas_.counted(written_.copies) >= plan_->needed) finish();
+        if (replicas_.counted(written_.replicas) >= plan_->needed) finish();
     }
 
     void finish_with(const Message& message, const char* operation) {

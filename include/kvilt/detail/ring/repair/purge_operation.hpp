@@ -35,7 +35,7 @@ public:
     } // whose tombstones were removed, or whose stamps were pruned
 
 private:
-    static constexpr std::size_t copies = Coordinator::Replication::copies;
+    static constexpr std::size_t copies = Coordinator::Replication::replication_factor;
     enum class Phase : std::uint8_t { list, confirm, fence, forget };
 
     Result<void> send_next() override {

@@ -64,7 +64,7 @@ public:
     void begin_to_change_copies() {
         const NodeId fresh{static_cast<std::uint32_t>(state_.nodes.size())};
         for (std::size_t added = state_.new_copies(); added != 0; --added) state_.retire(state_.add_node(), true);
-        request({.kind = MemberChange::Kind::copies, .node = fresh, .copies = Ring::Replication::copies});
+        request({.kind = MemberChange::Kind::copies, .node = fresh, .copies = Ring::Replication::replication_factor});
     }
     bool has_begun_all() const noexcept { return changes_.empty(); } // all nodes know what will move
 
@@ -106,7 +106,7 @@ private:
         if (std::exchange(scheduled_, true)) return;
         state_.queue.after(1 + state_.random.below(delay_us), [this] {
             scheduled_ = false;
-            if (state_.options.meddle) state_.options.meddle(state_);
+            if (state_.options.before_member_step) state_.options.before_member_step(state_);
             const bool receives = receive_shards();
             deliver_hints_of_leaving();
             if (settled_) return;

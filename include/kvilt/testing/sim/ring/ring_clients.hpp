@@ -60,7 +60,7 @@ public:
     using Node = RingNode<Ring>;
     using Timeouts = typename Node::Timeouts;
     // Whether clients pass the context of a read to later writes.
-    static constexpr bool siblings = C::needs_present;
+    static constexpr bool siblings = C::needs_current_value;
 
     RingClients(const ClientOptions& options, std::uint64_t seed, EventQueue& queue, std::deque<Node>& nodes)
         : options_(options), seed_(seed), queue_(queue), nodes_(nodes), left_(options.clients) {}

@@ -11,13 +11,14 @@ template <class S>
 struct RingOf;
 template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
 struct RingOf<Store<MemTable, Log, Table, Partition, Replication, Conflict>> {
-    static_assert(Replication::copies > 1, "kvilt: a store without copies is no ring to simulate; its crashes are: "
-                                           "testing/sim/crash_campaign.hpp.");
+    static_assert(Replication::replication_factor > 1,
+                  "kvilt: a store without copies is no ring to simulate; its crashes are: "
+                  "testing/sim/crash_tester.hpp.");
     using type = typename kvilt::detail::ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict>::Ring;
 };
 } // namespace detail
 
-// The type argument for RingSimulation<> and RingCampaign<>. They run the same node code as the store.
+// The type argument for RingSimulation<> and RingTester<>. They run the same node code as the store.
 template <class S>
 using RingOf = typename detail::RingOf<S>::type;
 

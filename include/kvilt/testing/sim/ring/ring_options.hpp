@@ -40,7 +40,7 @@ struct RingOptions {
     bool purges = true;
     // Replicas of each key before this program opened the ring; 0: as many as now. Only for rings that can be opened
     // with another number.
-    std::size_t former_copies = 0;
+    std::size_t previous_replication_factor = 0;
     std::size_t joins_max = 0;           // more nodes do not join, whatever `faults` says
     std::size_t moves_max = 3;           // shards that move between nodes at the same time, if the members change
     unsigned unsynced_kept_percent = 30; // share of the unsynced changes that survive a crash
@@ -53,7 +53,7 @@ struct RingOptions {
     ReadsDuringSync reads_during_sync{};
     RingNetwork::Tamper tamper{};
     // Is called before each step of a change of members. For tests that inject faults.
-    std::function<void(RingState<Ring>&)> meddle{};
+    std::function<void(RingState<Ring>&)> before_member_step{};
     std::optional<std::vector<ClientStep>> steps{}; // operations to run; not set: all
 };
 

@@ -42,7 +42,7 @@ public:
             state_.require_success(node.begin(true), "starting a node");
         }
         if constexpr (Ring::has_member_table)
-            if (options.former_copies != 0) change_copies();
+            if (options.previous_replication_factor != 0) change_copies();
         for (const FaultStep& step : steps_of(options.faults)) {
             ++steps_left_;
             state_.queue.at(step.time_us, [this, step] { apply_step(step); });

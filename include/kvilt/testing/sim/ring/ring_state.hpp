@@ -48,7 +48,8 @@ struct RingState {
 
     // Replicas that each key gets in addition to those that it had before this program opened the ring.
     std::size_t new_copies() const noexcept {
-        return Ring::Replication::copies - std::min(Ring::Replication::copies, placement.copies());
+        return Ring::Replication::replication_factor -
+               std::min(Ring::Replication::replication_factor, placement.copies());
     }
 
     bool is_lost(const Node& node) const { return lost[node.self().number]; }
@@ -109,7 +110,8 @@ struct RingState {
     }
 
     static std::size_t first_copies(const RingOptions<Ring>& given) noexcept {
-        return given.former_copies != 0 ? given.former_copies : Ring::Replication::copies;
+        return given.previous_replication_factor != 0 ? given.previous_replication_factor
+                                                      : Ring::Replication::replication_factor;
     }
 
     RingOptions<Ring> options;

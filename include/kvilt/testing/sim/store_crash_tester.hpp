@@ -2,7 +2,7 @@
 // docs/testing.md
 #pragma once
 
-#include <kvilt/testing/sim/crash_campaign.hpp>
+#include <kvilt/testing/sim/crash_tester.hpp>
 #include <kvilt/testing/sim/store_harness.hpp>
 
 namespace kvilt::sim {
@@ -16,7 +16,7 @@ namespace kvilt::sim {
 //   - A recovered store accepts writes, and has them when it is opened again.
 //   - A finished checkpoint opens with the content that it was made of.
 template <class Store>
-class StoreCrashCampaign {
+class StoreCrashTester {
 public:
     struct Options {
         typename Store::Options store{};
@@ -27,30 +27,30 @@ public:
         std::uint64_t points_every = 1; // test one of so many crash points, chosen by chance
     };
 
-    explicit StoreCrashCampaign(const Options& options)
+    explicit StoreCrashTester(const Options& options)
         : options_(options), world_({.seed = options.seed, .file_bytes_max = 4_MiB}),
           harness_({.store = options.store, .seed = options.seed, .value_bytes_max = options.value_bytes_max}, world_),
-          campaign_({.seed = options.seed, .every = options.points_every, .only = options.only_point},
-                    [this](const CrashState& crash_state) { return check(crash_state, bounds(), 0); }) {}
+          tester_({.seed = options.seed, .every = options.points_every, .only = options.only_point},
+                  [this](const CrashState& crash_state) { return check(crash_state, bounds(), 0); }) {}
 
     // Returns an empty string if the promises hold, otherwise a sentence.
     std::string run() {
-        campaign_.watch(world_);
+        tester_.watch(world_);
         std::string violation = harness_.open();
-        for (std::uint64_t n = 1; n <= options_.actions && violation.empty() && campaign_.violation().empty(); ++n) {
+        for (std::uint64_t n = 1; n <= options_.actions && violation.empty() && tester_.violation().empty(); ++n) {
             violation = harness_.step();
-            campaign_.point(world_, "after action " + std::to_string(n));
+            tester_.point(world_, "after action " + std::to_string(n));
         }
         if (violation.empty()) violation = harness_.close();
-        if (violation.empty()) campaign_.point(world_, "after close");
-        CrashCampaign::unwatch(world_);
-        return campaign_.violation().empty() ? violation : campaign_.violation();
+        if (violation.empty()) tester_.point(world_, "after close");
+        CrashTester::unwatch(world_);
+        return tester_.violation().empty() ? violation : tester_.violation();
     }
 
-    std::uint64_t points() const noexcept { return campaign_.points(); }
-    std::uint64_t crash_states() const noexcept { return campaign_.crash_states(); }
+    std::uint64_t points() const noexcept { return tester_.points(); }
+    std::uint64_t crash_states() const noexcept { return tester_.crash_states(); }
     std::uint64_t crash_states_in_recovery() const noexcept { return crash_states_in_recovery_; }
-    std::uint64_t violation_point() const noexcept { return campaign_.violation_point(); }
+    std::uint64_t violation_point() const noexcept { return tester_.violation_point(); }
     const auto& work() const noexcept { return harness_.work(); }
 
 private:
@@ -94,19 +94,19 @@ private:
                                   unsigned depth) {
         const Bounds same{outer.power_lost ? commits : bounds.power, commits, commits};
         auto world = outer.world();
-        CrashCampaign campaign({.seed = outer.draw, .every = outer.power_lost ? 40u : 10u},
-                               [&](const CrashState& crash_state) { return check(crash_state, same, depth); });
-        campaign.watch(*world);
+        CrashTester tester({.seed = outer.draw, .every = outer.power_lost ? 40u : 10u},
+                           [&](const CrashState& crash_state) { return check(crash_state, same, depth); });
+        tester.watch(*world);
         static_cast<void>(harness_.reopen(*world)); // the result is known: it succeeded before
-        CrashCampaign::unwatch(*world);
-        crash_states_in_recovery_ += campaign.crash_states();
-        return campaign.violation().empty() ? "" : campaign.violation() + ", within the recovery";
+        CrashTester::unwatch(*world);
+        crash_states_in_recovery_ += tester.crash_states();
+        return tester.violation().empty() ? "" : tester.violation() + ", within the recovery";
     }
 
     Options options_;
     MemoryWorld world_;
     Harness harness_;
-    CrashCampaign campaign_;
+    CrashTester tester_;
     std::uint64_t crash_states_in_recovery_ = 0;
 };
 

@@ -13,7 +13,7 @@
 
 namespace kvilt::sim {
 
-// Totals of a campaign.
+// Totals of a run.
 struct RingTally {
     std::uint64_t runs = 0;
     std::uint64_t broken = 0; // runs that broke the tested promise
@@ -68,14 +68,14 @@ inline Faults ring_faults(std::uint64_t seed, std::size_t nodes, std::size_t los
 }
 
 template <class Ring>
-class RingCampaign {
+class RingTester {
 public:
     using Options = RingOptions<Ring>;
     using Make = std::function<Options(std::uint64_t seed)>;
-    // Returns what is broken, or an empty string if the verdict contains nothing that this campaign tests.
+    // Returns what is broken, or an empty string if the verdict contains nothing that this run tests.
     using Promise = std::function<std::string(const RingVerdict&)>;
 
-    RingCampaign(Make make, Promise promise) : make_(std::move(make)), promise_(std::move(promise)) {}
+    RingTester(Make make, Promise promise) : make_(std::move(make)), promise_(std::move(promise)) {}
 
     // With `stops`, stops after the first seed that breaks the promise.
     RingTally run(std::uint64_t first_seed, std::uint64_t seeds, bool stops) {

@@ -14,7 +14,7 @@ namespace kvilt::sim {
 //   - If the log or the manifest may be damaged, the store refuses writes, gives the reason and still serves reads.
 //     Once the cause has ended, resume() repairs it. After any other failure the store goes on by itself.
 template <class Store>
-class StoreFaultCampaign {
+class StoreFaultTester {
 public:
     struct Options {
         typename Store::Options store{};
@@ -24,7 +24,7 @@ public:
         std::size_t value_bytes_max = 3000;
     };
 
-    explicit StoreFaultCampaign(const Options& options) : options_(options) {}
+    explicit StoreFaultTester(const Options& options) : options_(options) {}
 
     // How a call fails.
     struct FailureMode {

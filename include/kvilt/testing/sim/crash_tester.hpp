@@ -14,7 +14,7 @@ namespace kvilt::sim {
 
 // One way to crash at one crash point.
 struct CrashState {
-    std::uint64_t point = 0;   // number of the crash point in the campaign, from 1
+    std::uint64_t point = 0;   // number of the crash point in the run, from 1
     std::uint64_t draw = 0;    // random number for this crash, which the check may use for random choices
     bool power_lost = true;    // false if only the process died
     std::string description{}; // "before call 17 (sync store/log-000001), half of the unsynced changes kept"
@@ -24,9 +24,9 @@ struct CrashState {
 
 // Watches an in-memory environment while a workload runs in it. It simulates crashes before every call, and wherever
 // the workload calls point(); the workload itself goes on undisturbed. For each crash it calls a check, which opens
-// what is left and returns what is wrong with it. The campaign ends with the first violation. It must outlive the
+// what is left and returns what is wrong with it. The run ends with the first violation. It must outlive the
 // watched environment, or unwatch it. For one thread.
-class CrashCampaign {
+class CrashTester {
 public:
     struct Options {
         std::uint64_t seed = 1;
@@ -36,9 +36,9 @@ public:
     // Returns an empty string, or a sentence that says what is wrong.
     using Check = std::function<std::string(const CrashState&)>;
 
-    CrashCampaign(const Options& options, Check check) : options_(options), check_(std::move(check)) {}
-    CrashCampaign(const CrashCampaign&) = delete;
-    CrashCampaign& operator=(const CrashCampaign&) = delete;
+    CrashTester(const Options& options, Check check) : options_(options), check_(std::move(check)) {}
+    CrashTester(const CrashTester&) = delete;
+    CrashTester& operator=(const CrashTester&) = delete;
 
     void watch(MemoryWorld& world) {
         world.on_call([this, &world](const Call& call) {
