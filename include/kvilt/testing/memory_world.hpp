@@ -29,16 +29,10 @@ public:
     };
 
     MemoryWorld() : MemoryWorld(Options{}) {}
-    explicit MemoryWorld(const Options& options)
-        : options_(options), executor_(clock_, options.workers), random_(options.seed) {
-        disk_->capacity_bytes = options.capacity_bytes;
-        disk_->file_bytes_max = options.file_bytes_max;
-    }
+    KVILT_DECL explicit MemoryWorld(const Options& options);
 
     // The caller may replace the executor in the result, for example to use real threads.
-    Environment environment() noexcept {
-        return {.files = &files_, .clock = &clock_, .executor = &executor_, .random = &random_};
-    }
+    KVILT_DECL Environment environment() noexcept;
     FileSystem& files() noexcept { return files_; }
     ManualClock& clock() noexcept { return clock_; }
     ManualExecutor& executor() noexcept { return executor_; }
@@ -49,121 +43,53 @@ public:
     // functions; a CrashChoice must not call the environment.
 
     // Returns the state after a power loss: all durable changes, and those unsynced changes that `choice` keeps.
-    std::unique_ptr<MemoryWorld> crash(const CrashChoice& choice) const {
-        return next([&choice](const memory::Tree& tree) { return tree.after_crash(choice); }, true);
-    }
+    KVILT_DECL std::unique_ptr<MemoryWorld> crash(const CrashChoice& choice) const;
 
     // Returns the state after the death of the process only: no change is lost, and none becomes more durable than it
     // was.
-    std::unique_ptr<MemoryWorld> kill() const {
-        return next([](const memory::Tree& tree) { return tree.after_kill(); }, false);
-    }
+    KVILT_DECL std::unique_ptr<MemoryWorld> kill() const;
 
     // Writes some dirty sectors and file lengths to the device, as a kernel may do at any time. Later stores to the
     // same sectors can be lost again without them.
-    void write_back(const CrashChoice& choice) {
-        const std::lock_guard lock(disk_->mutex);
-        disk_->tree.write_back(choice);
-    }
+    KVILT_DECL void write_back(const CrashChoice& choice);
 
     // All changes that a power loss could drop now, in the order in which crash() asks for them.
-    std::vector<Unsynced> unsynced() const {
-        std::vector<Unsynced> items;
-        const std::lock_guard lock(disk_->mutex);
-        static_cast<void>(disk_->tree.after_crash(CrashChoice([&items](const Unsynced& item) {
-            items.push_back(item);
-            return false;
-        })));
-        return items;
-    }
+    KVILT_DECL std::vector<Unsynced> unsynced() const;
 
     // ---- Faults.
 
-    void inject(Fault fault) {
-        const std::lock_guard lock(disk_->mutex);
-        disk_->faults.add(std::move(fault));
-    }
-    void clear_faults() {
-        const std::lock_guard lock(disk_->mutex);
-        disk_->faults.clear();
-    }
+    KVILT_DECL void inject(Fault fault);
+    KVILT_DECL void clear_faults();
 
     // Limits the disk space. The pages of all files count, also those of removed files that are still open.
-    void set_capacity(std::uint64_t bytes) {
-        const std::lock_guard lock(disk_->mutex);
-        disk_->capacity_bytes = bytes;
-    }
+    KVILT_DECL void set_capacity(std::uint64_t bytes);
 
     // ---- Calls.
 
-    std::uint64_t calls() const {
-        const std::lock_guard lock(disk_->mutex);
-        return disk_->calls;
-    }
-    std::uint64_t calls(CallKind kind) const {
-        const std::lock_guard lock(disk_->mutex);
-        return disk_->calls_of[static_cast<std::size_t>(kind)];
-    }
+    KVILT_DECL std::uint64_t calls() const;
+    KVILT_DECL std::uint64_t calls(CallKind kind) const;
 
     // Sets a function that is called before and after each call, on the thread of the caller and without any lock held.
     // Exceptions from it propagate to the caller. The hook may inspect the environment, crash it, and add faults for
     // later calls. An empty function removes the hook.
-    void on_call(std::function<void(const Call&)> hook) {
-        auto shared = hook ? std::make_shared<const memory::Disk::Hook>(std::move(hook)) : nullptr;
-        const std::lock_guard lock(disk_->mutex);
-        disk_->hook.swap(shared); // the previous hook is destroyed after the lock is released
-    }
+    KVILT_DECL void on_call(std::function<void(const Call&)> hook);
 
     // ---- Direct access to files, not counted as calls. Errc::not_found if the path does not exist, Errc::io for a
     // directory.
 
-    Result<std::string> contents(const std::string& path) const {
-        return with_file("contents", path, [](memory::Content& content) {
-            std::string bytes(static_cast<std::size_t>(content.bytes()), '\0');
-            content.read(0, bytes.data(), bytes.size());
-            return bytes;
-        });
-    }
+    KVILT_DECL Result<std::string> contents(const std::string& path) const;
 
     // Replaces the content of a file durably, as if it had never had another. Creates the file if it does not exist.
-    Result<void> replace(const std::string& path, Bytes bytes) {
-        {
-            const std::lock_guard lock(disk_->mutex);
-            if (!disk_->tree.find(path)) KVILT_TRY(create_durable(path));
-        }
-        KVILT_TRY_ASSIGN(fits, with_file("replace", path, [bytes](memory::Content& content) {
-                             if (bytes.size() > content.bytes_max()) return false;
-                             content.resize(0);
-                             content.write(0, bytes, memory::unlimited);
-                             return content.sync(memory::unlimited);
-                         }));
-        if (!fits) return detail::os_failure("replace", path, EFBIG);
-        return {};
-    }
+    KVILT_DECL Result<void> replace(const std::string& path, Bytes bytes);
 
     // Truncates the file durably, as damage would.
-    Result<void> truncate(const std::string& path, std::uint64_t bytes) {
-        KVILT_TRY_ASSIGN(text, contents(path));
-        return replace(path,
-                       Bytes(text).substr(0, static_cast<std::size_t>(std::min<std::uint64_t>(bytes, text.size()))));
-    }
+    KVILT_DECL Result<void> truncate(const std::string& path, std::uint64_t bytes);
 
     // Flips the bits of `mask` in one byte, both in the current and in the durable content.
-    Result<void> flip(const std::string& path, std::uint64_t offset, unsigned char mask) {
-        KVILT_TRY_ASSIGN(inside, with_file("flip", path, [=](memory::Content& content) {
-                             if (offset >= content.bytes()) return false;
-                             content.flip(offset, static_cast<char>(mask));
-                             return true;
-                         }));
-        if (!inside) return failure(Errc::invalid_argument, "flip", path + " is shorter: flip a byte inside it");
-        return {};
-    }
+    KVILT_DECL Result<void> flip(const std::string& path, std::uint64_t offset, unsigned char mask);
 
     // Disk space used by files, in whole pages.
-    std::uint64_t used_bytes() const {
-        const std::lock_guard lock(disk_->mutex);
-        return disk_->pages_taken() * memory::page_bytes;
-    }
+    KVILT_DECL std::uint64_t used_bytes() const;
 
 private:
     template <class Make>
@@ -188,16 +114,7 @@ private:
         return act(*node->content);
     }
 
-    Result<void> create_durable(const std::string& path) {
-        const std::size_t slash = path.rfind('/');
-        const std::string parent = slash == std::string::npos ? "" : path.substr(0, slash);
-        const memory::NodePtr directory = disk_->tree.find(parent);
-        if (!directory || !directory->is_directory()) return detail::os_failure("replace", path, ENOENT);
-        auto file = std::make_shared<memory::Node>();
-        file->content = std::make_shared<memory::Content>(disk_->file_bytes_max);
-        memory::Tree::make_durable(*directory, path.substr(slash + 1), file);
-        return {};
-    }
+    KVILT_DECL Result<void> create_durable(const std::string& path);
 
     Options options_;
     std::shared_ptr<memory::Disk> disk_ = std::make_shared<memory::Disk>();
@@ -208,3 +125,7 @@ private:
 };
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/testing/memory_world.ipp>
+#endif

@@ -32,42 +32,10 @@ public:
         : files_(files), store_(std::move(store)), identity_(identity), node_(std::move(node)) {}
 
     // Changes nothing. Errc::incompatible: the node belongs to another directory.
-    Result<void> check() const {
-        KVILT_TRY_ASSIGN(external, is_external());
-        if (!external) return {};
-        KVILT_TRY_ASSIGN(recorded, read());
-        if (!recorded) return {};
-        KVILT_TRY_ASSIGN(store, files_.identify(store_));
-        KVILT_TRY_ASSIGN(node, files_.identify(node_));
-        if (owner_is_elsewhere(*recorded, store)) {
-            const auto original = files_.identify(recorded->node);
-            const bool copied = original ? *original != node : recorded->node_inode != node.inode;
-            return copied ? Result<void>() : refuse_copy("the store in " + recorded->store);
-        }
-        if (identity_ == 0 || recorded->store_inode == store.inode || recorded->node_inode != node.inode) return {};
-        return failure(Errc::incompatible, "open node",
-                       node_ + " belongs to a store that was last opened in " + recorded->store + ", and " + store_ +
-                           " is a copy of that directory or of another store: open the original if it still exists. " +
-                           "Only if this is the newest copy and the original is gone, remove " + path());
-    }
+    KVILT_DECL Result<void> check() const;
 
     // Records this store as the owner, durably. Call it after check(), with the node's directory locked.
-    Result<void> claim() const {
-        KVILT_TRY_ASSIGN(external, is_external());
-        if (!external) return {};
-        KVILT_TRY_ASSIGN(store, files_.identify(store_));
-        KVILT_TRY_ASSIGN(node, files_.identify(node_));
-        const Ownership wanted{store.inode, node.inode, store_, node_};
-        KVILT_TRY_ASSIGN(recorded, read());
-        if (recorded == wanted) return {};
-        const std::string temporary = path() + ".new";
-        (void)files_.remove(temporary);
-        KVILT_TRY_ASSIGN(file, files_.open(temporary, OpenMode::create));
-        KVILT_TRY(file->write_at(0, wanted.encode()));
-        KVILT_TRY(file->sync());
-        KVILT_TRY(files_.rename(temporary, path()));
-        return files_.sync_directory(node_);
-    }
+    KVILT_DECL Result<void> claim() const;
 
 private:
     struct Ownership {
@@ -77,68 +45,22 @@ private:
         std::string node{};
         friend bool operator==(const Ownership&, const Ownership&) = default;
 
-        std::string encode() const {
-            std::string bytes;
-            coding::append(bytes, store_inode);
-            coding::append(bytes, node_inode);
-            coding::append_length_prefixed(bytes, store);
-            coding::append_length_prefixed(bytes, node);
-            coding::append(bytes, checksum64(bytes, 0));
-            return bytes;
-        }
+        KVILT_DECL std::string encode() const;
     };
 
     std::string path() const { return node_ + "/" + file_name; }
-    bool has_manifest(const std::string& directory) const {
-        return Manifest::exists(files_, directory).value_or(false);
-    }
+    KVILT_DECL bool has_manifest(const std::string& directory) const;
 
     // Whether the node's directory exists outside the store's. Walks up by "..", which sees through symbolic links.
-    Result<bool> is_external() const {
-        constexpr int depth_max = 64;
-        KVILT_TRY_ASSIGN(store, files_.identify(store_));
-        auto below = files_.identify(node_);
-        if (!below && below.error() == Errc::not_found) return false;
-        KVILT_TRY(below);
-        std::string ancestor = node_;
-        for (int depth = 0; depth < depth_max; ++depth) {
-            auto id = files_.identify(ancestor += "/..");
-            if (!id || *id == *below) break;
-            if (*id == store) return false;
-            if (identity_ != 0 && has_manifest(ancestor))
-                if (const auto other = Manifest::read({.files = &files_}, ancestor))
-                    if (other->identity() == identity_) return refuse_copy("the store in " + ancestor);
-            below = std::move(id);
-        }
-        return true;
-    }
+    KVILT_DECL Result<bool> is_external() const;
 
     // If the owner was renamed, another store may have been created at its previous path.
-    bool owner_is_elsewhere(const Ownership& recorded, FileId store) const {
-        const auto owner = files_.identify(recorded.store);
-        if (!owner || *owner == store || !has_manifest(recorded.store)) return false;
-        return owner->inode == recorded.store_inode || store.inode != recorded.store_inode;
-    }
+    KVILT_DECL bool owner_is_elsewhere(const Ownership& recorded, FileId store) const;
 
     // A damaged record counts as none, as if an earlier release had written the node.
-    Result<std::optional<Ownership>> read() const {
-        const auto file = files_.open(path(), OpenMode::read);
-        if (!file && file.error() == Errc::not_found) return std::optional<Ownership>();
-        if (!file) return std::unexpected(file.error());
-        std::string bytes(16_KiB, '\0'); // room for two of the longest paths
-        KVILT_TRY_ASSIGN(count, (*file)->read_at(0, bytes.data(), bytes.size()));
-        bytes.resize(count);
-        coding::Reader reader(bytes);
-        Ownership found{reader.fixed<std::uint64_t>(), reader.fixed<std::uint64_t>(),
-                        std::string(reader.length_prefixed()), std::string(reader.length_prefixed())};
-        return found.encode() == bytes ? std::optional(std::move(found)) : std::nullopt;
-    }
+    KVILT_DECL Result<std::optional<Ownership>> read() const;
 
-    std::unexpected<Error> refuse_copy(const std::string& owner) const {
-        return failure(Errc::incompatible, "open node",
-                       node_ + " belongs to " + owner + ", so " + store_ +
-                           " must not use it: open that store instead, and use Backups to make an independent copy");
-    }
+    KVILT_DECL std::unexpected<Error> refuse_copy(const std::string& owner) const;
 
     FileSystem& files_;
     std::string store_;
@@ -147,3 +69,7 @@ private:
 };
 
 } // namespace kvilt::engine
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/engine/node_owner.ipp>
+#endif

@@ -25,31 +25,20 @@ auto retry_interrupted(Call call) {
 
 // Whether a file may have this length under the process's size limit. We check it first, because the system kills a
 // process (SIGXFSZ) that starts a write behind the limit or extends a file past it.
-inline bool within_file_size_limit(std::uint64_t bytes) noexcept {
-    rlimit limit{};
-    return ::getrlimit(RLIMIT_FSIZE, &limit) == -1 || limit.rlim_cur == RLIM_INFINITY || bytes <= limit.rlim_cur;
-}
+KVILT_DECL bool within_file_size_limit(std::uint64_t bytes) noexcept;
 
 // Owns a file descriptor; -1 means none. Never holds the number of a standard stream: if a program has closed those,
 // the system reuses their numbers for files, and printed text would end up in the file.
 class FileDescriptor {
 public:
     FileDescriptor() = default;
-    explicit FileDescriptor(int number) noexcept : number_(number) {
-        if (number < 0 || number > STDERR_FILENO) return;
-        number_ = ::fcntl(number, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
-        const int why = errno;
-        ::close(number);
-        errno = why;
-    }
+    KVILT_DECL explicit FileDescriptor(int number) noexcept;
     FileDescriptor(FileDescriptor&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
     FileDescriptor& operator=(FileDescriptor&& other) noexcept {
         std::swap(number_, other.number_);
         return *this;
     }
-    ~FileDescriptor() {
-        if (number_ != -1) ::close(number_);
-    }
+    KVILT_DECL ~FileDescriptor();
 
     int number() const noexcept { return number_; }
     explicit operator bool() const noexcept { return number_ != -1; }
@@ -70,29 +59,9 @@ public:
     PosixFile(detail::FileDescriptor descriptor, std::string path)
         : descriptor_(std::move(descriptor)), path_(std::move(path)) {}
 
-    Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const override {
-        std::size_t done = 0;
-        while (done < count) {
-            const ssize_t got = detail::retry_interrupted(
-                [&] { return ::pread(fd(), to + done, count - done, static_cast<off_t>(offset + done)); });
-            if (got == -1) return failed("read");
-            if (got == 0) break;
-            done += static_cast<std::size_t>(got);
-        }
-        return done;
-    }
+    KVILT_DECL Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const override;
 
-    Result<void> write_at(std::uint64_t offset, Bytes bytes) override {
-        while (!bytes.empty()) {
-            if (!detail::within_file_size_limit(offset + 1)) return failed("write", EFBIG);
-            const ssize_t put = detail::retry_interrupted(
-                [&] { return ::pwrite(fd(), bytes.data(), bytes.size(), static_cast<off_t>(offset)); });
-            if (put == -1) return failed("write");
-            offset += static_cast<std::uint64_t>(put);
-            bytes.remove_prefix(static_cast<std::size_t>(put));
-        }
-        return {};
-    }
+    KVILT_DECL Result<void> write_at(std::uint64_t offset, Bytes bytes) override;
 
     // If the file system has no direct I/O, or refuses these bytes, they are written like any others.
     Result<void> write_direct(std::uint64_t offset, Bytes bytes) override {
@@ -113,11 +82,7 @@ public:
     }
 
     // fdatasync also writes the length and the pages changed through shared mappings.
-    Result<void> sync() override {
-        if (detail::retry_interrupted([&] { return detail::sync_data(fd()); }) == -1) return failed("sync");
-        if (detail::link_count(fd()) == 0) return detail::removed_while_open("sync", path_);
-        return {};
-    }
+    KVILT_DECL Result<void> sync() override;
 
     void start_writeback([[maybe_unused]] std::uint64_t offset,
                          [[maybe_unused]] std::uint64_t count) const noexcept override {
@@ -145,72 +110,32 @@ public:
 
     bool has_other_links() const noexcept override { return detail::link_count(fd()) > 1; }
 
-    Result<std::uint64_t> size() const override {
-        struct stat status{};
-        if (::fstat(fd(), &status) == -1) return failed("size");
-        return static_cast<std::uint64_t>(status.st_size);
-    }
+    KVILT_DECL Result<std::uint64_t> size() const override;
 
-    Result<void> resize(std::uint64_t bytes) override {
-        KVILT_TRY_ASSIGN(before, size());
-        if (bytes > before && !detail::within_file_size_limit(bytes)) return failed("resize", EFBIG);
-        if (detail::retry_interrupted([&] { return ::ftruncate(fd(), static_cast<off_t>(bytes)); }) == -1)
-            return failed("resize");
-        return {};
-    }
+    KVILT_DECL Result<void> resize(std::uint64_t bytes) override;
 
     // Also allocates space for holes below the current length. After an error the length is unchanged. Some file
     // systems undo everything when a signal interrupts the call, so the signals of a profiler could make it repeat for
     // ever: we give up after a few attempts and write zeros.
-    Result<void> reserve(std::uint64_t bytes) override {
-        if (bytes == 0) return {};
-        KVILT_TRY_ASSIGN(before, size());
-        if (bytes > before && !detail::within_file_size_limit(bytes)) return failed("reserve", EFBIG);
-        int returned = -1;
-        int attempts = 0;
-        do returned = detail::allocate(fd(), static_cast<off_t>(bytes));
-        while (returned == -1 && errno == EINTR && ++attempts < 4);
-        if (returned == 0) return {};
-        auto outcome =
-            errno == EOPNOTSUPP || errno == EINTR ? write_zeros(before, bytes) : Result<void>(failed("reserve"));
-        // Releases the space that was allocated before the error.
-        if (!outcome && before < bytes) static_cast<void>(resize(before));
-        return outcome;
-    }
+    KVILT_DECL Result<void> reserve(std::uint64_t bytes) override;
 
-    Result<std::unique_ptr<Mapping>> map(MapMode mode) override {
-        KVILT_TRY_ASSIGN(bytes, size());
-        if (bytes == 0) return std::unique_ptr<Mapping>(new PosixMapping(nullptr, 0, mode));
-        const int protection = mode == MapMode::read ? PROT_READ : PROT_READ | PROT_WRITE;
-        void* at = ::mmap(nullptr, bytes, protection, mode == MapMode::copy ? MAP_PRIVATE : MAP_SHARED, fd(), 0);
-        if (at == MAP_FAILED) return failed("map");
-        return std::unique_ptr<Mapping>(new PosixMapping(static_cast<char*>(at), bytes, mode));
-    }
+    KVILT_DECL Result<std::unique_ptr<Mapping>> map(MapMode mode) override;
 
-    Result<void> close() override {
-        if (descriptor_ && descriptor_.close() == -1 && errno != EINTR) return failed("close");
-        return {};
-    }
+    KVILT_DECL Result<void> close() override;
 
 private:
     int fd() const noexcept { return descriptor_.number(); }
-    std::unexpected<Error> failed(const char* operation, int os_code) const {
-        return detail::os_failure(operation, path_, os_code);
-    }
+    KVILT_DECL std::unexpected<Error> failed(const char* operation, int os_code) const;
     std::unexpected<Error> failed(const char* operation) const { return failed(operation, errno); }
 
-    Result<void> write_zeros(std::uint64_t from, std::uint64_t to) {
-        const std::string zeros(256_KiB, '\0');
-        while (from < to) {
-            const Bytes some{zeros.data(), std::min<std::uint64_t>(zeros.size(), to - from)};
-            KVILT_TRY(write_at(from, some));
-            from += some.size();
-        }
-        return {};
-    }
+    KVILT_DECL Result<void> write_zeros(std::uint64_t from, std::uint64_t to);
 
     detail::FileDescriptor descriptor_;
     std::string path_;
 };
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/env/posix_file.ipp>
+#endif

@@ -15,9 +15,7 @@ class PosixMapping final : public Mapping {
 public:
     // Takes ownership of an address returned by ::mmap.
     PosixMapping(char* data, std::size_t bytes, MapMode mode) noexcept : data_(data), bytes_(bytes), mode_(mode) {}
-    ~PosixMapping() override {
-        if (bytes_ != 0) ::munmap(data_, bytes_);
-    }
+    KVILT_DECL ~PosixMapping() override;
 
     char* data() const noexcept override { return data_; }
     std::size_t bytes() const noexcept override { return bytes_; }
@@ -40,17 +38,7 @@ public:
 private:
     // Checks the first pages of the range and, if it is long, its last one. `first` is aligned to a page. A needless
     // check costs a tenth of a needless read-ahead.
-    bool is_resident(std::size_t first, std::size_t last, std::size_t page_bytes) const noexcept {
-        detail::PageStatus status[64];
-        const std::size_t pages = std::min((last - first + page_bytes - 1) / page_bytes, std::size(status));
-        const auto all = [&](std::size_t offset, std::size_t count) {
-            if (::mincore(data_ + offset, count * page_bytes, status) == -1) return false;
-            for (std::size_t page = 0; page < count; ++page)
-                if ((status[page] & 1) == 0) return false;
-            return true;
-        };
-        return all(first, pages) && (pages < std::size(status) || all((last - 1) & ~(page_bytes - 1), 1));
-    }
+    KVILT_DECL bool is_resident(std::size_t first, std::size_t last, std::size_t page_bytes) const noexcept;
 
     static int flag_of(Advice advice) noexcept {
         switch (advice) {
@@ -80,3 +68,7 @@ private:
 };
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/env/posix_mapping.ipp>
+#endif

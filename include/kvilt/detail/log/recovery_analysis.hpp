@@ -19,52 +19,19 @@ struct FrameRun {
     std::uint64_t bytes = 0;
     bool sealed = false; // the last one is a seal
 
-    void add(const Frame& frame) noexcept {
-        end = static_cast<std::uint32_t>(frame.end());
-        synced = std::max(synced, frame.synced);
-        bytes += frame.end() - frame.position.offset;
-        sealed = frame.kind == FrameKind::seal;
-    }
+    KVILT_DECL void add(const Frame& frame) noexcept;
 };
 
 // The valid frames at the start of the file that follow each other without a gap.
-inline FrameRun frames_from_start(Bytes file, std::uint64_t identity, SegmentNumber number) noexcept {
-    FrameRun run{.end = FileHeader::bytes};
-    while (const auto frame = frame_at(file, identity, {number, run.end})) run.add(*frame);
-    return run;
-}
+KVILT_DECL FrameRun frames_from_start(Bytes file, std::uint64_t identity, SegmentNumber number) noexcept;
 
 // All valid frames from `from` on, wherever they begin. `bytes` are those of `file`, from its first one on, and 8-byte
 // aligned. Takes linear time: to check a possible frame costs its length, and all checks together may cost a few times
 // the size of the file. Old bytes and zeros never use up this budget. Only bytes made for the purpose do, and then the
 // rest counts as no frames. Skips holes, of which a young segment mostly consists, because the system would allocate
 // memory for a hole that we read.
-inline FrameRun frames_anywhere(Bytes bytes, const File& file, std::uint64_t identity, SegmentNumber number,
-                                std::size_t from = FileHeader::bytes) {
-    constexpr std::size_t stretch_bytes = 64_KiB; // how much to read before looking for the next hole
-    FrameRun run{.end = static_cast<std::uint32_t>(from)};
-    std::size_t budget = 4 * bytes.size();
-    std::size_t look = from;
-    for (std::size_t at = from; at + Frame::header_bytes <= bytes.size();) {
-        if (at >= look) {
-            at = static_cast<std::size_t>(std::min<std::uint64_t>(file.seek_data(at), bytes.size())) & ~7uz;
-            look = at + stretch_bytes;
-            continue;
-        }
-        const std::size_t claimed = coding::load<std::uint32_t>(bytes.data() + at + 4);
-        const bool plausible = coding::load<std::uint32_t>(bytes.data() + at) != 0 && claimed % 8 == 0 &&
-                               claimed <= bytes.size() - at - Frame::header_bytes && claimed <= budget;
-        const LogPosition position{number, static_cast<std::uint32_t>(at)};
-        at += 8;
-        if (!plausible || coding::load<std::uint32_t>(bytes.data() + position.offset + 12) > number) continue;
-        budget -= claimed;
-        if (const auto frame = frame_at(bytes, identity, position)) {
-            run.add(*frame);
-            at = frame->end();
-        }
-    }
-    return run;
-}
+KVILT_DECL FrameRun frames_anywhere(Bytes bytes, const File& file, std::uint64_t identity, SegmentNumber number,
+                                    std::size_t from = FileHeader::bytes);
 
 // Analyses the segments that count: those in `found`. Those in `headerless` are files without a valid header.
 template <class Segment>
@@ -220,3 +187,7 @@ private:
 };
 
 } // namespace kvilt::log::detail
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/log/recovery_analysis.ipp>
+#endif

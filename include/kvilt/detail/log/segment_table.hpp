@@ -40,10 +40,7 @@ public:
     void continue_after(std::size_t bytes) noexcept { next_ = std::clamp(bytes / 4, least_, most_); }
 
     // Whether `count` segments are clearly more than one process begins while it writes `bytes`.
-    bool too_many(std::size_t count, std::size_t bytes) const noexcept {
-        const auto doublings = static_cast<std::size_t>(std::bit_width(bytes / least_));
-        return count > std::max<std::size_t>(4, 2 + doublings + bytes / std::min(most_, cap_));
-    }
+    KVILT_DECL bool too_many(std::size_t count, std::size_t bytes) const noexcept;
 
     // Whether a free segment of that size is good enough for the next one, although the wanted size may have changed a
     // little.
@@ -51,14 +48,7 @@ public:
     std::size_t wanted() const noexcept { return std::min(next_, cap_); }
 
     // Checks the two options of a policy; errors name `policy`.
-    static Result<void> validate(std::size_t least, std::size_t most, const char* policy) {
-        if (least < segment_bytes_least)
-            return failure(Errc::invalid_option, policy, "segment_bytes_min must be at least 4 KiB");
-        if (most < least)
-            return failure(Errc::invalid_option, policy, "segment_bytes_max must not be below segment_bytes_min");
-        if (most > 1_GiB) return failure(Errc::invalid_option, policy, "segment_bytes_max must be at most 1 GiB");
-        return {};
-    }
+    KVILT_DECL static Result<void> validate(std::size_t least, std::size_t most, const char* policy);
 
 private:
     std::size_t least_;
@@ -132,3 +122,7 @@ private:
 };
 
 } // namespace kvilt::log::detail
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/log/segment_table.ipp>
+#endif

@@ -10,10 +10,7 @@
 
 namespace kvilt::log::detail {
 
-[[gnu::cold]] inline std::unexpected<Error> damaged_frame(const std::string& path, std::size_t offset) {
-    return failure(Errc::corruption, "verify log",
-                   path + " at offset " + std::to_string(offset) + ": no valid frame" + damage_cure);
-}
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> damaged_frame(const std::string& path, std::size_t offset);
 
 // Verifies the frames that begin in [from.offset, until), and returns where the last one ends. `segment` ends with
 // its last frame. Never stops at a frame without records, because a LogCursor steps over those into the next frame.
@@ -34,20 +31,11 @@ namespace kvilt::log::detail {
 // frame, so this searches backwards for a valid header. The search is as long as the frame, unless that is damaged.
 // If bytes of a value look like a header, checking that false frame may read a link while a writer changes it. The
 // checksum rejects the false frame whatever the link is, but ThreadSanitizer can report the read.
-inline Result<Bytes> verify_frame_around(Bytes segment, std::uint64_t identity, LogPosition inside,
-                                         const std::string& path) {
-    for (std::uint32_t at = inside.offset & ~7U; at >= FileHeader::bytes; at -= 8) {
-        if (at + Frame::header_bytes > segment.size()) continue;
-        // Either word may be the link of a record instead, which a writer can change at any time.
-        const auto* words = reinterpret_cast<const std::uint64_t*>(segment.data() + at);
-        const auto frame = kvilt::detail::frame_with_header(segment.substr(at), identity, {inside.number, at},
-                                                            __atomic_load_n(words, __ATOMIC_RELAXED),
-                                                            __atomic_load_n(words + 1, __ATOMIC_RELAXED));
-        if (!frame) continue;
-        if (frame->end() <= inside.offset) return damaged_frame(path, frame->end());
-        return frame->records;
-    }
-    return damaged_frame(path, FileHeader::bytes);
-}
+KVILT_DECL Result<Bytes> verify_frame_around(Bytes segment, std::uint64_t identity, LogPosition inside,
+                                             const std::string& path);
 
 } // namespace kvilt::log::detail
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/log/verify_frames.ipp>
+#endif

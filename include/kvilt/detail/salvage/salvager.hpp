@@ -27,31 +27,13 @@ struct Layout {
     bool allows_ttl = true; // false if the composition is known, and cannot open a store that has TTLs
 };
 
-inline std::string format_of(const engine::Formats& formats, Bytes slot) {
-    for (const auto& [name, format] : formats)
-        if (name == slot) return format;
-    return {};
-}
+KVILT_DECL std::string format_of(const engine::Formats& formats, Bytes slot);
 
 // Without the formats that a store gets by its use, or by the place of a shard.
-inline engine::Formats of_composition(engine::Formats formats) {
-    std::erase_if(formats, [](const auto& one) {
-        return one.first == engine::expiry_format || one.first == engine::range_tombstone_format ||
-               one.first == engine::node_format;
-    });
-    return formats;
-}
+KVILT_DECL engine::Formats of_composition(engine::Formats formats);
 
 // The formats in any manifest of the store that can still be read; empty if there is none.
-inline Result<engine::Formats> stored_formats(const Environment& environment, const std::string& directory) {
-    KVILT_TRY_ASSIGN(root, Inventory::take(environment, directory));
-    engine::Formats formats = root.manifest.formats;
-    for (std::size_t shard = 0; formats.empty() && shard < root.shard_directories; ++shard) {
-        KVILT_TRY_ASSIGN(one, Inventory::take(environment, cluster::shard_directory(directory, shard)));
-        formats = one.manifest.formats;
-    }
-    return of_composition(std::move(formats));
-}
+KVILT_DECL Result<engine::Formats> stored_formats(const Environment& environment, const std::string& directory);
 
 class Salvager {
 public:
@@ -60,179 +42,37 @@ public:
           tables_(format_of(layout_.formats, "table") != "none") {}
 
     // Call it once. See kvilt::salvage().
-    Result<SalvageReport> run(const std::string& given_from, const std::string& given_to) {
-        const std::string from = files_->absolute(given_from);
-        const std::string to = files_->absolute(given_to);
-        KVILT_TRY_ASSIGN(originals, inspect(from, to));
-        if (auto prepared = engine::prepare_checkpoint(options_.environment, to); !prepared) {
-            prepared.error().operation = "salvage";
-            return std::unexpected(std::move(prepared).error());
-        }
-        for (const Inventory& original : originals)
-            KVILT_TRY(copy_shard(original, sharded() ? cluster::shard_directory(to, writers_.size()) : to));
-        report_partial_commits();
-        KVILT_TRY(write_catalogue(from));
-        for (std::size_t shard = 0; shard < writers_.size(); ++shard) {
-            engine::Formats formats = layout_.formats;
-            if (expires_ && shard == 0) {
-                KVILT_TRY(copy_clock(originals.front().directory, writers_.front().directory()));
-                formats.emplace_back(engine::expiry_format, "1");
-            }
-            KVILT_TRY(writers_[shard].finish(std::move(formats), highest_[shard], expires_));
-        }
-        if (sharded()) KVILT_TRY(engine::Manifest::create(options_.environment, to, {.formats = layout_.formats}));
-        return std::move(report_);
-    }
+    KVILT_DECL Result<SalvageReport> run(const std::string& given_from, const std::string& given_to);
 
 private:
     bool sharded() const noexcept { return !layout_.shard_directories.empty(); }
 
     // Locks the original and checks everything that can be checked before the new directory is created.
-    Result<std::vector<Inventory>> inspect(const std::string& from, const std::string& to) {
-        if (is_within(to, from))
-            return failure(Errc::invalid_argument, "salvage",
-                           to + " is inside the damaged store: choose another place");
-        KVILT_TRY_ASSIGN(lock, files_->lock(from, LockMode::shared));
-        lock_ = std::move(lock);
-        KVILT_TRY_ASSIGN(root, Inventory::take(options_.environment, from));
-        KVILT_TRY(check_composition(root, true));
-        std::vector<Inventory> shards;
-        for (const std::string& chosen : layout_.shard_directories) {
-            const std::string directory = chosen.empty() ? cluster::shard_directory(from, shards.size()) : chosen;
-            KVILT_TRY_ASSIGN(shard, Inventory::take(options_.environment, directory));
-            KVILT_TRY(check_composition(shard, false));
-            shards.push_back(std::move(shard));
-        }
-        if (!sharded()) shards.push_back(std::move(root));
-        if (std::all_of(shards.begin(), shards.end(), [](const Inventory& one) { return one.empty(); }))
-            return failure(Errc::not_found, "salvage", from + " holds no files of a store");
-        for (const Inventory& shard : shards)
-            if (shard.has_clock || engine::has_format(shard.manifest.formats, engine::expiry_format))
-                KVILT_TRY(found_ttl(shard.directory));
-        return shards;
-    }
+    KVILT_DECL Result<std::vector<Inventory>> inspect(const std::string& from, const std::string& to);
 
     // Under another composition, salvage would leave out files without noticing, or write a store that nobody can open.
-    Result<void> check_composition(const Inventory& found, bool root) const {
-        const auto refuse = [&](const std::string& why) {
-            return failure(Errc::incompatible, "salvage",
-                           found.directory + why + ": salvage it with the composition and options that wrote it");
-        };
-        for (const auto& [slot, format] : of_composition(found.manifest.formats))
-            if (format_of(layout_.formats, slot) != format) return refuse(" has the " + slot + " \"" + format + "\"");
-        if (!found.manifest.formats.empty())
-            for (const auto& [slot, format] : layout_.formats)
-                if (!engine::has_format(found.manifest.formats, slot.c_str())) return refuse(" has no " + slot);
-        const bool has_records = !found.tables.empty() || !found.logs.empty();
-        if (root && sharded() && has_records) return refuse(" has no shards, or is one shard of a store");
-        if (root && found.shard_directories > layout_.shard_directories.size()) return refuse(" has more shards");
-        if (!tables_ && !found.tables.empty()) return refuse(" has SSTables");
-        if (format_of(layout_.formats, "log").empty() && !found.logs.empty()) return refuse(" has a WAL");
-        return {};
-    }
+    KVILT_DECL Result<void> check_composition(const Inventory& found, bool root) const;
 
     // Called for each sign that the original has TTLs. Dropping them would make expired values permanent.
-    Result<void> found_ttl(const std::string& directory) {
-        if (format_of(layout_.formats, "conflict") != "overwrite") return {}; // its stamps are not deadlines
-        if (!layout_.allows_ttl)
-            return failure(Errc::incompatible, "salvage",
-                           directory + " has values with a TTL: salvage it as a store with conflict::Expiring");
-        expires_ = true;
-        return {};
-    }
+    KVILT_DECL Result<void> found_ttl(const std::string& directory);
 
-    Result<void> copy_shard(const Inventory& original, const std::string& to) {
-        const std::size_t shard = writers_.size();
-        if (sharded()) KVILT_TRY(engine::prepare_checkpoint(options_.environment, to));
-        ShardWriter& writer = writers_.emplace_back(options_.environment, to, tables_);
-        ShardReader reader(*files_, original, layout_.decompressor, !tables_);
-        KVILT_TRY(reader.run([&](const Record& record) {
-            if (auto observed = catalogue_.observe(record); !observed) return observed;
-            if (is_catalogue_record(record)) {
-                layout_.catalogue_shard = shard;
-                found_catalogue_shard_ = true;
-            }
-            report_.entries += !collections::is_catalogue_key(record.key);
-            if (!expires_ && !record.cell.stamp.empty())
-                if (auto allowed = found_ttl(original.directory); !allowed) return allowed;
-            return writer.add(record);
-        }));
-        for (SalvageLoss& loss : reader.losses) report_.losses.emplace_back(std::move(loss)).shard = shard;
-        for (CommitPart& part : reader.parts) parts_.emplace_back(std::move(part)).if_incomplete.shard = shard;
-        highest_.push_back(reader.highest);
-        return {};
-    }
+    KVILT_DECL Result<void> copy_shard(const Inventory& original, const std::string& to);
 
     // Later commits may have been computed from such a part, so dropping it would not restore a consistent state
     // either.
-    void report_partial_commits() {
-        const std::vector<SalvageLoss> losses = report_.losses;
-        const auto readable = [&](std::size_t shard, Sequence first) {
-            return shard < highest_.size() && first <= highest_[shard] &&
-                   std::none_of(
-                       losses.begin(), losses.end(),
-                       [&](const SalvageLoss& loss) {
-                           return loss.shard == shard && loss.first_commit != 0 && loss.first_commit <= first &&
-                                  first <= loss.last_commit;
-                       });
-        };
-        for (CommitPart& part : parts_)
-            if (!part.all.all_of(readable)) report_.losses.push_back(std::move(part.if_incomplete));
-    }
+    KVILT_DECL void report_partial_commits();
 
-    Result<void> write_catalogue(const std::string& from) {
-        if (report_.losses.empty()) return {};
-        if (!found_catalogue_shard_) locate_lost_catalogue();
-        if (catalogue_.lost(report_) && !options_.older_copy.empty()) KVILT_TRY(read_older_catalogue());
-        if (catalogue_.lost(report_))
-            report_.losses.push_back({.kind = SalvageLoss::Kind::catalogue,
-                                      .shard = layout_.catalogue_shard,
-                                      .file = from,
-                                      .keys = {std::string(row_marker), std::string(behind_rows)}});
-        for (const auto& [key, value] : catalogue_.repair(report_))
-            KVILT_TRY(writers_[layout_.catalogue_shard].add_newest(key, value));
-        return {};
-    }
+    KVILT_DECL Result<void> write_catalogue(const std::string& from);
 
-    static bool is_catalogue_record(const Record& record) noexcept {
-        return record.key == map_catalogue_key || record.key.starts_with(collections::entry_key_prefix);
-    }
+    KVILT_DECL static bool is_catalogue_record(const Record& record) noexcept;
 
     // The tool cannot compute the shard of a key for every partition policy, but the catalogue was where a loss is.
-    void locate_lost_catalogue() {
-        const std::size_t computed = layout_.catalogue_shard;
-        for (const SalvageLoss& loss : report_.losses) {
-            if (!CatalogueRepair::touches_catalogue(loss)) continue;
-            layout_.catalogue_shard = loss.shard;
-            if (loss.shard == computed) return;
-        }
-    }
+    KVILT_DECL void locate_lost_catalogue();
 
-    Result<void> read_older_catalogue() {
-        const std::string& older = options_.older_copy;
-        KVILT_TRY_ASSIGN(lock, files_->lock(older, LockMode::shared));
-        bool has_catalogue = false;
-        for (std::size_t shard = 0; shard < writers_.size() && !has_catalogue; ++shard) {
-            KVILT_TRY_ASSIGN(found, Inventory::take(options_.environment,
-                                                    sharded() ? cluster::shard_directory(older, shard) : older));
-            KVILT_TRY(check_composition(found, false));
-            ShardReader reader(*files_, std::move(found), layout_.decompressor, !tables_);
-            KVILT_TRY(reader.run([&](const Record& record) {
-                has_catalogue |= is_catalogue_record(record);
-                return catalogue_.add_missing(record);
-            }));
-            if (has_catalogue) layout_.catalogue_shard = shard;
-        }
-        if (has_catalogue) return {};
-        return failure(Errc::not_found, "salvage", older + " has no maps or tables: choose another copy of the store");
-    }
+    KVILT_DECL Result<void> read_older_catalogue();
 
     // The stored time keeps expired values expired if the system's clock is behind. Without it, that clock counts.
-    Result<void> copy_clock(const std::string& from, const std::string& to) const {
-        engine::ExpiryClock<threads::One> clock(*options_.environment.clock);
-        static_cast<void>(clock.open(*files_, from, true));
-        return clock.copy_to(*files_, to);
-    }
+    KVILT_DECL Result<void> copy_clock(const std::string& from, const std::string& to) const;
 
     Layout layout_;
     SalvageOptions options_;
@@ -250,3 +90,7 @@ private:
 
 } // namespace salvaging
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/salvage/salvager.ipp>
+#endif

@@ -36,102 +36,26 @@ public:
         std::optional<TableFile> listed{}; // as the manifest describes it
     };
 
-    TableScanner(FileSystem& files, Table table, std::uint64_t identity, Decompressor decompressor)
-        : files_(&files), table_(std::move(table)), identity_(identity), decompressor_(decompressor) {
-        if (table_.listed) lost_from_ = table_.listed->key_first;
-    }
+    KVILT_DECL TableScanner(FileSystem& files, Table table, std::uint64_t identity, Decompressor decompressor);
 
     // Fills `records` from the next intact blocks. The records stay valid until the next call. At the end of the
     // file they are empty, and it must not be called again. Adds to `losses` what it had to skip.
-    Result<void> next(std::vector<Record>& records, std::vector<SalvageLoss>& losses) {
-        records.clear();
-        bodies_.clear();
-        KVILT_TRY_ASSIGN(file, DamagedFile::open(*files_, table_.path));
-        if (searched_ == 0) KVILT_TRY(read_footer(file));
-        const std::uint64_t end = footer_ ? footer_->data_bytes : file.size() / 8 * 8;
-        while (records.empty() && searched_ < end) {
-            const std::uint64_t from = searched_ - std::min<std::uint64_t>(searched_, Trailer::bytes);
-            // A merge keeps the first records of all files in memory at once.
-            KVILT_TRY_ASSIGN(window,
-                             file.read(from, std::min<std::uint64_t>(searched_ == 0 ? 8_KiB : 256_KiB, end - from)));
-            if (from + window.size() < searched_ + 8) break; // the file has shrunk
-            for (; searched_ + 8 <= from + window.size(); searched_ += 8)
-                KVILT_TRY(try_block(file, Bytes(window).substr(0, searched_ + 8 - from), records, losses));
-        }
-        if (records.empty() && !complete())
-            add_loss(losses, table_.listed ? std::optional(after(table_.listed->key_last)) : std::nullopt);
-        return {};
-    }
+    KVILT_DECL Result<void> next(std::vector<Record>& records, std::vector<SalvageLoss>& losses);
 
 private:
     using Trailer = table_file::BlockTrailer;
 
-    Result<void> read_footer(const DamagedFile& file) {
-        using table_file::Footer;
-        KVILT_TRY_ASSIGN(tail,
-                         file.read(file.size() - std::min<std::uint64_t>(file.size(), Footer::bytes), Footer::bytes));
-        const auto footer = Footer::read(tail, file.size());
-        if (!footer) return {};
-        if (footer->format_version != table_file::version)
-            return failure(Errc::incompatible, "salvage", table_.path + " was written by a later version of kvilt");
-        footer_ = *footer;
-        return {};
-    }
+    KVILT_DECL Result<void> read_footer(const DamagedFile& file);
 
     // `before` are bytes of the file that end at searched_ + 8. Takes the block that ends there, if there is one.
-    Result<void> try_block(const DamagedFile& file, Bytes before, std::vector<Record>& records,
-                           std::vector<SalvageLoss>& losses) {
-        if (before.size() < Trailer::bytes || coding::load<std::uint32_t>(before.data() + before.size() - 12) != 0)
-            return {};
-        const Trailer trailer = Trailer::read(before);
-        const std::uint64_t end = searched_ + 8;
-        const std::size_t size = Trailer::padded(trailer.payload_bytes, trailer.body_bytes) + Trailer::bytes;
-        const bool packed = trailer.compression != compression::Kind::none;
-        if (size > end - taken_ || table_file::BlockView::entries_bytes(trailer.body_bytes, trailer.count) == 0 ||
-            (packed ? trailer.payload_bytes >= trailer.body_bytes : trailer.payload_bytes != trailer.body_bytes))
-            return {};
-        KVILT_TRY_ASSIGN(body, size <= before.size() ? std::string(before.substr(before.size() - size))
-                                                     : file.read(end - size, size));
-        if (body.size() != size || trailer.defect(body, table_file::seed(identity_, table_.number, end - size)))
-            return {};
-        if (packed) {
-            KVILT_TRY_ASSIGN(unpacked, unpack(trailer, body));
-            if (!unpacked) return {};
-        }
-        const Bytes kept = bodies_.emplace_back(std::move(body));
-        const table_file::BlockView block(kept.substr(0, trailer.body_bytes), trailer.count, trailer.skip);
-        if (block.body_defect() != nullptr) return {};
-        if (end - size != taken_) { // the lost blocks may have had a newer version of this block's first key
-            const Bytes first = block.record(0).key;
-            add_loss(losses, footer_ && footer_->single_version ? std::string(first) : after(first));
-        }
-        for (std::size_t n = 0; n < block.count(); ++n) records.push_back(block.record(n));
-        lost_from_ = after(records.back().key);
-        taken_ = end;
-        return {};
-    }
+    KVILT_DECL Result<void> try_block(const DamagedFile& file, Bytes before, std::vector<Record>& records,
+                                      std::vector<SalvageLoss>& losses);
 
-    Result<bool> unpack(const Trailer& trailer, std::string& block) const {
-        if (!decompressor_.reads(trailer.compression))
-            return failure(Errc::incompatible, "salvage",
-                           table_.path + " is compressed with " + std::string(name_of(trailer.compression)) +
-                               ": salvage it as a store with that compression");
-        const std::string stored = std::exchange(block, std::string(trailer.body_bytes, '\0'));
-        return decompressor_.decompress(trailer.compression, Bytes(stored).substr(0, trailer.payload_bytes),
-                                        block.data(), block.size());
-    }
+    KVILT_DECL Result<bool> unpack(const Trailer& trailer, std::string& block) const;
 
-    bool complete() const {
-        if (footer_) return taken_ == footer_->data_bytes;
-        return table_.listed && lost_from_ > table_.listed->key_last;
-    }
+    KVILT_DECL bool complete() const;
 
-    void add_loss(std::vector<SalvageLoss>& losses, std::optional<std::string> to) const {
-        Range keys{lost_from_, std::move(to)};
-        if (!keys.empty()) // otherwise only old versions of one key are lost
-            losses.push_back(
-                {.kind = SalvageLoss::Kind::blocks, .file = table_.path, .offset = taken_, .keys = std::move(keys)});
-    }
+    KVILT_DECL void add_loss(std::vector<SalvageLoss>& losses, std::optional<std::string> to) const;
 
     FileSystem* files_;
     Table table_;
@@ -145,3 +69,7 @@ private:
 };
 
 } // namespace kvilt::salvaging
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/salvage/table_scanner.ipp>
+#endif

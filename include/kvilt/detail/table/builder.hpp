@@ -30,21 +30,13 @@ public:
         : files_(&files), path_(std::move(path)), file_(std::move(file)) {}
     OutputFile(OutputFile&&) noexcept = default;
     OutputFile& operator=(OutputFile&&) = delete;
-    ~OutputFile() {
-        if (file_ == nullptr) return;
-        if (direct_ != nullptr) direct_->discard();
-        file_.reset();
-        remove_if_possible(*files_, path_);
-    }
+    KVILT_DECL ~OutputFile();
 
     std::uint64_t bytes() const noexcept { return written_ + waiting_; }
 
     // Full pieces bypass the page cache from now on, until end_direct_io().
     void use_direct_io(DirectWriter& writer) noexcept { direct_ = &writer; }
-    Result<void> end_direct_io() {
-        DirectWriter* const writer = std::exchange(direct_, nullptr);
-        return writer == nullptr ? Result<void>() : writer->wait();
-    }
+    KVILT_DECL Result<void> end_direct_io();
 
     Result<void> append(Bytes bytes) {
         while (!bytes.empty()) {
@@ -63,36 +55,14 @@ public:
     }
 
     // If `unsynced` is not null, it gets the file, and the caller must sync it.
-    Result<void> finish(std::unique_ptr<File>* unsynced) {
-        KVILT_TRY(flush());
-        if (unsynced != nullptr) {
-            *unsynced = std::move(file_);
-            return {};
-        }
-        KVILT_TRY(file_->sync());
-        KVILT_TRY(file_->close());
-        file_.reset();
-        return {};
-    }
+    KVILT_DECL Result<void> finish(std::unique_ptr<File>* unsynced);
 
 private:
     char* buffer() noexcept { return reinterpret_cast<char*>(pages_.data()); }
     // The buffer grows as needed, because most tables are small.
-    void make_room(std::size_t bytes) {
-        if (bytes > pages_.size() * sizeof(Page))
-            pages_.resize(round_up(std::bit_ceil(bytes), sizeof(Page)) / sizeof(Page));
-    }
+    KVILT_DECL void make_room(std::size_t bytes);
 
-    Result<void> flush() {
-        if (waiting_ == 0) return {};
-        if (direct_ != nullptr)
-            KVILT_TRY(direct_->write(*file_, written_, pages_, waiting_));
-        else
-            KVILT_TRY(file_->write_at(written_, {buffer(), waiting_}));
-        written_ += waiting_;
-        waiting_ = 0;
-        return {};
-    }
+    KVILT_DECL Result<void> flush();
 
     FileSystem* files_;
     std::string path_;
@@ -282,3 +252,7 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
 }
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/table/builder.ipp>
+#endif

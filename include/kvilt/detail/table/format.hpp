@@ -19,29 +19,15 @@
 namespace kvilt {
 
 // For example "table-000012". A number with more than six digits is written in full.
-inline std::string table_name(std::uint64_t number) {
-    char name[32];
-    std::snprintf(name, sizeof name, "table-%06llu", static_cast<unsigned long long>(number));
-    return name;
-}
+KVILT_DECL std::string table_name(std::uint64_t number);
 
-inline std::string table_path(const TableContext& context, std::uint64_t number) {
-    return context.directory + "/" + table_name(number);
-}
+KVILT_DECL std::string table_path(const TableContext& context, std::uint64_t number);
 
 // The suffix of a table's name until a durable manifest lists the file. So if a complete file without the suffix is not
 // in the manifest, it is either obsolete, or the manifest has lost an edit.
 inline constexpr const char* new_table_suffix = ".new";
 
-inline void remove_table(const TableContext& context, std::uint64_t number) noexcept {
-    KVILT_TRY_BLOCK {
-        const std::string path = table_path(context, number);
-        remove_if_possible(*context.environment.files, path);
-        remove_if_possible(*context.environment.files, path + new_table_suffix);
-    }
-    KVILT_CATCH(const std::bad_alloc&) { // the next opening finds it again
-    }
-}
+KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) noexcept;
 
 struct TableFileOptions {
     // The size of blocks, 512 bytes to 256 KiB. 0 means 4 KiB, or 16 KiB if compressed. A record that is larger gets a
@@ -91,19 +77,7 @@ struct Footer {
     std::uint64_t footer_offset() const noexcept { return properties_offset() + properties_bytes; }
     std::uint64_t seed(std::uint64_t offset) const noexcept { return table_file::seed(identity, number, offset); }
 
-    void append_to(std::string& to) const {
-        const std::size_t from = to.size();
-        to.append(magic);
-        coding::append(to, format_version);
-        coding::append(to, static_cast<std::uint8_t>(filter));
-        coding::append(to, static_cast<std::uint8_t>(compression));
-        coding::append(to, static_cast<std::uint8_t>(single_version ? 1 : 0));
-        coding::append(to, std::uint8_t{0});
-        for (const std::uint64_t field : {number, identity, data_bytes, filter_bytes, index_bytes, properties_bytes,
-                                          filter_checksum, index_checksum, properties_checksum})
-            coding::append(to, field);
-        coding::append(to, checksum64(Bytes(to).substr(from), 0));
-    }
+    KVILT_DECL void append_to(std::string& to) const;
 
     // Decodes the footer. `from` are the last `bytes` bytes of a file of `file_bytes` bytes. On failure returns the
     // reason.
@@ -152,47 +126,17 @@ struct Properties {
     std::string key_first{};
     std::string key_last{};
 
-    std::string encode() const {
-        std::string to;
-        for (const std::uint64_t field : {entries, tombstones, sequence_lowest, sequence_highest})
-            coding::append(to, field);
-        coding::append(to, static_cast<std::uint32_t>(key_first.size()));
-        coding::append(to, static_cast<std::uint32_t>(key_last.size()));
-        to.append(key_first).append(key_last);
-        to.resize(round_up(to.size(), 8));
-        return to;
-    }
+    KVILT_DECL std::string encode() const;
 
-    static std::optional<Properties> decode(Bytes from) {
-        coding::Reader reader(from);
-        Properties properties;
-        properties.entries = reader.fixed<std::uint64_t>();
-        properties.tombstones = reader.fixed<std::uint64_t>();
-        properties.sequence_lowest = reader.fixed<std::uint64_t>();
-        properties.sequence_highest = reader.fixed<std::uint64_t>();
-        const auto first_bytes = reader.fixed<std::uint32_t>();
-        const auto last_bytes = reader.fixed<std::uint32_t>();
-        properties.key_first = reader.bytes(first_bytes);
-        properties.key_last = reader.bytes(last_bytes);
-        const Bytes rest = reader.rest();
-        if (!reader.ok() || rest.size() >= 8 || rest.find_first_not_of('\0') != Bytes::npos) return std::nullopt;
-        return properties;
-    }
+    KVILT_DECL static std::optional<Properties> decode(Bytes from);
 
     // The manifest's description of this file, without level and run.
-    TableFile table_file(std::uint64_t number, std::uint64_t bytes) const {
-        TableFile file;
-        file.number = number;
-        file.bytes = bytes;
-        file.entries = entries;
-        file.tombstones = tombstones;
-        file.sequence_lowest = sequence_lowest;
-        file.sequence_highest = sequence_highest;
-        file.key_first = key_first;
-        file.key_last = key_last;
-        return file;
-    }
+    KVILT_DECL TableFile table_file(std::uint64_t number, std::uint64_t bytes) const;
 };
 
 } // namespace table_file
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/table/format.ipp>
+#endif

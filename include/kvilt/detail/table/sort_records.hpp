@@ -16,42 +16,10 @@ struct SortedRecords {
 };
 
 // Sorts records, which lie in memory in the order of their writes, and keeps the last one of each key.
-inline SortedRecords sort_records(std::vector<const LogRecord*>& records) {
-    const auto descends = [](const LogRecord* a, const LogRecord* b) { return a->key() > b->key(); };
-    const bool in_order = std::adjacent_find(records.begin(), records.end(), descends) == records.end();
-    if (!in_order) {
-        // Mostly the sixteen bytes behind the common prefix decide, and the records need not be read.
-        struct Head {
-            std::uint64_t first;
-            std::uint64_t second;
-            const LogRecord* record;
-        };
-        std::size_t skip = records.front()->key().size();
-        for (const LogRecord* record : records)
-            skip = std::min(skip, table_file::common_prefix(records.front()->key(), record->key()));
-        std::vector<Head> heads;
-        heads.reserve(records.size());
-        for (const LogRecord* record : records) {
-            const Bytes key = record->key().substr(skip);
-            heads.push_back({coding::head(key), key.size() > 8 ? coding::head(key.substr(8)) : 0, record});
-        }
-        std::sort(heads.begin(), heads.end(), [](const Head& a, const Head& b) {
-            if (a.first != b.first) return a.first < b.first;
-            if (a.second != b.second) return a.second < b.second;
-            const int order = a.record->key().compare(b.record->key());
-            return order != 0 ? order < 0 : a.record < b.record;
-        });
-        std::transform(heads.begin(), heads.end(), records.begin(), [](const Head& head) { return head.record; });
-    }
-    bool has_two_values = false;
-    const auto same = [&](const LogRecord* a, const LogRecord* b) {
-        if (a->key() != b->key()) return false;
-        has_two_values = has_two_values || a->value() != b->value();
-        return true;
-    };
-    const auto kept = std::unique(records.rbegin(), records.rend(), same);
-    records.erase(records.begin(), kept.base());
-    return {in_order, has_two_values};
-}
+KVILT_DECL SortedRecords sort_records(std::vector<const LogRecord*>& records);
 
 } // namespace kvilt::table
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/table/sort_records.ipp>
+#endif

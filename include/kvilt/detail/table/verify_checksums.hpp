@@ -15,36 +15,10 @@ namespace kvilt::table_file {
 /// @param path Names the file in errors.
 /// @retval Errc::corruption The file is damaged or truncated.
 /// @retval Errc::incompatible The file has a later format version.
-inline Result<void> verify_checksums(const File& file, const std::string& path) {
-    FileParts parts{.path = path};
-    const auto read = [&](std::uint64_t offset, std::uint64_t count, std::string& to) -> Result<void> {
-        to.resize(static_cast<std::size_t>(count));
-        KVILT_TRY_ASSIGN(got, file.read_at(offset, to.data(), to.size()));
-        return got == count ? Result<void>() : parts.damaged("it was cut short");
-    };
-    KVILT_TRY_ASSIGN(bytes, file.size());
-    std::string tail;
-    KVILT_TRY(read(bytes - std::min<std::uint64_t>(bytes, Footer::bytes), Footer::bytes, tail));
-    const auto footer = Footer::read(tail, bytes);
-    if (!footer) return parts.damaged(footer.error());
-    if (footer->format_version != version)
-        return failure(Errc::incompatible, "read table", path + " has a format version that this library cannot read");
-    parts.footer = *footer;
-    KVILT_TRY(read(footer->data_bytes, bytes - footer->data_bytes, tail));
-    KVILT_TRY(parts.check_sections(tail, footer->data_bytes));
-
-    std::string chunk;
-    std::uint64_t chunk_offset = 0;
-    for (std::size_t block = 0; block < parts.index.blocks(); ++block) {
-        const std::uint64_t begin = parts.index.place(block).offset;
-        const std::uint64_t end = parts.index.end(block);
-        if (end > chunk_offset + chunk.size()) {
-            chunk_offset = begin;
-            KVILT_TRY(read(begin, std::clamp<std::uint64_t>(begin + 1_MiB, end, footer->data_bytes) - begin, chunk));
-        }
-        KVILT_TRY(parts.check_stored(block, Bytes(chunk).substr(begin - chunk_offset, end - begin)));
-    }
-    return {};
-}
+KVILT_DECL Result<void> verify_checksums(const File& file, const std::string& path);
 
 } // namespace kvilt::table_file
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/table/verify_checksums.ipp>
+#endif

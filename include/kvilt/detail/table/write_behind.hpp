@@ -16,47 +16,18 @@ public:
     explicit WriteBehind(Executor& executor) noexcept : executor_(executor) {}
 
     // Returns the error of the piece before, if that failed.
-    Result<void> write(File& file, std::uint64_t offset, std::vector<Page>& pages, std::size_t count) override {
-        if (worker_ == nullptr)
-            worker_ = executor_.start([this] {
-                const std::lock_guard lock(mutex_);
-                write_piece();
-            });
-        {
-            const std::lock_guard lock(mutex_); // held while the worker writes
-            KVILT_TRY(finish());
-            std::swap(pages, pages_);
-            file_ = &file;
-            offset_ = offset;
-            count_ = count;
-        }
-        worker_->wake();
-        return {};
-    }
+    KVILT_DECL Result<void> write(File& file, std::uint64_t offset, std::vector<Page>& pages,
+                                  std::size_t count) override;
 
-    Result<void> wait() override {
-        const std::lock_guard lock(mutex_);
-        return finish();
-    }
+    KVILT_DECL Result<void> wait() override;
 
-    void discard() noexcept override {
-        const std::lock_guard lock(mutex_);
-        file_ = nullptr;
-        written_ = {};
-    }
+    KVILT_DECL void discard() noexcept override;
 
 private:
     // The worker may not have begun.
-    Result<void> finish() {
-        write_piece();
-        return std::exchange(written_, Result<void>());
-    }
+    KVILT_DECL Result<void> finish();
     // If this throws, the next call tries again.
-    void write_piece() {
-        if (file_ == nullptr) return;
-        written_ = file_->write_direct(offset_, bytes_of(pages_, count_));
-        file_ = nullptr;
-    }
+    KVILT_DECL void write_piece();
 
     Executor& executor_;
     std::mutex mutex_{};   // guards what follows
@@ -69,3 +40,7 @@ private:
 };
 
 } // namespace kvilt::table_file
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/table/write_behind.ipp>
+#endif

@@ -21,14 +21,7 @@ struct NameChange {
     std::string what{};
     std::vector<std::pair<std::string, NodePtr>> sets{};
 
-    void apply_to(Names& names) const {
-        for (const auto& [name, node] : sets) {
-            if (node)
-                names[name] = node;
-            else
-                names.erase(name);
-        }
-    }
+    KVILT_DECL void apply_to(Names& names) const;
 };
 
 inline std::atomic<std::uint64_t> last_inode{0};
@@ -60,172 +53,40 @@ struct Path {
 // or 0. Not thread-safe.
 class Tree {
 public:
-    NodePtr find(const Path& path) const {
-        NodePtr at = path.from ? path.from : root_;
-        for (const std::string& part : parts_of(path)) {
-            if (!at || !at->is_directory()) return nullptr;
-            at = child_of(*at, part);
-        }
-        return at;
-    }
+    KVILT_DECL NodePtr find(const Path& path) const;
 
-    int create_file(const Path& path, std::size_t bytes_max, NodePtr& file) {
-        Place place;
-        if (const int wrong = locate(path, place)) return wrong;
-        if (child_of(*place.directory, place.name)) return EEXIST;
-        file = std::make_shared<Node>();
-        file->content = std::make_shared<Content>(bytes_max);
-        change(*place.directory, "create " + path.text, {{place.name, file}});
-        return 0;
-    }
+    KVILT_DECL int create_file(const Path& path, std::size_t bytes_max, NodePtr& file);
 
-    int remove(const Path& path) {
-        Place place;
-        if (const int wrong = locate(path, place)) return wrong;
-        const NodePtr node = child_of(*place.directory, place.name);
-        if (!node) return ENOENT;
-        if (!node->names.empty()) return ENOTEMPTY;
-        change(*place.directory, "remove " + path.text, {{place.name, nullptr}});
-        return 0;
-    }
+    KVILT_DECL int remove(const Path& path);
 
     // A directory can only be renamed within its parent: EXDEV otherwise.
-    int rename(const Path& from, const Path& to) {
-        Place source;
-        Place target;
-        if (const int wrong = locate(from, source)) return wrong;
-        if (const int wrong = locate(to, target)) return wrong;
-        const NodePtr node = child_of(*source.directory, source.name);
-        const NodePtr replaced = child_of(*target.directory, target.name);
-        if (!node) return ENOENT;
-        if (node == replaced) return 0;
-        if (node->is_directory() && source.directory != target.directory) return EXDEV;
-        if (replaced && replaced->is_directory() != node->is_directory())
-            return node->is_directory() ? ENOTDIR : EISDIR;
-        if (replaced && !replaced->names.empty()) return ENOTEMPTY;
-        const std::string what = "rename " + from.text + " to " + to.text;
-        if (source.directory == target.directory) {
-            change(*source.directory, what, {{source.name, nullptr}, {target.name, node}});
-        } else {
-            change(*target.directory, what + " (arrival)", {{target.name, node}});
-            change(*source.directory, what + " (departure)", {{source.name, nullptr}});
-        }
-        return 0;
-    }
+    KVILT_DECL int rename(const Path& from, const Path& to);
 
-    int link(const Path& from, const Path& to) {
-        const NodePtr node = find(from);
-        Place place;
-        if (!node) return ENOENT;
-        if (node->is_directory()) return EPERM;
-        if (const int wrong = locate(to, place)) return wrong;
-        if (child_of(*place.directory, place.name)) return EEXIST;
-        change(*place.directory, "link " + from.text + " to " + to.text, {{place.name, node}});
-        return 0;
-    }
+    KVILT_DECL int link(const Path& from, const Path& to);
 
     // The directory and its missing parents are durable at once.
-    int create_directory(const Path& path) {
-        NodePtr at = path.from ? path.from : root_;
-        for (const std::string& part : parts_of(path)) {
-            if (!at->is_directory()) return ENOTDIR;
-            NodePtr next = child_of(*at, part);
-            if (!next) next = std::make_shared<Node>();
-            make_durable(*at, part, next);
-            at = std::move(next);
-        }
-        return at->is_directory() ? 0 : ENOTDIR;
-    }
+    KVILT_DECL int create_directory(const Path& path);
 
     // Adds an entry as if it had always been there: it is durable, and pending changes of the name are dropped.
-    static void make_durable(Node& directory, const std::string& name, const NodePtr& node) {
-        for (NameChange& change : directory.pending)
-            std::erase_if(change.sets, [&name](const auto& set) { return set.first == name; });
-        std::erase_if(directory.pending, [](const NameChange& change) { return change.sets.empty(); });
-        directory.names[name] = directory.durable_names[name] = node;
-    }
+    KVILT_DECL static void make_durable(Node& directory, const std::string& name, const NodePtr& node);
 
-    static void sync(Node& directory) {
-        directory.durable_names = directory.names;
-        directory.pending.clear();
-    }
+    KVILT_DECL static void sync(Node& directory);
 
     // Returns the tree after a power loss. Calls `choice` for every change of directory entries in order, then for the
     // length and sectors of every file, even if no surviving name refers to it. So the order of the questions depends
     // on nothing that `choice` answers.
-    Tree after_crash(const CrashChoice& choice) const {
-        const auto nodes = all_nodes();
-        std::size_t ordinal = 0;
-        const auto keeps = [&](Unsynced::Kind kind, const std::string& path, std::uint64_t number) {
-            return choice.keeps({.kind = kind, .path = path, .number = number, .ordinal = ordinal++});
-        };
-        std::map<std::uint64_t, const NameChange*> changes;
-        for (const auto& [path, node] : nodes)
-            for (const NameChange& change : node->pending) changes[change.number] = &change;
-        std::erase_if(changes,
-                      [&](const auto& entry) { return !keeps(Unsynced::Kind::name, entry.second->what, entry.first); });
-        std::map<const Node*, NodePtr> twins;
-        for (const auto& [path, node] : nodes) {
-            auto& twin = twins[node.get()] = std::make_shared<Node>();
-            twin->inode = node->inode;
-            if (node->is_directory()) continue;
-            twin->content = node->content->after_crash([&](std::optional<std::uint64_t> sector) {
-                return keeps(sector ? Unsynced::Kind::sector : Unsynced::Kind::length, path,
-                             sector.value_or(node->content->bytes()));
-            });
-        }
-        for (const auto& [path, node] : nodes) {
-            Names names = node->durable_names;
-            for (const NameChange& change : node->pending)
-                if (changes.contains(change.number)) change.apply_to(names);
-            for (const auto& [name, old] : names) twins[node.get()]->names[name] = twins[old.get()];
-            twins[node.get()]->durable_names = twins[node.get()]->names;
-        }
-        return Tree(twins[root_.get()], next_change_);
-    }
+    KVILT_DECL Tree after_crash(const CrashChoice& choice) const;
 
     // Writes file lengths and sectors only, no directory entries.
-    void write_back(const CrashChoice& choice) {
-        std::size_t ordinal = 0;
-        for (const auto& [path, node] : all_nodes()) {
-            if (node->is_directory()) continue;
-            node->content->write_back([&, &file = *node, &where = path](std::optional<std::uint64_t> sector) {
-                return choice.keeps({.kind = sector ? Unsynced::Kind::sector : Unsynced::Kind::length,
-                                     .path = where,
-                                     .number = sector.value_or(file.content->bytes()),
-                                     .ordinal = ordinal++});
-            });
-        }
-    }
+    KVILT_DECL void write_back(const CrashChoice& choice);
 
-    Tree after_kill() const {
-        const auto nodes = all_nodes();
-        std::map<const Node*, NodePtr> twins{{nullptr, nullptr}};
-        for (const auto& [path, node] : nodes) {
-            auto& twin = twins[node.get()] = std::make_shared<Node>();
-            twin->inode = node->inode;
-            if (!node->is_directory()) twin->content = node->content->after_kill();
-        }
-        for (const auto& [path, node] : nodes) {
-            Node& twin = *twins[node.get()];
-            for (const auto& [name, old] : node->names) twin.names[name] = twins[old.get()];
-            for (const auto& [name, old] : node->durable_names) twin.durable_names[name] = twins[old.get()];
-            twin.pending = node->pending;
-            for (NameChange& change : twin.pending)
-                for (auto& [name, old] : change.sets) old = twins[old.get()];
-        }
-        return Tree(twins[root_.get()], next_change_);
-    }
+    KVILT_DECL Tree after_kill() const;
 
     // Whether the node is still reachable by a path.
     bool has_name(const Node& node) const { return leads_to(*root_, node); }
 
     // All nodes that are reachable by a path.
-    std::set<NodePtr> named() const {
-        std::set<NodePtr> found;
-        add_named(root_, found);
-        return found;
-    }
+    KVILT_DECL std::set<NodePtr> named() const;
 
     Tree() : root_(std::make_shared<Node>()) {}
 
@@ -237,72 +98,27 @@ private:
 
     Tree(NodePtr root, std::uint64_t next_change) : root_(std::move(root)), next_change_(next_change) {}
 
-    static bool leads_to(const Node& from, const Node& node) {
-        return &from == &node || std::any_of(from.names.begin(), from.names.end(),
-                                             [&](const auto& entry) { return leads_to(*entry.second, node); });
-    }
+    KVILT_DECL static bool leads_to(const Node& from, const Node& node);
 
-    static std::vector<std::string> parts_of(const Path& whole) {
-        const std::string& path = whole.text;
-        std::vector<std::string> parts;
-        for (std::size_t at = whole.begin; at < path.size();) {
-            const std::size_t end = std::min(path.find('/', at), path.size());
-            if (end > at && path.compare(at, end - at, ".") != 0) parts.push_back(path.substr(at, end - at));
-            at = end + 1;
-        }
-        return parts;
-    }
+    KVILT_DECL static std::vector<std::string> parts_of(const Path& whole);
 
-    static NodePtr child_of(const Node& directory, const std::string& name) {
-        const auto found = directory.names.find(name);
-        return found == directory.names.end() ? nullptr : found->second;
-    }
+    KVILT_DECL static NodePtr child_of(const Node& directory, const std::string& name);
 
-    int locate(const Path& path, Place& place) const {
-        auto parts = parts_of(path);
-        if (parts.empty()) return EBUSY; // the root
-        place.name = std::move(parts.back());
-        parts.pop_back();
-        place.directory = path.from ? path.from : root_;
-        for (const std::string& part : parts) {
-            place.directory = child_of(*place.directory, part);
-            if (!place.directory) return ENOENT;
-            if (!place.directory->is_directory()) return ENOTDIR;
-        }
-        if (path.from && !has_name(*place.directory)) return ENOENT; // the directory was removed
-        return 0;
-    }
+    KVILT_DECL int locate(const Path& path, Place& place) const;
 
-    void change(Node& directory, std::string what, std::vector<std::pair<std::string, NodePtr>> sets) {
-        directory.pending.push_back({next_change_++, std::move(what), std::move(sets)});
-        directory.pending.back().apply_to(directory.names);
-    }
+    KVILT_DECL void change(Node& directory, std::string what, std::vector<std::pair<std::string, NodePtr>> sets);
 
     // Every node once, in the order of a breadth-first walk, with the first path that leads to it.
-    std::vector<std::pair<std::string, NodePtr>> all_nodes() const {
-        std::vector<std::pair<std::string, NodePtr>> nodes{{"", root_}};
-        std::set<const Node*> seen{root_.get()};
-        for (std::size_t at = 0; at < nodes.size(); ++at) {
-            const auto [path, node] = nodes[at];
-            const auto visit = [&](const std::string& name, const NodePtr& child) {
-                if (child && seen.insert(child.get()).second)
-                    nodes.emplace_back(path.empty() ? name : path + "/" + name, child);
-            };
-            for (const auto& [name, child] : node->names) visit(name, child);
-            for (const auto& [name, child] : node->durable_names) visit(name, child);
-            for (const NameChange& change : node->pending)
-                for (const auto& [name, child] : change.sets) visit(name, child);
-        }
-        return nodes;
-    }
+    KVILT_DECL std::vector<std::pair<std::string, NodePtr>> all_nodes() const;
 
-    static void add_named(const NodePtr& node, std::set<NodePtr>& found) {
-        found.insert(node);
-        for (const auto& [name, child] : node->names) add_named(child, found);
-    }
+    KVILT_DECL static void add_named(const NodePtr& node, std::set<NodePtr>& found);
 
     NodePtr root_;
     std::uint64_t next_change_ = 0;
 };
 
 } // namespace kvilt::memory
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/testing/memory_world/memory_tree.ipp>
+#endif

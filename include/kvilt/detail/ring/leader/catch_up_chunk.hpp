@@ -17,14 +17,8 @@ struct Cursor {
     std::string key{};
     friend bool operator==(const Cursor&, const Cursor&) = default;
 
-    void append_to(std::string& to) const {
-        coding::append(to, shard);
-        coding::append_length_prefixed(to, key);
-    }
-    static Cursor read(coding::Reader& from) {
-        const auto shard = from.fixed<std::uint32_t>();
-        return {shard, std::string(from.length_prefixed())};
-    }
+    KVILT_DECL void append_to(std::string& to) const;
+    KVILT_DECL static Cursor read(coding::Reader& from);
 };
 
 // A leader's reply to MessageKind::read_catch_up.
@@ -37,25 +31,8 @@ struct MissingWrites {
     Bytes cells{};
 
     // u8 flags | position | sized history | cursor | cells
-    std::string text() const {
-        std::string text(1, static_cast<char>((whole ? 1 : 0) | (replaces ? 2 : 0)));
-        to.append_to(text);
-        coding::append_length_prefixed(text, history);
-        next.append_to(text);
-        text.append(cells);
-        return text;
-    }
-    static std::optional<MissingWrites> read(Bytes text) {
-        coding::Reader reader(text);
-        const auto flags = reader.fixed<std::uint8_t>();
-        MissingWrites missing_writes{.whole = (flags & 1) != 0, .replaces = (flags & 2) != 0};
-        missing_writes.to = Position::read(reader);
-        missing_writes.history = reader.length_prefixed();
-        missing_writes.next = Cursor::read(reader);
-        missing_writes.cells = reader.rest();
-        if (!reader.ok()) return std::nullopt;
-        return missing_writes;
-    }
+    KVILT_DECL std::string text() const;
+    KVILT_DECL static std::optional<MissingWrites> read(Bytes text);
 };
 
 // What a follower gets. A session is one run of catching up by pages, and its number is unique. A follower takes the
@@ -80,36 +57,12 @@ struct CatchUpChunk {
     Bytes history{};
 
     // u8 step | u8 flags | u64 session | u64 after | position | position | cursor | cursor | sized history
-    std::string text() const {
-        std::string text(1, static_cast<char>(step));
-        text.push_back(static_cast<char>((replaces ? 1 : 0) | (incomplete ? 2 : 0)));
-        coding::append(text, session);
-        coding::append(text, after);
-        from.append_to(text);
-        to.append_to(text);
-        first.append_to(text);
-        next.append_to(text);
-        coding::append_length_prefixed(text, history);
-        return text;
-    }
-    static std::optional<CatchUpChunk> read(Bytes text) {
-        coding::Reader reader(text);
-        CatchUpChunk chunk;
-        const auto step = reader.fixed<std::uint8_t>();
-        chunk.step = static_cast<Step>(step);
-        const auto flags = reader.fixed<std::uint8_t>();
-        chunk.replaces = (flags & 1) != 0;
-        chunk.incomplete = (flags & 2) != 0;
-        chunk.session = reader.fixed<std::uint64_t>();
-        chunk.after = reader.fixed<std::uint64_t>();
-        chunk.from = Position::read(reader);
-        chunk.to = Position::read(reader);
-        chunk.first = Cursor::read(reader);
-        chunk.next = Cursor::read(reader);
-        chunk.history = reader.length_prefixed();
-        if (!reader.done() || step > static_cast<std::uint8_t>(Step::end)) return std::nullopt;
-        return chunk;
-    }
+    KVILT_DECL std::string text() const;
+    KVILT_DECL static std::optional<CatchUpChunk> read(Bytes text);
 };
 
 } // namespace kvilt::cluster
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/ring/leader/catch_up_chunk.ipp>
+#endif

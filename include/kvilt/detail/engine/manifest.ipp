@@ -1,0 +1,235 @@
+// Definitions for manifest.hpp.
+#pragma once
+
+#include <kvilt/detail/engine/manifest.hpp>
+
+namespace kvilt::engine {
+
+KVILT_DECL Result<bool> Manifest::exists(FileSystem& files, const std::string& directory) {
+    return files.exists(current_path(directory));
+}
+
+KVILT_DECL Result<Manifest> Manifest::read(const Environment& environment, const std::string& directory) {
+    Manifest manifest(environment, directory);
+    KVILT_TRY_ASSIGN(number, manifest.read_current());
+    manifest.number_ = manifest.oldest_ = number;
+    KVILT_TRY(manifest.read_frames());
+    return manifest;
+}
+
+KVILT_DECL Result<Manifest> Manifest::create(const Environment& environment, const std::string& directory,
+                                             ManifestState state) {
+    Manifest manifest(environment, directory);
+    if (state.identity == 0) state.identity = environment.random->next() | 1;
+    KVILT_TRY(manifest.rewrite(std::move(state)));
+    return manifest;
+}
+
+KVILT_DECL Result<void> Manifest::mark_unfinished(const Environment& environment, const std::string& directory) {
+    KVILT_TRY(Manifest(environment, directory).write_current(std::string(unfinished)));
+    KVILT_TRY_ASSIGN(file, environment.files->open(directory + lineage_name, OpenMode::create));
+    KVILT_TRY(file->write_at(0, std::to_string(environment.random->next()) + "\n"));
+    KVILT_TRY(file->sync());
+    return environment.files->sync_directory(directory);
+}
+
+KVILT_DECL Result<void> Manifest::mark_backup(const Environment& environment, const std::string& directory) {
+    return Manifest(environment, directory).write_current(std::string(backup));
+}
+
+KVILT_DECL Result<void> Manifest::name_first(const Environment& environment, const std::string& directory) {
+    return Manifest(environment, directory).write_current(current_text(1));
+}
+
+KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
+    EditEncoder encoded;
+    encoded.add(edit.formats);
+    if (edit.sequence) encoded.add("sequence", *edit.sequence);
+    encoded.add(edit.tables);
+    for (const Sequence sequence : edit.hiding_nothing) encoded.add("range tombstone/remove", sequence);
+    encoded.add(edit.range_tombstones);
+    const bool only_frees = edit.sealed.empty() && !edit.unlisted_from;
+    if (only_frees) encoded.add(edit.freed);
+    ManifestState next = state_;
+    next.apply(std::move(edit));
+    if (broken_ || offset_ >= rewrite_bytes) return rewrite(std::move(next));
+    if (!only_frees) encoded.add(next.log);
+    KVILT_TRY(write_edit(encoded, state_.identity));
+    state_ = std::move(next);
+    broken_ = false;
+    return {};
+}
+
+KVILT_DECL Result<void> Manifest::rewrite(ManifestState state) {
+    KVILT_TRY(switch_to(number_ + 1, state));
+    state_ = std::move(state);
+    broken_ = false;
+    remove_old_manifests();
+    return {};
+}
+
+KVILT_DECL std::uint32_t Manifest::version_of(const Formats& formats) noexcept {
+    if (has_format(formats, range_tombstone_format)) return 3;
+    return has_format(formats, expiry_format) ? 2 : 1;
+}
+
+KVILT_DECL void Manifest::remove_old_manifests() noexcept {
+    KVILT_TRY_BLOCK {
+        // A process that was killed during a rewrite has left its predecessor.
+        while (oldest_ > 1 && files_->exists(path_of(oldest_ - 1)).value_or(false)) --oldest_;
+        for (; oldest_ < number_; ++oldest_) (void)files_->remove(path_of(oldest_));
+    }
+    KVILT_CATCH(const std::bad_alloc&) {}
+}
+
+KVILT_DECL Result<std::uint32_t> Manifest::read_current() {
+    const std::string current = current_path(directory_);
+    auto file = files_->open(current, OpenMode::read);
+    if (!file && file.error().code == Errc::not_found) return missing_current();
+    if (!file) return std::unexpected(file.error());
+    char text[64];
+    KVILT_TRY_ASSIGN(count, (*file)->read_at(0, text, sizeof text));
+    if (Bytes(text, count) == unfinished)
+        return failure(Errc::corruption, "open store",
+                       current + " says that a copy was begun here and not finished; remove " + directory_ +
+                           ", and make the checkpoint or restore the backup again");
+    if (Bytes(text, count) == backup)
+        return failure(Errc::incompatible, "open store",
+                       directory_ + " is a backup: restore it to a new directory, and open that");
+    const auto number = parse_current({text, count});
+    if (!number) return failure(Errc::corruption, "open store", current + " does not name a manifest" + damage_cure);
+    return *number;
+}
+
+KVILT_DECL Result<std::uint32_t> Manifest::missing_current() {
+    auto names = files_->list(directory_);
+    if (!names && names.error().code != Errc::not_found) return std::unexpected(names.error());
+    if (names)
+        for (const std::string& name : *names)
+            if (name.starts_with("log-") || name.starts_with("table-"))
+                return failure(Errc::corruption, "open store",
+                               directory_ + "/CURRENT is missing, but " + name + " is there" + damage_cure);
+    return failure(Errc::not_found, "open store",
+                   directory_ + " holds no store; one is created only with {.create = true, .read_only = false}");
+}
+
+KVILT_DECL Result<void> Manifest::read_frames() {
+    auto file = files_->open(path(), OpenMode::read);
+    if (!file) return damaged(0, "it is named by CURRENT and cannot be opened: " + file.error().message());
+    KVILT_TRY_ASSIGN(size, (*file)->size());
+    std::vector<std::uint64_t> words((static_cast<std::size_t>(size) + 7) / 8);
+    char* data = reinterpret_cast<char*>(words.data());
+    KVILT_TRY_ASSIGN(count, (*file)->read_at(0, data, static_cast<std::size_t>(size)));
+    const Bytes bytes{data, count};
+    const auto header = FileHeader::read(bytes, "man");
+    if (!header) return damaged(0, "its header is damaged");
+    if (header->version == 0 || header->version > version)
+        return failure(Errc::incompatible, "open store",
+                       path() + " has format version " + std::to_string(header->version) + ", this program reads " +
+                           std::to_string(version));
+    if (header->number != number_) return damaged(0, "its header names another file");
+    state_.identity = header->identity;
+    state_.log.reopened = header->synced;
+    has_duplicate_frames_ = header->previous_end == duplicate_frames;
+    return replay(bytes);
+}
+
+KVILT_DECL Result<void> Manifest::replay(Bytes bytes) {
+    LogPosition at{number_, FileHeader::bytes};
+    LogPosition applied{}; // where the frame of the last edit begins,
+    std::uint64_t due = 0; // and the length of its copy, if that must follow
+    while (const auto frame = next_frame(bytes, at)) {
+        const bool copy = frame->kind == FrameKind::copy;
+        const LogPosition edit_begin = copy ? frame->synced : frame->position;
+        // Each edit was synced before the next one was written. So an edit after a damaged place proves that this
+        // is no torn tail.
+        const bool follows = frame->position == at || frame->position.offset == at.offset + due;
+        if (!follows && edit_begin != at) return damaged(at.offset, "a frame is damaged, and so is its copy");
+        if (edit_begin != applied) {
+            auto edit = ManifestEdit::decode(*frame);
+            if (!edit) return damaged(frame->position.offset, "an edit is malformed");
+            state_.apply(std::move(*edit));
+        }
+        due = copy || !has_duplicate_frames_ ? 0 : frame->end() - frame->position.offset;
+        applied = edit_begin;
+        at.offset = static_cast<std::uint32_t>(frame->end());
+    }
+    if (applied == LogPosition{}) return damaged(at.offset, "its first frame is damaged, and so is its copy");
+    offset_ = at.offset;
+    return {};
+}
+
+KVILT_DECL std::optional<Frame> Manifest::next_frame(Bytes bytes, LogPosition from) const {
+    for (; from.offset + Frame::header_bytes <= bytes.size(); from.offset += 8)
+        if (auto frame = frame_at(bytes, state_.identity, from)) return frame;
+    return std::nullopt;
+}
+
+KVILT_DECL Result<void> Manifest::damaged(std::uint64_t offset, const std::string& why) const {
+    return failure(Errc::corruption, "open store",
+                   path() + " at offset " + std::to_string(offset) + ": " + why + damage_cure);
+}
+
+KVILT_DECL Result<void> Manifest::reserve(std::uint64_t end) {
+    if (end + spare_bytes <= reserved_) return {};
+    const std::uint64_t wanted = (end + 2 * spare_bytes) & ~(spare_bytes - 1);
+    auto done = file_->reserve(wanted);
+    if (done) reserved_ = wanted;
+    return end <= reserved_ ? Result<void>() : done;
+}
+
+KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const ManifestState& state) {
+    broken_ = true; // and stays so if anything below fails or throws
+    number_ = number;
+    reserved_ = 0;
+    (void)files_->remove(path()); // a leftover of a crash
+    KVILT_TRY_ASSIGN(file, files_->open(path(), OpenMode::create));
+    file_ = std::move(file);
+    char header[FileHeader::bytes];
+    FileHeader{.version = version_of(state.formats),
+               .number = number,
+               .identity = state.identity,
+               .synced = state.log.reopened,
+               .previous_end = duplicate_frames}
+        .write(header, "man");
+    has_duplicate_frames_ = true;
+    KVILT_TRY(file_->write_at(0, {header, sizeof header}));
+    offset_ = FileHeader::bytes;
+    EditEncoder encoded;
+    state.encode(encoded);
+    KVILT_TRY(write_edit(encoded, state.identity));
+    KVILT_TRY(files_->sync_directory(directory_));
+    return write_current(current_text(number_));
+}
+
+KVILT_DECL Result<void> Manifest::write_current(const std::string& text) {
+    const std::string temporary = directory_ + "/CURRENT.new";
+    (void)files_->remove(temporary);
+    KVILT_TRY_ASSIGN(file, files_->open(temporary, OpenMode::create));
+    KVILT_TRY(file->write_at(0, text));
+    KVILT_TRY(file->sync());
+    KVILT_TRY(file->close());
+    KVILT_TRY(files_->rename(temporary, current_path(directory_)));
+    return files_->sync_directory(directory_);
+}
+
+KVILT_DECL Result<void> Manifest::write_edit(EditEncoder& edit, std::uint64_t identity) {
+    const std::size_t frame_bytes = edit.bytes();
+    const std::size_t length = frame_bytes - Frame::header_bytes;
+    edit.words.resize(2 * edit.words.size());
+    char* const frame = reinterpret_cast<char*>(edit.words.data());
+    char* const copy = frame + frame_bytes;
+    std::memcpy(copy, frame, frame_bytes);
+    const LogPosition begin{number_, static_cast<std::uint32_t>(offset_)};
+    const LogPosition copy_begin{number_, static_cast<std::uint32_t>(offset_ + frame_bytes)};
+    seal_frame(frame, identity, begin, begin, FrameKind::records, length);
+    seal_frame(copy, identity, copy_begin, begin, FrameKind::copy, length);
+    KVILT_TRY(reserve(offset_ + 2 * frame_bytes));
+    broken_ = true; // and stays so if anything below fails or throws
+    KVILT_TRY(file_->write_at(offset_, {frame, 2 * frame_bytes}));
+    KVILT_TRY(file_->sync());
+    offset_ += 2 * frame_bytes;
+    return {};
+}
+
+} // namespace kvilt::engine

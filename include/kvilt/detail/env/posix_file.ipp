@@ -1,0 +1,116 @@
+// Definitions for posix_file.hpp.
+#pragma once
+
+#include <kvilt/detail/env/posix_file.hpp>
+
+namespace kvilt::detail {
+
+KVILT_DECL bool within_file_size_limit(std::uint64_t bytes) noexcept {
+    rlimit limit{};
+    return ::getrlimit(RLIMIT_FSIZE, &limit) == -1 || limit.rlim_cur == RLIM_INFINITY || bytes <= limit.rlim_cur;
+}
+
+KVILT_DECL FileDescriptor::FileDescriptor(int number) noexcept : number_(number) {
+    if (number < 0 || number > STDERR_FILENO) return;
+    number_ = ::fcntl(number, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+    const int why = errno;
+    ::close(number);
+    errno = why;
+}
+
+KVILT_DECL FileDescriptor::~FileDescriptor() {
+    if (number_ != -1) ::close(number_);
+}
+
+} // namespace kvilt::detail
+
+namespace kvilt {
+
+KVILT_DECL Result<std::size_t> PosixFile::read_at(std::uint64_t offset, char* to, std::size_t count) const {
+    std::size_t done = 0;
+    while (done < count) {
+        const ssize_t got = detail::retry_interrupted(
+            [&] { return ::pread(fd(), to + done, count - done, static_cast<off_t>(offset + done)); });
+        if (got == -1) return failed("read");
+        if (got == 0) break;
+        done += static_cast<std::size_t>(got);
+    }
+    return done;
+}
+
+KVILT_DECL Result<void> PosixFile::write_at(std::uint64_t offset, Bytes bytes) {
+    while (!bytes.empty()) {
+        if (!detail::within_file_size_limit(offset + 1)) return failed("write", EFBIG);
+        const ssize_t put = detail::retry_interrupted(
+            [&] { return ::pwrite(fd(), bytes.data(), bytes.size(), static_cast<off_t>(offset)); });
+        if (put == -1) return failed("write");
+        offset += static_cast<std::uint64_t>(put);
+        bytes.remove_prefix(static_cast<std::size_t>(put));
+    }
+    return {};
+}
+
+KVILT_DECL Result<void> PosixFile::sync() {
+    if (detail::retry_interrupted([&] { return detail::sync_data(fd()); }) == -1) return failed("sync");
+    if (detail::link_count(fd()) == 0) return detail::removed_while_open("sync", path_);
+    return {};
+}
+
+KVILT_DECL Result<std::uint64_t> PosixFile::size() const {
+    struct stat status{};
+    if (::fstat(fd(), &status) == -1) return failed("size");
+    return static_cast<std::uint64_t>(status.st_size);
+}
+
+KVILT_DECL Result<void> PosixFile::resize(std::uint64_t bytes) {
+    KVILT_TRY_ASSIGN(before, size());
+    if (bytes > before && !detail::within_file_size_limit(bytes)) return failed("resize", EFBIG);
+    if (detail::retry_interrupted([&] { return ::ftruncate(fd(), static_cast<off_t>(bytes)); }) == -1)
+        return failed("resize");
+    return {};
+}
+
+KVILT_DECL Result<void> PosixFile::reserve(std::uint64_t bytes) {
+    if (bytes == 0) return {};
+    KVILT_TRY_ASSIGN(before, size());
+    if (bytes > before && !detail::within_file_size_limit(bytes)) return failed("reserve", EFBIG);
+    int returned = -1;
+    int attempts = 0;
+    do returned = detail::allocate(fd(), static_cast<off_t>(bytes));
+    while (returned == -1 && errno == EINTR && ++attempts < 4);
+    if (returned == 0) return {};
+    auto outcome = errno == EOPNOTSUPP || errno == EINTR ? write_zeros(before, bytes) : Result<void>(failed("reserve"));
+    // Releases the space that was allocated before the error.
+    if (!outcome && before < bytes) static_cast<void>(resize(before));
+    return outcome;
+}
+
+KVILT_DECL Result<std::unique_ptr<Mapping>> PosixFile::map(MapMode mode) {
+    KVILT_TRY_ASSIGN(bytes, size());
+    if (bytes == 0) return std::unique_ptr<Mapping>(new PosixMapping(nullptr, 0, mode));
+    const int protection = mode == MapMode::read ? PROT_READ : PROT_READ | PROT_WRITE;
+    void* at = ::mmap(nullptr, bytes, protection, mode == MapMode::copy ? MAP_PRIVATE : MAP_SHARED, fd(), 0);
+    if (at == MAP_FAILED) return failed("map");
+    return std::unique_ptr<Mapping>(new PosixMapping(static_cast<char*>(at), bytes, mode));
+}
+
+KVILT_DECL Result<void> PosixFile::close() {
+    if (descriptor_ && descriptor_.close() == -1 && errno != EINTR) return failed("close");
+    return {};
+}
+
+KVILT_DECL std::unexpected<Error> PosixFile::failed(const char* operation, int os_code) const {
+    return detail::os_failure(operation, path_, os_code);
+}
+
+KVILT_DECL Result<void> PosixFile::write_zeros(std::uint64_t from, std::uint64_t to) {
+    const std::string zeros(256_KiB, '\0');
+    while (from < to) {
+        const Bytes some{zeros.data(), std::min<std::uint64_t>(zeros.size(), to - from)};
+        KVILT_TRY(write_at(from, some));
+        from += some.size();
+    }
+    return {};
+}
+
+} // namespace kvilt

@@ -1,0 +1,29 @@
+// Definitions for verify_frames.hpp.
+#pragma once
+
+#include <kvilt/detail/log/verify_frames.hpp>
+
+namespace kvilt::log::detail {
+
+KVILT_DECL std::unexpected<Error> damaged_frame(const std::string& path, std::size_t offset) {
+    return failure(Errc::corruption, "verify log",
+                   path + " at offset " + std::to_string(offset) + ": no valid frame" + damage_cure);
+}
+
+KVILT_DECL Result<Bytes> verify_frame_around(Bytes segment, std::uint64_t identity, LogPosition inside,
+                                             const std::string& path) {
+    for (std::uint32_t at = inside.offset & ~7U; at >= FileHeader::bytes; at -= 8) {
+        if (at + Frame::header_bytes > segment.size()) continue;
+        // Either word may be the link of a record instead, which a writer can change at any time.
+        const auto* words = reinterpret_cast<const std::uint64_t*>(segment.data() + at);
+        const auto frame = kvilt::detail::frame_with_header(segment.substr(at), identity, {inside.number, at},
+                                                            __atomic_load_n(words, __ATOMIC_RELAXED),
+                                                            __atomic_load_n(words + 1, __ATOMIC_RELAXED));
+        if (!frame) continue;
+        if (frame->end() <= inside.offset) return damaged_frame(path, frame->end());
+        return frame->records;
+    }
+    return damaged_frame(path, FileHeader::bytes);
+}
+
+} // namespace kvilt::log::detail

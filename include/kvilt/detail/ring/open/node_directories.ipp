@@ -1,0 +1,87 @@
+// Definitions for node_directories.hpp.
+#pragma once
+
+#include <kvilt/detail/ring/open/node_directories.hpp>
+
+namespace kvilt::cluster {
+
+KVILT_DECL std::string NodeDirectories::path_of(NodeId node, const NodeSpec& spec) const {
+    if (spec.directory.empty()) return store_ + "/node-" + std::to_string(node.number);
+    return spec.directory.starts_with("./") ? store_ + spec.directory.substr(1) : spec.directory;
+}
+
+KVILT_DECL std::string NodeDirectories::kept_path(const std::string& of_user) const {
+    std::string path = files_->absolute(of_user);
+    const bool below = is_within(path, store_) && path.size() > store_.size() + 1;
+    return below ? "." + path.substr(store_.size()) : path;
+}
+
+KVILT_DECL NodeList NodeDirectories::with_kept_paths(const NodeList& of_user) const {
+    std::vector<NodeSpec> nodes(of_user.begin(), of_user.end());
+    for (NodeSpec& node : nodes)
+        if (!node.directory.empty()) node.directory = kept_path(node.directory);
+    return NodeList(std::move(nodes));
+}
+
+KVILT_DECL void NodeDirectories::set(NodeId node, const NodeSpec& spec) {
+    paths_.resize(std::max<std::size_t>(paths_.size(), node.number + 1));
+    paths_[node.number] = path_of(node, spec);
+}
+
+KVILT_DECL void NodeDirectories::prefer_nodes_below(MemberTable& table) const {
+    for (std::uint32_t number = 0; number < table.members.size(); ++number) {
+        std::string& directory = table.members[number].spec.directory;
+        if (!directory.empty() && has_manifest(path_of(NodeId{number}, {}))) directory.clear();
+    }
+}
+
+KVILT_DECL bool NodeDirectories::has_manifest(const std::string& directory) const {
+    return engine::Manifest::exists(*files_, directory).value_or(false);
+}
+
+KVILT_DECL Result<bool> NodeDirectories::is_free(NodeId node) const {
+    KVILT_TRY_ASSIGN(there, files_->exists(of(node)));
+    if (!there) return true;
+    KVILT_TRY_ASSIGN(names, files_->list(of(node)));
+    return std::all_of(names.begin(), names.end(), [](const std::string& name) {
+        return MembersFile::is_its_name(name) || name.starts_with(engine::BackendOwner::file_name) ||
+               name == "LOCK" ||     // which opening leaves in an empty directory
+               name == "lost+found"; // at the root of a disk
+    });
+}
+
+KVILT_DECL Result<void> NodeDirectories::check_parent(NodeId node) const {
+    std::string path = of(node);
+    while (path.size() > 1 && path.back() == '/') path.pop_back();
+    const std::string parent = path.substr(0, path.find_last_of('/') + 1);
+    if (parent.size() <= 1) return {};
+    KVILT_TRY_ASSIGN(there, files_->exists(parent.substr(0, parent.size() - 1)));
+    if (there) return {};
+    return failure(Errc::not_found, "prepare node",
+                   parent + " does not exist: mount the disk, or create this directory first");
+}
+
+KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node) const {
+    KVILT_TRY_ASSIGN(there, files_->exists(of(node)));
+    if (!there) return {};
+    KVILT_TRY(owner(node).check());
+    KVILT_TRY_ASSIGN(names, files_->list(of(node)));
+    for (const std::string& name : names)
+        if (is_file_of_node(name)) KVILT_TRY(files_->remove(of(node) + "/" + name));
+    return {};
+}
+
+KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node, const MemberTable& table) const {
+    KVILT_TRY(remove_files(node));
+    if (table.members[node.number].spec.directory.empty()) return {};
+    return MembersFile::of_former_node(*files_, of(node), store_).write(table);
+}
+
+KVILT_DECL bool NodeDirectories::is_file_of_node(const std::string& name) noexcept {
+    for (const char* begin :
+         {"log-", "table-", "manifest-", "history-", "HISTORY", "CURRENT", "LOCK", "CLOCK", "LINEAGE", "ballast"})
+        if (name.starts_with(begin)) return true;
+    return MembersFile::is_its_name(name) || name.starts_with(engine::BackendOwner::file_name);
+}
+
+} // namespace kvilt::cluster

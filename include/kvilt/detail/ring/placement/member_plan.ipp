@@ -1,0 +1,301 @@
+// Definitions for member_plan.hpp.
+#pragma once
+
+#include <kvilt/detail/ring/placement/member_plan.hpp>
+
+namespace kvilt::cluster {
+
+KVILT_DECL Neighbours neighbours(const MemberTable& table, std::span<const NodeId> replicas, NodeId from, NodeId node) {
+    Neighbours neighbours;
+    const NodeSpec& spec = table.members[node.number].spec;
+    for (const NodeId replica : replicas) {
+        const NodeSpec& other = table.members[replica.number].spec;
+        if (replica == from || other.site != spec.site) continue;
+        ++neighbours.on_site;
+        neighbours.in_rack += other.rack == spec.rack;
+    }
+    return neighbours;
+}
+
+KVILT_DECL MovePlan::MovePlan(const MemberTable& table)
+    : table_(table), load_(table.members.size()), wanted_(table.members.size()) {
+    for (const NodeId replica : table.replicas) ++load_[replica.number];
+    compute_wanted();
+    for (ShardId shard = 0; shard < table.shards(); ++shard) plan(shard);
+}
+
+KVILT_DECL std::ptrdiff_t MovePlan::surplus(std::size_t node) const noexcept {
+    return static_cast<std::ptrdiff_t>(load_[node]) - static_cast<std::ptrdiff_t>(wanted_[node]);
+}
+
+KVILT_DECL void MovePlan::compute_wanted() {
+    std::size_t left = table_.replicas.size();
+    std::vector<std::size_t> open;
+    for (std::size_t node = 0; node < load_.size(); ++node)
+        if (present(node)) open.push_back(node);
+    for (bool again = true; again;) {
+        again = false;
+        const double sum = capacity_of(open);
+        const std::size_t before = left;
+        std::erase_if(open, [&](std::size_t node) {
+            if (static_cast<double>(before) * table_.members[node].spec.capacity / sum <
+                static_cast<double>(table_.shards()))
+                return false;
+            wanted_[node] = table_.shards();
+            left -= table_.shards();
+            return again = true;
+        });
+    }
+    const double sum = capacity_of(open);
+    const std::size_t total = left;
+    for (const std::size_t node : open) {
+        wanted_[node] = static_cast<std::size_t>(static_cast<double>(total) * table_.members[node].spec.capacity / sum);
+        left -= wanted_[node];
+    }
+    std::sort(open.begin(), open.end(), [this](std::size_t a, std::size_t b) {
+        return surplus(a) == surplus(b) ? a < b : surplus(a) > surplus(b);
+    });
+    for (std::size_t at = 0; left != 0 && !open.empty(); at = (at + 1) % open.size(), --left) ++wanted_[open[at]];
+}
+
+KVILT_DECL double MovePlan::capacity_of(const std::vector<std::size_t>& nodes) const noexcept {
+    double sum = 0;
+    for (const std::size_t node : nodes) sum += table_.members[node].spec.capacity;
+    return sum;
+}
+
+KVILT_DECL void MovePlan::plan(ShardId shard) {
+    ShardMove best{shard, no_node, no_node};
+    for (const NodeId replica : table_.replicas_of(shard)) {
+        if (present(replica.number) && surplus(replica.number) <= 0) continue;
+        if (best.from != no_node && !needs_more(replica, best.from)) continue;
+        if (const NodeId to = receiver(shard, replica); to != no_node) best = {shard, replica, to};
+    }
+    if (best.from == no_node) return;
+    --load_[best.from.number];
+    ++load_[best.to.number];
+    moves_.push_back(best);
+}
+
+KVILT_DECL bool MovePlan::needs_more(NodeId a, NodeId b) const noexcept {
+    const int need_of_a = need(a), need_of_b = need(b);
+    return need_of_a == need_of_b ? surplus(a.number) > surplus(b.number) : need_of_a > need_of_b;
+}
+
+KVILT_DECL int MovePlan::need(NodeId replica) const noexcept {
+    const MemberState state = table_.members[replica.number].state;
+    return state == MemberState::present ? 0 : state == MemberState::leaving ? 1 : 2;
+}
+
+KVILT_DECL NodeId MovePlan::receiver(ShardId shard, NodeId from) const {
+    const bool must_move = !present(from.number);
+    NodeId to = no_node;
+    for (std::uint32_t number = 0; number < load_.size(); ++number) {
+        const NodeId node{number};
+        if (!present(number) || table_.is_replica(shard, node) || (!must_move && surplus(number) >= 0)) continue;
+        if (!must_move && neighbours(shard, from, node) > neighbours(shard, from, from)) continue;
+        if (to == no_node || is_better(shard, from, node, to)) to = node;
+    }
+    return to;
+}
+
+KVILT_DECL bool MovePlan::is_better(ShardId shard, NodeId from, NodeId a, NodeId b) const {
+    const auto of_a = neighbours(shard, from, a), of_b = neighbours(shard, from, b);
+    return of_a == of_b ? surplus(a.number) < surplus(b.number) : of_a < of_b;
+}
+
+KVILT_DECL Neighbours MovePlan::neighbours(ShardId shard, NodeId from, NodeId node) const {
+    return cluster::neighbours(table_, table_.replicas_of(shard), from, node);
+}
+
+KVILT_DECL void list_move(MemberTable& table, const ShardMove& move) {
+    const auto at = std::find_if(table.moves.begin(), table.moves.end(),
+                                 [&](const ShardMove& other) { return other.shard > move.shard; });
+    table.moves.insert(at, move);
+    const auto replicas = table.replicas.begin() + static_cast<std::ptrdiff_t>(move.shard * table.copies);
+    *std::find(replicas, replicas + static_cast<std::ptrdiff_t>(table.copies), move.from) = move.to;
+}
+
+KVILT_DECL void begin_moves(MemberTable& table, std::size_t moves_max) {
+    std::vector<bool> gives(table.members.size()), receives(table.members.size());
+    const MovePlan plan(table);
+    for (const ShardMove& move : plan.moves()) {
+        if (table.moves.size() == moves_max) break;
+        if (receives[move.from.number] || gives[move.to.number]) continue;
+        gives[move.from.number] = receives[move.to.number] = true;
+        list_move(table, move);
+    }
+}
+
+KVILT_DECL void end_moves(MemberTable& table) {
+    table.moves.clear();
+    std::vector<bool> holds(table.members.size());
+    for (const NodeId replica : table.replicas) holds[replica.number] = true;
+    for (std::size_t node = 0; node < table.members.size(); ++node) {
+        MemberState& state = table.members[node].state;
+        if (!holds[node] && (state == MemberState::leaving || state == MemberState::dead)) state = MemberState::gone;
+    }
+}
+
+KVILT_DECL void undo_moves(MemberTable& table, NodeId node) {
+    std::erase_if(table.moves, [&](const ShardMove& move) {
+        if (move.from != node && !table.is_replica(move.shard, node)) return false;
+        const auto first = table.replicas.begin() + static_cast<std::ptrdiff_t>(move.shard * table.copies);
+        *std::find(first, first + static_cast<std::ptrdiff_t>(table.copies), move.to) = move.from;
+        return true;
+    });
+}
+
+} // namespace kvilt::cluster
+
+namespace kvilt::cluster::detail {
+
+KVILT_DECL void give_back(MemberTable& table, NodeId dead) {
+    std::erase_if(table.moves, [&](ShardMove& move) {
+        if (move.to != dead) return false;
+        if (!table.is_member(move.from)) return true; // dead, too: the shard moves again later
+        for (std::size_t at = move.shard * table.copies;; ++at)
+            if (table.replicas[at] == dead) {
+                table.replicas[at] = move.from;
+                break;
+            }
+        std::swap(move.from, move.to);
+        return false;
+    });
+}
+
+KVILT_DECL Result<void> split(const MemberChange& change, MemberTable& table) {
+    if (table.shards() + change.splits.size() > shards_max)
+        return failure(Errc::invalid_argument, "split shard",
+                       "a ring can have " + std::to_string(shards_max) + " shards, and has " +
+                           std::to_string(table.shards()));
+    for (const ShardSplit& split : change.splits) {
+        table.splits.push_back(split);
+        for (std::size_t copy = 0; copy < table.copies; ++copy)
+            table.replicas.push_back(table.replicas[split.shard * table.copies + copy]);
+    }
+    return {};
+}
+
+KVILT_DECL Result<void> move_next(const MemberChange& change, MemberTable& table) {
+    for (const ShardMove& move : change.moves) {
+        if (move.shard >= table.shards() || !table.is_member(move.to))
+            return failure(Errc::invalid_argument, "move shard", "there is no such shard or node");
+        if (!table.is_replica(move.shard, move.from) || table.is_replica(move.shard, move.to)) continue;
+        const auto replicas = table.replicas_of(move.shard);
+        if (std::all_of(replicas.begin(), replicas.end(), [&](NodeId node) { return table.is_member(node); }))
+            list_move(table, move);
+        return {};
+    }
+    return {};
+}
+
+KVILT_DECL void drop_replicas(MemberTable& table, std::size_t copies) {
+    std::vector<double> load(table.members.size());
+    const auto share = [&](NodeId node) { return 1 / table.members[node.number].spec.capacity; };
+    for (const NodeId replica : table.replicas) load[replica.number] += share(replica);
+    std::vector<NodeId> kept;
+    for (ShardId shard = 0; shard < table.shards(); ++shard) {
+        const auto before = table.replicas_of(shard);
+        std::vector<NodeId> replicas(before.begin(), before.end());
+        const auto worth = [&](NodeId node) {
+            const bool stays = table.members[node.number].state == MemberState::present;
+            return std::tuple(!stays, neighbours(table, replicas, node, node), load[node.number]);
+        };
+        while (replicas.size() > copies) {
+            auto worst = replicas.begin();
+            for (auto at = worst + 1; at != replicas.end(); ++at)
+                if (worth(*at) >= worth(*worst)) worst = at; // the first replica gets most requests, so it stays
+            load[worst->number] -= share(*worst);
+            replicas.erase(worst);
+        }
+        kept.insert(kept.end(), replicas.begin(), replicas.end());
+    }
+    table.replicas = std::move(kept);
+    table.copies = copies;
+}
+
+KVILT_DECL void add_replicas(MemberTable& table, std::size_t copies, NodeId fresh) {
+    std::vector<NodeId> dead;
+    for (std::uint32_t node = 0; node < table.members.size() && dead.size() < copies - table.copies; ++node)
+        if (table.members[node].state == MemberState::gone) dead.push_back({node});
+    if (dead.size() < copies - table.copies)
+        table.members.resize(std::max<std::size_t>(table.members.size(), fresh.number), {.state = MemberState::unused});
+    while (dead.size() < copies - table.copies) {
+        dead.push_back({static_cast<std::uint32_t>(table.members.size())});
+        table.members.emplace_back();
+    }
+    for (const NodeId node : dead) table.members[node.number].state = MemberState::dead;
+    std::vector<NodeId> replicas;
+    for (ShardId shard = 0; shard < table.shards(); ++shard) {
+        const auto before = table.replicas_of(shard);
+        replicas.insert(replicas.end(), before.begin(), before.end());
+        replicas.insert(replicas.end(), dead.begin(), dead.end());
+    }
+    table.replicas = std::move(replicas);
+    table.copies = copies;
+}
+
+} // namespace kvilt::cluster::detail
+
+namespace kvilt::cluster {
+
+KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table) noexcept {
+    return std::none_of(change.moves.begin(), change.moves.end(), [&](const ShardMove& move) {
+        return table.is_replica(move.shard, move.from) && !table.is_replica(move.shard, move.to);
+    });
+}
+
+KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table) {
+    using Kind = MemberChange::Kind;
+    const auto refuse = [](std::string why) {
+        return failure(Errc::invalid_argument, "change members", std::move(why));
+    };
+    if (change.kind == Kind::none) return {};
+    if (change.kind == Kind::split) return detail::split(change, table);
+    if (change.kind == Kind::move) return detail::move_next(change, table);
+    if (change.kind == Kind::copies) {
+        std::size_t nodes = 0;
+        for (const MemberTable::Member& member : table.members) nodes += member.state == MemberState::present;
+        if (nodes < change.copies)
+            return refuse(std::to_string(change.copies) + " replicas of each key need as many nodes, but there are " +
+                          std::to_string(nodes) + ": let other nodes join first");
+        if (change.copies < table.copies) detail::drop_replicas(table, change.copies);
+        if (change.copies > table.copies) detail::add_replicas(table, change.copies, change.node);
+        return {};
+    }
+    const std::uint32_t number = change.node.number;
+    const std::string name = "node " + std::to_string(number);
+    if (change.kind == Kind::join) {
+        if (number < table.members.size())
+            return table.is_member(change.node) ? Result<void>{}
+                                                : refuse(name + " has left: a new node needs a new number");
+        if (number >= 2 * nodes_max)
+            return refuse("a ring can have " + std::to_string(2 * nodes_max) +
+                          " nodes in all, with those that have left: copy() this one into a new one");
+        table.members.resize(number, {.state = MemberState::unused});
+        table.members.push_back({change.spec, MemberState::present});
+        return {};
+    }
+    if (number >= table.members.size() || table.members[number].state == MemberState::unused)
+        return refuse("there is no " + name);
+    MemberTable::Member& member = table.members[number];
+    if (change.kind == Kind::specify || change.kind == Kind::replace) {
+        if (!table.is_member(change.node)) return refuse(name + " has left: remove() it if nodes() still lists it");
+        member.spec = change.spec;
+        return {};
+    }
+    if (member.state == MemberState::gone || member.state == MemberState::dead) return {};
+    std::size_t others = 0;
+    for (const MemberTable::Member& other : table.members)
+        others += &other != &member && other.state == MemberState::present;
+    if (others < table.copies)
+        return refuse("each key has " + std::to_string(table.copies) + " replicas, and without " + name +
+                      " there would be " + std::to_string(others) +
+                      " nodes: replace() it, or let another node join first");
+    member.state = change.kind == Kind::leave ? MemberState::leaving : MemberState::dead;
+    if (change.kind == Kind::remove) detail::give_back(table, change.node);
+    return {};
+}
+
+} // namespace kvilt::cluster

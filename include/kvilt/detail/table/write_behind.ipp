@@ -1,0 +1,49 @@
+// Definitions for write_behind.hpp.
+#pragma once
+
+#include <kvilt/detail/table/write_behind.hpp>
+
+namespace kvilt::table_file {
+
+KVILT_DECL Result<void> WriteBehind::write(File& file, std::uint64_t offset, std::vector<Page>& pages,
+                                           std::size_t count) {
+    if (worker_ == nullptr)
+        worker_ = executor_.start([this] {
+            const std::lock_guard lock(mutex_);
+            write_piece();
+        });
+    {
+        const std::lock_guard lock(mutex_); // held while the worker writes
+        KVILT_TRY(finish());
+        std::swap(pages, pages_);
+        file_ = &file;
+        offset_ = offset;
+        count_ = count;
+    }
+    worker_->wake();
+    return {};
+}
+
+KVILT_DECL Result<void> WriteBehind::wait() {
+    const std::lock_guard lock(mutex_);
+    return finish();
+}
+
+KVILT_DECL void WriteBehind::discard() noexcept {
+    const std::lock_guard lock(mutex_);
+    file_ = nullptr;
+    written_ = {};
+}
+
+KVILT_DECL Result<void> WriteBehind::finish() {
+    write_piece();
+    return std::exchange(written_, Result<void>());
+}
+
+KVILT_DECL void WriteBehind::write_piece() {
+    if (file_ == nullptr) return;
+    written_ = file_->write_direct(offset_, bytes_of(pages_, count_));
+    file_ = nullptr;
+}
+
+} // namespace kvilt::table_file

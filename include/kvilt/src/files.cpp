@@ -1,0 +1,8 @@
+// Part of kvilt::compiled: manifests, store directories and WAL files.
+#include <kvilt/detail/engine/manifest.ipp>
+#include <kvilt/detail/engine/manifest_state.ipp>
+#include <kvilt/detail/engine/node_owner.ipp>
+#include <kvilt/detail/log/recovery_analysis.ipp>
+#include <kvilt/detail/log/segment_file.ipp>
+#include <kvilt/detail/log/segment_table.ipp>
+#include <kvilt/detail/log/verify_frames.ipp>

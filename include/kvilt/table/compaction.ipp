@@ -1,0 +1,230 @@
+// Definitions for compaction.hpp.
+#pragma once
+
+#include <kvilt/table/compaction.hpp>
+
+namespace kvilt::table {
+
+KVILT_DECL std::uint32_t Shape::runs_max(std::uint32_t level, std::uint32_t last) const noexcept {
+    if (level == 0) return std::max(runs_upper, level0_runs_min);
+    return level < last ? runs_upper : runs_last;
+}
+
+KVILT_DECL std::uint64_t Shape::bytes_max(std::uint32_t level) const noexcept {
+    std::uint64_t bytes = level_bytes_base;
+    for (std::uint32_t at = 1; at < level; ++at)
+        if (__builtin_mul_overflow(bytes, std::uint64_t{ratio}, &bytes)) return ~std::uint64_t{0};
+    return bytes;
+}
+
+KVILT_DECL bool run_order(const TableFile& a, const TableFile& b) noexcept {
+    if (a.level != b.level) return a.level < b.level;
+    if (a.run != b.run) return a.run > b.run;
+    return a.key_first < b.key_first;
+}
+
+KVILT_DECL CompactionPicker::CompactionPicker(const Shape& shape, std::span<const TableFile> files,
+                                              std::span<const RunBounds> runs)
+    : shape_(shape), files_(files), runs_(runs) {
+    for (const RunBounds& run : runs) {
+        level_count_ = std::max(level_count_, run.level + 1);
+        Level& level = levels_[run.level];
+        if (level.runs++ == 0) level.newest = static_cast<std::size_t>(&run - runs.data());
+        for (const TableFile& file : files.subspan(run.begin, run.end - run.begin)) {
+            level.bytes += file.bytes;
+            level.entries += file.entries;
+            level.tombstones += file.tombstones;
+        }
+    }
+}
+
+KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick() const {
+    std::optional<std::uint32_t> worst;
+    double worst_score = 1.0;
+    for (std::uint32_t level = 0; level < level_count_ && level + 1 < levels_max; ++level)
+        if (const double score = score_of(level); score > worst_score) {
+            worst_score = score;
+            worst = level;
+        }
+    if (!worst) return std::nullopt;
+    return compaction_of(*worst);
+}
+
+KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_expired(Deadline now) const {
+    for (std::size_t run = runs_.size(); run-- > 0;)
+        for (std::size_t file = runs_[run].begin; file < runs_[run].end; ++file)
+            if (files_[file].deadlines.quarter_expired(now))
+                return CompactionPlan{
+                    .inputs = {file}, .level = runs_[run].level, .run = runs_[run].run, .rewrite = true};
+    return std::nullopt;
+}
+
+KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_small_files(std::uint64_t small_bytes) const {
+    constexpr std::size_t few_files = 6;
+    if (files_.size() <= few_files) return std::nullopt;
+    for (const RunBounds& run : runs_)
+        for (std::size_t file = run.begin; file < run.end; ++file)
+            if (auto row = small_files_from(file, run.end, small_bytes); !row.empty())
+                return CompactionPlan{.inputs = std::move(row), .level = run.level, .run = run.run};
+    return std::nullopt;
+}
+
+KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_everything() const {
+    if (runs_.empty()) return std::nullopt;
+    CompactionPlan plan{.level = std::max(last(), 1U), .rewrite = true};
+    std::uint64_t bytes = 0;
+    for (const Level& level : levels_) bytes += level.bytes;
+    while (shape_.runs_last == 1 && bytes > shape_.bytes_max(plan.level) && plan.level + 1 < levels_max) ++plan.level;
+    for (const RunBounds& run : runs_) add_all(plan, run);
+    return plan;
+}
+
+KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_for_reads(std::uint64_t reads) const {
+    std::uint64_t runs = 0;
+    std::uint64_t entries = 0;
+    std::optional<std::uint32_t> paid;
+    for (std::uint32_t level = 0; level < level_count_; ++level) {
+        runs += levels_[level].runs;
+        entries += levels_[level].entries;
+        if (levels_[level].runs != 0 && runs > 1 && reads >= entries / (runs - 1)) paid = level;
+    }
+    if (!paid) return std::nullopt;
+    if (*paid == last()) {
+        auto plan = pick_everything();
+        plan->rewrite = false;
+        return plan;
+    }
+    CompactionPlan plan{.level = *paid};
+    for (const RunBounds& run : runs_)
+        if (run.level <= *paid) add_all(plan, run);
+    return plan;
+}
+
+KVILT_DECL std::uint64_t CompactionPicker::debt_bytes() const noexcept {
+    std::uint64_t debt = 0;
+    for (std::uint32_t level = 0; level < level_count_; ++level) {
+        const Level& here = levels_[level];
+        const std::uint64_t runs_max = shape_.runs_max(level, last());
+        for (std::uint64_t excess = 0; runs_max + excess < here.runs; ++excess)
+            debt += bytes_of(runs_[here.newest + excess]);
+        if (here.runs == 1 && level != 0 && level < last() && runs_max == 1)
+            debt += here.bytes - std::min(here.bytes, shape_.bytes_max(level));
+    }
+    return debt;
+}
+
+KVILT_DECL std::vector<std::size_t> CompactionPicker::small_files_from(std::size_t begin, std::size_t end,
+                                                                       std::uint64_t small_bytes) const {
+    constexpr std::size_t row_max = 32; // they are open at the same time
+    std::vector<std::size_t> row;
+    std::size_t length = 0;
+    std::uint64_t sum = 0;
+    std::uint64_t largest = 0;
+    for (std::size_t at = begin; at < end && row.size() < row_max && sum < 4 * small_bytes; ++at) {
+        if (files_[at].bytes >= small_bytes) break;
+        row.push_back(at);
+        sum += files_[at].bytes;
+        largest = std::max(largest, files_[at].bytes);
+        if (row.size() >= small_files_min && (sum <= 1_MiB || 2 * largest <= sum)) length = row.size();
+    }
+    row.resize(length);
+    return row;
+}
+
+KVILT_DECL double CompactionPicker::score_of(std::uint32_t level) const noexcept {
+    const Level& here = levels_[level];
+    if (here.runs == 0) return 0;
+    const std::uint32_t runs_max = shape_.runs_max(level, last());
+    double load = static_cast<double>(here.runs) / runs_max;
+    if (level != 0 && runs_max == 1 && here.runs == 1)
+        load = static_cast<double>(here.bytes) / static_cast<double>(shape_.bytes_max(level));
+    if (level < last() && here.entries != 0)
+        load += static_cast<double>(here.tombstones) / static_cast<double>(here.entries);
+    return load;
+}
+
+KVILT_DECL CompactionPlan CompactionPicker::compaction_of(std::uint32_t level) const {
+    const Level& here = levels_[level];
+    CompactionPlan plan{.level = level + 1};
+    const bool single = here.runs == 1 && shape_.runs_max(level, last()) == 1;
+    if (single && level < last()) {
+        plan.inputs.push_back(least_overlapping(level));
+    } else {
+        // This includes a last level that has outgrown its size: as nothing is below it, its files are moved and
+        // not rewritten.
+        for (std::size_t run = here.newest; run < here.newest + here.runs; ++run) add_all(plan, runs_[run]);
+    }
+    add_target(plan);
+    return plan;
+}
+
+KVILT_DECL void CompactionPicker::add_target(CompactionPlan& plan) const {
+    if (plan.level >= level_count_ || levels_[plan.level].runs == 0) return;
+    const Level& target = levels_[plan.level];
+    const RunBounds& newest = runs_[target.newest];
+    const std::vector<std::size_t> overlapping = overlapping_files(plan, newest);
+    if (shape_.runs_max(plan.level, std::max(last(), plan.level)) > 1) {
+        if (overlapping.empty()) plan.run = newest.run;
+    } else if (target.runs == 1) {
+        plan.run = newest.run;
+        for (const std::size_t file : overlapping) plan.inputs.push_back(file);
+    } else { // it has more runs than it may: the store was opened with another compaction policy before
+        for (std::size_t run = target.newest; run < target.newest + target.runs; ++run) add_all(plan, runs_[run]);
+    }
+}
+
+KVILT_DECL std::vector<std::size_t> CompactionPicker::overlapping_files(const CompactionPlan& plan,
+                                                                        const RunBounds& run) const {
+    std::vector<std::size_t> overlaps(run.end - run.begin); // with how many inputs each file overlaps
+    for (const std::size_t file : plan.inputs) {
+        std::size_t at = find_file(run, files_[file].key_first);
+        for (; at < run.end && files_[at].key_first <= files_[file].key_last; ++at) ++overlaps[at - run.begin];
+    }
+    std::vector<std::size_t> found;
+    for (std::size_t at = run.begin; at < run.end; ++at)
+        if (overlaps[at - run.begin] != 0) found.push_back(at);
+    return found;
+}
+
+KVILT_DECL std::size_t CompactionPicker::least_overlapping(std::uint32_t level) const {
+    const RunBounds& run = runs_[levels_[level].newest];
+    std::size_t best = run.begin;
+    double best_cost = -1;
+    for (std::size_t file = run.begin; file < run.end; ++file) {
+        const TableFile& candidate = files_[file];
+        double below = 0;
+        for (const RunBounds& under : runs_) {
+            if (under.level != level + 1) continue;
+            std::size_t at = find_file(under, candidate.key_first);
+            for (; at < under.end && files_[at].key_first <= candidate.key_last; ++at)
+                below += static_cast<double>(files_[at].bytes);
+        }
+        const auto entries = static_cast<double>(std::max<std::uint64_t>(candidate.entries, 1));
+        const double density = static_cast<double>(candidate.tombstones) / entries;
+        const double cost = below / (static_cast<double>(candidate.bytes + 1) * (1 + density));
+        if (best_cost < 0 || cost < best_cost) {
+            best_cost = cost;
+            best = file;
+        }
+    }
+    return best;
+}
+
+KVILT_DECL std::size_t CompactionPicker::find_file(const RunBounds& run, Bytes key) const noexcept {
+    const auto begin = files_.begin() + static_cast<std::ptrdiff_t>(run.begin);
+    const auto end = files_.begin() + static_cast<std::ptrdiff_t>(run.end);
+    const auto found = std::partition_point(begin, end, [key](const TableFile& f) { return f.key_last < key; });
+    return static_cast<std::size_t>(found - files_.begin());
+}
+
+KVILT_DECL void CompactionPicker::add_all(CompactionPlan& plan, const RunBounds& run) {
+    for (std::size_t at = run.begin; at < run.end; ++at) plan.inputs.push_back(at);
+}
+
+KVILT_DECL std::uint64_t CompactionPicker::bytes_of(const RunBounds& run) const noexcept {
+    std::uint64_t bytes = 0;
+    for (std::size_t at = run.begin; at < run.end; ++at) bytes += files_[at].bytes;
+    return bytes;
+}
+
+} // namespace kvilt::table

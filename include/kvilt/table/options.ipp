@@ -1,0 +1,23 @@
+// Definitions for options.hpp.
+#pragma once
+
+#include <kvilt/table/options.hpp>
+
+namespace kvilt::table {
+
+KVILT_DECL Result<void> check_options(const Options& options) {
+    if (options.file_bytes_max < 4_KiB || options.file_bytes_max > 1_GiB)
+        return failure(Errc::invalid_option, "table options", "file_bytes_max must be from 4 KiB to 1 GiB");
+    if (options.level_bytes_base < options.file_bytes_max)
+        return failure(Errc::invalid_option, "table options",
+                       "level_bytes_base is below file_bytes_max: a level must have room for one file");
+    const std::size_t block = options.block_bytes;
+    if (block != 0 && (block < 512 || block > 256_KiB || (block & (block - 1)) != 0))
+        return failure(Errc::invalid_option, "table options",
+                       "block_bytes must be 0 or a power of two from 512 bytes to 256 KiB");
+    if (options.cache_bytes_max < 64_KiB)
+        return failure(Errc::invalid_option, "table options", "cache_bytes_max must be 64 KiB or more");
+    return {};
+}
+
+} // namespace kvilt::table

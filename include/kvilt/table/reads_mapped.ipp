@@ -1,0 +1,93 @@
+// Definitions for reads_mapped.hpp.
+#pragma once
+
+#include <kvilt/table/reads_mapped.hpp>
+
+namespace kvilt::table_file {
+
+KVILT_DECL Result<std::uint64_t> MappedBlocks::open(const TableContext& context, const std::string& path) {
+    KVILT_TRY_ASSIGN(file, context.environment.files->open(path, OpenMode::read));
+    KVILT_TRY_ASSIGN(bytes, file->size());
+    if (bytes == 0) return bytes;
+    KVILT_TRY_ASSIGN(mapping, file->map(MapMode::read));
+    mapping_ = std::move(mapping);
+    data_ = mapping_->data();
+    mapping_->advise(Mapping::Advice::random, 0, mapping_->bytes()); // no read-ahead: a look-up needs one block
+    return std::uint64_t{mapping_->bytes()};
+}
+
+KVILT_DECL Result<Bytes> MappedBlocks::tail(const std::string&, std::uint64_t offset) {
+    const Bytes bytes = mapping_->view().substr(offset);
+    mapping_->advise(Mapping::Advice::will_need, offset, bytes.size());
+    return bytes;
+}
+
+KVILT_DECL Result<BlockView> MappedBlocks::copy(const FileParts& parts, std::size_t block,
+                                                std::vector<char>& buffer) const {
+    KVILT_TRY_ASSIGN(mapped, stored(parts, block));
+    buffer.assign(mapped.begin(), mapped.end());
+    return checked_view(parts, block, {buffer.data(), buffer.size()});
+}
+
+KVILT_DECL Result<Bytes> MappedBlocks::verify_at(const FileParts& parts, const char* address) const {
+    const std::uint64_t offset = reinterpret_cast<std::uintptr_t>(address) - reinterpret_cast<std::uintptr_t>(data_);
+    if (offset >= parts.footer.data_bytes) return Bytes();
+    const std::size_t block = parts.index.block_at(offset);
+    KVILT_TRY(check(parts, block));
+    return stored(parts, block);
+}
+
+KVILT_DECL void MappedBlocks::forget_checks() const noexcept {
+    checked_blocks_.clear();
+    checked_pages_.clear();
+}
+
+KVILT_DECL Result<std::size_t> MappedBlocks::check_ahead(const FileParts& parts, std::size_t first,
+                                                         std::size_t bytes) const {
+    if (first >= parts.index.blocks()) return parts.index.blocks();
+    const std::uint64_t begin = parts.index.place(first).offset;
+    std::size_t last = first;
+    std::uint64_t end = begin;
+    while (last < parts.index.blocks() && end - begin < bytes) end = parts.index.end(last++);
+    if (mapping_->advise(Mapping::Advice::will_need, begin, end - begin)) return parts.index.blocks();
+    for (std::size_t block = first; block < last; ++block)
+        if (!checked_blocks_.test(block)) KVILT_TRY(check(parts, block));
+    for (std::uint64_t page = (begin + page_bytes - 1) / page_bytes; page < end / page_bytes; ++page)
+        checked_pages_.set(page);
+    return last;
+}
+
+KVILT_DECL void MappedBlocks::read_ahead(const FileParts& parts, std::size_t first, std::size_t last) const noexcept {
+    const unsigned in_vain = useless_read_aheads_.load(std::memory_order_relaxed);
+    if (in_vain >= 2 * read_ahead_one_in && in_vain % read_ahead_one_in != 0) {
+        useless_read_aheads_.store(in_vain + 1, std::memory_order_relaxed);
+        return;
+    }
+    const std::uint64_t begin = parts.index.place(first).offset;
+    const bool asked = mapping_->advise(Mapping::Advice::will_need, begin, parts.index.end(last - 1) - begin);
+    useless_read_aheads_.store(asked ? 0 : in_vain + 1, std::memory_order_relaxed);
+}
+
+KVILT_DECL Result<void> MappedBlocks::check(const FileParts& parts, std::size_t block) const {
+    KVILT_TRY_ASSIGN(bytes, stored(parts, block));
+    for (std::size_t at = 0; at < std::min(bytes.size(), page_bytes); at += cache_line_bytes)
+        prefetch_line(bytes.data() + bytes.size() - 1 - at); // from the end, because the trailer is read first
+    KVILT_TRY(checked_view(parts, block, bytes));
+    return {};
+}
+
+KVILT_DECL Result<void> MappedBlocks::check_at(const FileParts& parts, std::uint64_t address) const {
+    const std::size_t block = parts.index.block_at(address);
+    if (!checked_blocks_.test(block)) KVILT_TRY(check(parts, block));
+    const std::uint64_t begin = address & ~std::uint64_t{page_bytes - 1};
+    const auto unchecked = [&](std::size_t other) { return !checked_blocks_.test(other); };
+    for (std::size_t before = block; before > 0 && parts.index.place(before).offset > begin; --before)
+        if (unchecked(before - 1)) return {};
+    for (std::size_t after = block + 1;
+         after < parts.index.blocks() && parts.index.place(after).offset < begin + page_bytes; ++after)
+        if (unchecked(after)) return {};
+    checked_pages_.set(address / page_bytes);
+    return {};
+}
+
+} // namespace kvilt::table_file
