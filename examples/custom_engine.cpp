@@ -14,62 +14,64 @@ public:
     struct Options {
         std::vector<std::string> endpoints{};
     };
-    struct ReadPoint {}; // this engine has no snapshots
+    using ReadPoint = NoReadPoint; // this engine has no snapshots
+    using PutOptions = WriteOptions;
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
+    // Maps need conditional writes. docs/backend.md lists what else a backend can declare.
+    static constexpr Capabilities provides{Capability::total_order, Capability::threads_many,
+                                           Capability::conditional_writes};
 
     static Result<std::unique_ptr<Client>> open(const Options&) { return std::make_unique<Client>(); }
     Result<void> close() { return {}; }
 
-    Result<void> put(Bytes key, Bytes value, const WriteOptions&) {
+    // An empty optional stands for an absent key, so both of these can also erase.
+    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const WriteOptions&) {
         const std::lock_guard lock(mutex_);
-        values_.insert_or_assign(std::string(key), std::string(value));
+        set(key, value);
         return {};
     }
-    Result<void> erase(Bytes key, const WriteOptions&) {
+    Result<bool> write(Bytes key, std::optional<Bytes> value, Equals expected, const WriteOptions&) {
         const std::lock_guard lock(mutex_);
-        values_.erase(std::string(key));
-        return {};
-    }
-    // An empty optional stands for an absent key.
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const WriteOptions&) {
-        const std::lock_guard lock(mutex_);
-        const auto present = values_.find(std::string(key));
-        if (present == values_.end() ? expected.has_value() : expected != Bytes(present->second)) return false;
-        if (present != values_.end()) values_.erase(present);
-        if (desired) values_.emplace(key, *desired);
+        if (find(key) != expected.value) return false;
+        set(key, value);
         return true;
     }
 
     template <class Use>
-    Result<bool> view(Bytes key, std::optional<ReadPoint>, Use&& use) const {
-        const std::lock_guard lock(mutex_);
-        const auto present = values_.find(std::string(key));
-        if (present == values_.end()) return false;
-        use(Bytes(present->second));
-        return true;
-    }
-    template <class Use>
-    Result<bool> view_at(ConsistencyLevel, Bytes key, Use&& use) const {
-        return view(key, {}, use); // with replicas, the level says how many of them to ask
+    Result<bool> read(Bytes key, ReadAt<ReadPoint>, Use&& use) const {
+        std::unique_lock lock(mutex_);
+        const std::optional<std::string> value(find(key));
+        lock.unlock(); // `use` may call the store
+        if (value) use(Record{.key = key, .cell = {.value = *value}});
+        return value.has_value();
     }
 
-    bool opened_read_only() const { return false; }
     std::shared_ptr<void>& collections_in_use() { return collections_in_use_; } // a place for what maps and tables keep
 
 private:
+    std::optional<Bytes> find(Bytes key) const {
+        const auto found = values_.find(std::string(key));
+        return found == values_.end() ? std::nullopt : std::optional<Bytes>(found->second);
+    }
+    void set(Bytes key, std::optional<Bytes> value) {
+        if (value)
+            values_.insert_or_assign(std::string(key), std::string(*value));
+        else
+            values_.erase(std::string(key));
+    }
+
     mutable std::mutex mutex_{};
     std::unordered_map<std::string, std::string> values_{};
     std::shared_ptr<void> collections_in_use_{};
 };
 
+static_assert(Backend<Client>);
+
 struct OurEngine {
     using Backend = Client;
     using Options = Client::Options;
-    using PutOptions = WriteOptions;
     static constexpr std::string_view name = "OurEngine";
-    static constexpr Capabilities provides{Capability::total_order, Capability::threads_many};
-    template <ConsistencyLevel level>
-    static constexpr bool offers = level == ConsistencyLevel::standard;
 };
 
 int main() {

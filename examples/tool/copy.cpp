@@ -30,22 +30,31 @@ std::unexpected<kvilt::Error> refuse_copy(Errc code, std::string why) {
 
 // A store in a directory, with the calls that copy() makes.
 class Directory {
+    class Backend;
+
 public:
     using PutOptions = kvilt::ExpiringWriteOptions;
     using EraseOptions = kvilt::WriteOptions;
     static constexpr kvilt::Capabilities provides{Capability::ordered_keys, Capability::ordered_placement,
-                                                  Capability::total_order, Capability::expires};
+                                                  Capability::total_order,  Capability::expires,
+                                                  Capability::deadlines,    Capability::batches};
     template <Capability one>
     static constexpr bool has = provides.has(one);
 
     explicit Directory(std::unique_ptr<Store> store) : backend_(std::make_unique<Backend>(std::move(store))) {}
-    Result<void> close() { return backend_->store->close(); }
+    Result<void> close() { return backend_->close(); }
 
 private:
     friend struct kvilt::detail::BackendAccess;
 
-    struct Backend {
-        using ReadPoint = int; // there is none
+    class Backend {
+    public:
+        using ReadPoint = kvilt::NoReadPoint;
+        using PutOptions = Directory::PutOptions;
+        using EraseOptions = Directory::EraseOptions;
+        using WriteResult = Result<void>;
+        static constexpr kvilt::Capabilities provides = Directory::provides;
+
         struct ScanCursor {
             bool next() { return rows->next(); }
             Bytes key() const { return rows->key(); }
@@ -56,35 +65,51 @@ private:
             std::unique_ptr<Cursor> rows;
         };
 
-        ScanCursor scan(kvilt::Range range, const std::optional<ReadPoint>&) const {
-            return {store->scan(std::move(range))};
+        explicit Backend(std::unique_ptr<Store> store) : store_(std::move(store)) {
+            static_assert(kvilt::Backend<Backend>);
+        }
+        Result<void> close() { return store_->close(); }
+
+        // A copy reads the rows of maps and tables too, so it never asks for the store's own keys alone.
+        ScanCursor cursor(kvilt::Range range, kvilt::ReadAt<ReadPoint>, kvilt::KeySpace) const {
+            return {store_->scan(std::move(range))};
         }
         template <class Use>
-        Result<bool> view(Bytes key, const std::optional<ReadPoint>&, Use use) const {
-            const auto found = store->scan(kvilt::between(key, key));
-            if (found->next()) return use(found->value()), true;
-            KVILT_TRY(found->status());
+        Result<bool> read(Bytes key, kvilt::ReadAt<ReadPoint>, Use use) const {
+            ScanCursor found{store_->scan(kvilt::between(key, key))};
+            if (found.next()) return use(kvilt::Record{.key = key, .cell = found.cell()}), true;
+            KVILT_TRY(found.status());
             return false;
         }
-        Result<void> put(Bytes key, Bytes value, const PutOptions&) {
-            kvilt::Batch batch;
-            batch.add({.key = key, .cell = {.value = value}});
-            return store->apply(batch);
-        }
-        Result<void> apply(const kvilt::Batch& batch, const kvilt::WriteOptions&) { return store->apply(batch); }
-        Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                     const PutOptions&) {
-            bool equal = !expected;
-            KVILT_TRY(view(key, std::nullopt, [&](Bytes value) { equal = expected == value; }));
-            kvilt::Batch batch;
-            batch.add({.key = key,
-                       .cell = {.kind = desired ? kvilt::Kind::put : kvilt::Kind::tombstone,
-                                .value = desired.value_or(Bytes())}});
-            if (equal) KVILT_TRY(store->apply(batch));
-            return equal;
+        Result<kvilt::RemainingTtl> ttl(Bytes key, kvilt::ReadAt<ReadPoint> at) const {
+            kvilt::RemainingTtl left;
+            KVILT_TRY(read(key, at, [&](const kvilt::Record& record) {
+                left = kvilt::conflict::Expiring::ttl(kvilt::DeadlineStamp::read(record.cell), kvilt::system_time());
+            }));
+            return left;
         }
 
-        std::unique_ptr<Store> store;
+        Result<kvilt::Deadline> deadline_of(const PutOptions& options) {
+            return options.deadline(kvilt::system_time());
+        }
+        Result<void> write(Bytes key, std::optional<Bytes> value, kvilt::Always, const auto& options) {
+            KVILT_TRY_ASSIGN(deadline, deadline_of(kvilt::detail::as_put_options<PutOptions>(options)));
+            const kvilt::DeadlineStamp stamp(deadline);
+            kvilt::Batch batch;
+            batch.add({.key = key,
+                       .cell = value ? kvilt::Cell{.stamp = stamp.bytes(), .value = *value}
+                                     : kvilt::Cell{.kind = kvilt::Kind::tombstone}});
+            return store_->apply(batch);
+        }
+        Result<void> commit(const kvilt::Batch& batch, kvilt::Always, const kvilt::WriteOptions&) {
+            return store_->apply(batch);
+        }
+
+        std::shared_ptr<void>& collections_in_use() { return collections_in_use_; }
+
+    private:
+        std::unique_ptr<Store> store_;
+        std::shared_ptr<void> collections_in_use_{};
     };
 
     explicit Directory(kvilt::detail::BackendOwner<Backend> backend)

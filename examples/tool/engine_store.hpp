@@ -33,14 +33,15 @@ public:
         } else {
             KVILT_TRY_ASSIGN(router, Router::open(std::move(options), partition, directory, environment));
             store->router_ = std::move(router);
-            for (const auto& shard : store->router_->shards()) store->engines_.push_back(shard.get());
+            for (std::size_t shard = 0; shard < store->router_->engine_count(); ++shard)
+                store->engines_.push_back(&store->router_->engine_at(shard));
         }
         return store;
     }
 
     std::unique_ptr<Cursor> scan(kvilt::Range range) const override {
         std::vector<kvilt::engine::Scan<P>> scans;
-        for (const Engine* const engine : engines_) scans.push_back(engine->scan(range, std::nullopt));
+        for (const Engine* const engine : engines_) scans.push_back(engine->cursor(range, {}, kvilt::KeySpace::all));
         return std::make_unique<Merged>(std::move(scans));
     }
 
@@ -76,7 +77,7 @@ public:
         bool has_deadlines = false;
         batch.for_each([&](const kvilt::LogRecord& record) { has_deadlines |= !record.stamp().empty(); });
         if (has_deadlines) KVILT_TRY(engines_.front()->expiry().enable());
-        return router_ ? router_->apply(batch, {}) : engine_->apply(batch, {});
+        return router_ ? router_->commit(batch, kvilt::Always(), {}) : engine_->commit(batch, kvilt::Always(), {});
     }
 
     kvilt::Result<void> compact() override {

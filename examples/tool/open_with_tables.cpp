@@ -38,12 +38,15 @@ kvilt::Result<Speeds> measure_speeds(const std::string& directory, std::uint64_t
     KVILT_TRY_ASSIGN(engine, StoreWithTables::Engine::open({}, directory, environment));
     std::string value(value_bytes, 'v');
     const auto any = [rows](std::uint64_t n) { return key_of(kvilt::mix(n) % rows); };
-    KVILT_TRY_ASSIGN(puts, speed_of(rows, [&](std::uint64_t n) { return engine->put(any(n), value, {}); }));
-    KVILT_TRY_ASSIGN(synced,
-                     speed_of(syncs, [&](std::uint64_t n) { return engine->put(any(n), value, {.sync = true}); }));
     KVILT_TRY_ASSIGN(
-        gets, speed_of(rows, [&](std::uint64_t n) { return engine->view(any(n), std::nullopt, [](kvilt::Bytes) {}); }));
-    auto scan = engine->scan(kvilt::all(), std::nullopt);
+        puts, speed_of(rows, [&](std::uint64_t n) { return engine->write(any(n), value, kvilt::Always(), {}); }));
+    KVILT_TRY_ASSIGN(synced, speed_of(syncs, [&](std::uint64_t n) {
+                         return engine->write(any(n), value, kvilt::Always(), {.sync = true});
+                     }));
+    KVILT_TRY_ASSIGN(gets, speed_of(rows, [&](std::uint64_t n) {
+                         return kvilt::detail::view_value(*engine, any(n), {}, [](kvilt::Bytes) {});
+                     }));
+    auto scan = engine->cursor(kvilt::all(), {}, kvilt::KeySpace::all);
     std::uint64_t found = 0;
     KVILT_TRY_ASSIGN(scans, speed_of(1, [&](std::uint64_t) {
                          while (scan.next()) ++found;

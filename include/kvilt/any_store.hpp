@@ -154,12 +154,12 @@ public:
     template <class Value = std::string, class Key>
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
         KVILT_TRY(check_usable());
-        return read_value<Value>(Reads{*calls_}, KeyView(key), std::nullopt);
+        return read_value<Value>(Reads{*calls_}, KeyView(key), {});
     }
     template <class Key, class Use>
     [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {
         KVILT_TRY(check_usable());
-        return Reads{*calls_}.view(KeyView(key), std::nullopt, use);
+        return detail::view_value(Reads{*calls_}, KeyView(key), {}, use);
     }
     template <class Key = Bytes, class Value = Bytes>
     [[nodiscard]] auto scan(Range range) const {
@@ -197,9 +197,9 @@ private:
     struct Reads {
         using ReadPoint = std::monostate;
         template <class Use>
-        Result<bool> view(Bytes key, std::optional<ReadPoint>, Use&& use) const {
+        Result<bool> read(Bytes key, ReadAt<ReadPoint>, Use&& use) const {
             const auto call = [](void* context, Bytes value) {
-                (*static_cast<std::remove_reference_t<Use>*>(context))(value);
+                (*static_cast<std::remove_reference_t<Use>*>(context))(Record{.cell = {.value = value}});
             };
             return calls.view(key, call, const_cast<void*>(static_cast<const void*>(&use)));
         }

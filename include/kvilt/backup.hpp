@@ -2,6 +2,7 @@
 // docs/recipes.md, docs/formats/backup.md
 #pragma once
 
+#include <kvilt/detail/backend/backend.hpp>
 #include <kvilt/detail/backup/backup_nodes.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
@@ -60,15 +61,14 @@ public:
         KVILT_TRY(detail::BackendAccess::check(store));
         auto& backend = detail::BackendAccess::backend(store);
         const detail::RunningCallback running(&backend); // for on_progress()
-        if constexpr (!S::template has<Capability::durable> && requires { backend.opened_read_only(); })
-            if (!backend.opened_read_only())
-                KVILT_TRY(backend.flush()); // otherwise what is not in tables is in the log
-        if constexpr (requires { backend.node_slot(NodeId{}); })
+        using Backend = std::remove_reference_t<decltype(backend)>;
+        if constexpr (Provides<Backend, Capability::replicated>) {
             return add_nodes(backend);
-        else if constexpr (requires { backend.shards(); })
-            return add_shards(backend, backend.disk());
-        else
-            return add_engines(std::vector{state_of(backend)}, nullptr, [] { return 0; });
+        } else {
+            if constexpr (!Provides<Backend, Capability::durable>) // otherwise what is not in SSTables is in the WAL
+                if (!backend.opened_read_only()) KVILT_TRY(backend.flush());
+            return add_shards(backend);
+        }
     }
 
     // From now on, add(), restore() and verify() call show(done, all) again and again, with how many bytes they have
@@ -235,16 +235,15 @@ private:
         return all;
     }
 
-    template <class P>
-    static engine::State<P>* state_of(engine::Engine<P>& engine) noexcept {
-        return &engine.state();
-    }
-
     template <class Backend>
-    Result<Backup> add_shards(Backend& backend, const engine::StoreDirectory& disk) {
-        std::vector<decltype(state_of(*backend.shards().front()))> engines;
-        for (const auto& shard : backend.shards()) engines.push_back(state_of(*shard));
-        return add_engines(engines, &disk, [&] { return backend.hold_back_checkpoints(); });
+    Result<Backup> add_shards(Backend& backend) {
+        std::vector<engine::State<typename Backend::Policies>*> engines;
+        for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
+            engines.push_back(&backend.engine_at(shard).state());
+        if constexpr (Provides<Backend, Capability::sharded>)
+            return add_engines(engines, &backend.disk(), [&] { return backend.hold_back_checkpoints(); });
+        else
+            return add_engines(engines, nullptr, [] { return 0; });
     }
 
     template <class Backend>

@@ -47,20 +47,6 @@ struct CanBulkLoad {
                   "thousand pairs, or add table::Lsm<>.");
 };
 
-// What a backend consists of: engines that have tables.
-template <class P>
-engine::Engine<P>& as_engine(engine::Engine<P>& engine) noexcept {
-    return engine;
-}
-template <class Backend>
-auto& engine_of(Backend& backend, std::size_t shard) noexcept {
-    if constexpr (requires { backend.shards(); })
-        return *backend.shards()[shard];
-    else if constexpr (requires { as_engine(backend); })
-        return as_engine(backend);
-    else
-        return backend; // a ring, which is refused
-}
 template <class Engine>
 struct BulkRunOf {
     using type = void;
@@ -92,7 +78,7 @@ struct BulkRunOf<engine::Engine<P>> {
 template <class S>
 class BulkLoad : detail::CanBulkLoad<S> {
     using Backend = collections::BackendOf<S>;
-    using Engine = std::remove_reference_t<decltype(detail::engine_of(std::declval<Backend&>(), 0))>;
+    using Engine = engine::Engine<typename Backend::Policies>;
     using Run = typename detail::BulkRunOf<Engine>::type;
     using Threads = typename detail::BulkRunOf<Engine>::Threads;
 
@@ -104,8 +90,8 @@ public:
         if (error_) return;
         backend_ = detail::BackendAccess::ref(store);
         abandoner_ = {backend_.lifetime(), [this] { return Abandoner{*this}; }};
-        for (std::size_t shard = 0; shard < collections::shard_count(*backend_); ++shard) {
-            auto& state = detail::engine_of(*backend_, shard).state();
+        for (std::size_t shard = 0; shard < backend_->engine_count(); ++shard) {
+            auto& state = backend_->engine_at(shard).state();
             keep_error(state.health.check_writable());
             runs_.push_back(std::make_unique<Run>(*state.tables, options.direct_io));
         }
@@ -150,7 +136,7 @@ public:
         add_one([&] {
             const KeyView bytes(key);
             keep_error(check_no_row_key(bytes));
-            if (!error_) keep_error(backend_->add_to(pairs_, bytes, ValueBytes<Value>(value), options));
+            if (!error_) keep_error(detail::add_put(*backend_, pairs_, bytes, ValueBytes<Value>(value), options));
         });
     }
     template <class Map, class Key = typename Map::KeyType, class S_ = S>
@@ -316,7 +302,7 @@ private:
         const LogRecord* record = nullptr;
         for (std::size_t at = 0; at < group.end; at += record->bytes()) {
             record = record_at(group.pairs, at);
-            const std::size_t shard = collections::shard_of(*backend_, record->key());
+            const std::size_t shard = backend_->shard_index(record->key());
             KVILT_TRY(runs_[shard]->append(*record, group.sequences[shard]));
         }
         return {};
@@ -327,7 +313,7 @@ private:
         if (error_ || std::find(absent_.begin(), absent_.end(), row_prefix) != absent_.end()) return;
         absent_.push_back(row_prefix);
         runs_[0]->refuse_two_values();
-        keep_error(engine::check_absent(detail::engine_of(*backend_, 0), std::span<const std::string>(absent_)));
+        keep_error(engine::check_absent(backend_->engine_at(0), std::span<const std::string>(absent_)));
     }
 
     // Both threads call this.
@@ -341,8 +327,7 @@ private:
         if (has_two_values && group.one_value) return Run::two_values();
         if (runs_.size() == 1) return runs_[0]->write(records, group.sequences[0], in_order);
         std::vector<std::vector<const LogRecord*>> parts(runs_.size());
-        for (const LogRecord* record : records)
-            parts[collections::shard_of(*backend_, record->key())].push_back(record);
+        for (const LogRecord* record : records) parts[backend_->shard_index(record->key())].push_back(record);
         for (std::size_t shard = 0; shard < parts.size(); ++shard)
             KVILT_TRY(runs_[shard]->write(parts[shard], group.sequences[shard], in_order));
         return {};
@@ -359,9 +344,7 @@ private:
             if (handed_error_) keep_error(std::unexpected(*handed_error_)); // and drop the group
             if (error_) return true;
             if (!worker_)
-                worker_ = detail::engine_of(*backend_, 0).state().disk.environment.executor->start([this] {
-                    write_handed();
-                });
+                worker_ = backend_->engine_at(0).state().disk.environment.executor->start([this] { write_handed(); });
             std::swap(group, handed_);
         } else {
             return false;
@@ -386,10 +369,10 @@ private:
         const auto finish = [&](std::size_t shard) { return runs_[shard]->finish(published(shard)); };
         for (std::size_t shard = 0; shard < runs_.size(); ++shard) KVILT_TRY(finish(shard));
         [[maybe_unused]] const auto held = hold_back_batches();
-        if constexpr (requires { backend_->shards(); })
+        if constexpr (Provides<Backend, Capability::sharded, Capability::syncs>)
             KVILT_TRY(backend_->sync()); // a shard without pairs does not flush
         for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
-            Engine& engine = detail::engine_of(*backend_, shard);
+            Engine& engine = backend_->engine_at(shard);
             for (bool installed = runs_[shard]->empty(); !installed;) {
                 KVILT_TRY(finish(shard));
                 KVILT_TRY(fences_.check_fences());
@@ -400,11 +383,11 @@ private:
         return {};
     }
 
-    Sequence published(std::size_t shard) const { return detail::engine_of(*backend_, shard).state().published.load(); }
+    Sequence published(std::size_t shard) const { return backend_->engine_at(shard).state().published.load(); }
 
     // Over shards: a batch, or a checkpoint, is before or after the whole load.
     [[nodiscard]] auto hold_back_batches() {
-        if constexpr (requires { backend_->hold_back_checkpoints(); })
+        if constexpr (Provides<Backend, Capability::sharded>)
             return backend_->hold_back_checkpoints();
         else
             return 0;

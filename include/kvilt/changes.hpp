@@ -17,7 +17,6 @@
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/feed/change_feed.hpp>
-#include <kvilt/detail/front/erase_range.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/log/with_history.hpp>
 
@@ -53,7 +52,7 @@ public:
             positions_.push_back(engine::present_position(*states[shard], ends_[shard], mark_of(shard)));
     }
 
-    const auto& mark() const noexcept { return snapshot_.mark(); }
+    ReadAtOf<Backend> at() const noexcept { return snapshot_.at(); }
     const std::vector<engine::HistoryPosition>& positions() const noexcept { return positions_; }
 
 private:
@@ -63,7 +62,7 @@ private:
         return ends;
     }
     Sequence mark_of([[maybe_unused]] std::size_t shard) const {
-        if constexpr (requires { snapshot_.mark()[shard]; })
+        if constexpr (Provides<Backend, Capability::sharded>)
             return snapshot_.mark()[shard];
         else
             return snapshot_.mark();
@@ -115,7 +114,7 @@ template <class S, class Use>
     KVILT_TRY(backend.sync());
     Batch records;
     for (std::size_t shard = 0; shard < moment.positions().size(); ++shard) {
-        auto rows = collections::scan_shard(backend, shard, all(), moment.mark());
+        auto rows = collections::shard_cursor(backend, shard, all(), moment.at());
         while (rows.next()) {
             records.add({.key = rows.key(), .cell = rows.cell()});
             if (records.bytes().size() >= part_bytes) KVILT_TRY(pass_on(records, {}, use));
@@ -142,7 +141,7 @@ template <class S, class Key>
             return failure(Errc::incompatible, "apply commit",
                            "its values expire: give the copy the policy conflict::Expiring");
     }
-    if constexpr (!detail::can_erase_ranges<S>)
+    if constexpr (!Provides<collections::BackendOf<S>, Capability::range_erase>)
         if (commit.records().erases_ranges())
             return failure(Errc::incompatible, "apply commit",
                            "a range of keys was erased: give the copy the composition of the original");

@@ -150,7 +150,7 @@ template <class From, class To>
 template <class From, class To>
 class LiveCopy {
     using Feed = typename decltype(subscribe(std::declval<From&>()))::value_type;
-    static constexpr bool knows_more = requires(const Feed& feed) { feed.has_more(); }; // else it is on etcd
+    static constexpr bool knows_more = !Provides<From, Capability::remote>; // whether the feed has has_more()
 
 public:
     LiveCopy(From& from, To& to, const CopyOptions& options = {}) : parts_(from, to, options) {}

@@ -20,17 +20,8 @@ namespace kvilt::remote {
 // An acknowledged write is on the disks of most servers.
 struct Etcd {
     using Options = etcd::Options;
-    using PutOptions = ExpiringWriteOptions;
     using Backend = etcd::Backend;
     static constexpr std::string_view name = "remote::Etcd";
-    static constexpr Capabilities provides{Capability::ordered_keys,     Capability::ordered_placement,
-                                           Capability::snapshots,        Capability::total_order,
-                                           Capability::threads_many,     Capability::linearizable,
-                                           Capability::reads_see_writes, Capability::survives_process,
-                                           Capability::durable,          Capability::syncs,
-                                           Capability::expires};
-    template <ConsistencyLevel L>
-    static constexpr bool offers = etcd::Backend::offers(L);
 };
 
 } // namespace kvilt::remote

@@ -31,7 +31,7 @@ struct MonitoredStore<Store<M, L, T, P, R, C>, Hook> {
 
 template <engine::Monitored P, class Backend>
 struct MonitoredBackendOf<P, Backend> {
-    using type = cluster::MonitoredBackend<Backend, P>;
+    using type = cluster::MonitoredBackend<Backend>;
 };
 
 } // namespace detail
@@ -54,7 +54,7 @@ using Monitored = typename detail::MonitoredStore<S, Hook>::type;
 template <class S>
 [[nodiscard]] Metrics metrics_of(const S& store) {
     static_assert(
-        requires { typename S::Composition::MemTable::EventHook; },
+        Provides<std::remove_cvref_t<decltype(detail::BackendAccess::backend(store))>, Capability::monitored>,
         "kvilt: this store measures nothing. Let its type be kvilt::Monitored<S>, or call stats(), which every store "
         "has.");
     detail::BackendAccess::check(store).value();
@@ -63,12 +63,13 @@ template <class S>
 
 // The monitor measures each attempt of a transaction as a whole, from its beginning to the end of its commit. The hook
 // runs after the attempt: inside it, its writes would be refused or wait for the locks of the transaction.
-template <class Base, class P>
-struct TransactionMonitor<cluster::MonitoredBackend<Base, P>> {
-    using Backend = cluster::MonitoredBackend<Base, P>;
-    using Unmonitored = Base;
+template <class Local>
+struct TransactionMonitor<cluster::MonitoredBackend<Local>> {
+    using Backend = cluster::MonitoredBackend<Local>;
+    using Unmonitored = Local;
 
     explicit TransactionMonitor(Backend& backend) : backend_(backend), span_(backend, StoreCall::transaction) {}
+    static Local& unmonitored(Backend& backend) noexcept { return backend.unmonitored(); }
     Result<bool> reported(Result<bool> committed) const { return backend_.reported(std::move(committed)); }
 
 private:

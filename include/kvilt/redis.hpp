@@ -22,14 +22,7 @@ namespace kvilt::remote {
 struct Redis {
     using Backend = redis::Backend;
     using Options = redis::Options;
-    using PutOptions = ExpiringWriteOptions;
-
     static constexpr std::string_view name = "remote::Redis";
-    static constexpr Capabilities provides{Capability::sharded,           Capability::total_order,
-                                           Capability::threads_many,      Capability::survives_process,
-                                           Capability::volatile_replicas, Capability::expires};
-    template <ConsistencyLevel level>
-    static constexpr bool offers = level == ConsistencyLevel::standard || level == ConsistencyLevel::one;
 };
 
 } // namespace kvilt::remote

@@ -27,9 +27,7 @@ struct ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict> {
     using Put = Result<WriteSummary>;
     using Scan = RingReadOptions;
     static constexpr Scan newest{};
-    static auto scan(const type& node, Range range, const Scan& options) {
-        return node.scan(std::move(range), options);
-    }
+    static ReadAtOf<type> read_at(const Scan& options) { return {.level = options.level}; }
 };
 
 } // namespace kvilt::detail

@@ -98,7 +98,7 @@ public:
     [[nodiscard]] PutResult put(const Key& key, const Value& value, const PutOptions& options = {}) {
         const KeyView bytes(key);
         KVILT_TRY(check_writable(bytes));
-        return backend_->put(bytes, ValueBytes<Value>(value), options);
+        return backend_->write(bytes, Bytes(ValueBytes<Value>(value)), Always(), options);
     }
 
     // Removes `key` and its value. Erasing an absent key succeeds. For many keys: erase_range().
@@ -106,7 +106,7 @@ public:
     [[nodiscard]] PutResult erase(const Key& key, const EraseOptions& options = {}) {
         const KeyView bytes(key);
         KVILT_TRY(check_writable(bytes));
-        return backend_->erase(bytes, options);
+        return backend_->write(bytes, std::nullopt, Always(), options);
     }
 
     // Writes everything in the batch or nothing, even if the process crashes and if the keys are in several shards.
@@ -115,7 +115,7 @@ public:
     {
         KVILT_TRY(check_not_forked());
         KVILT_TRY(batch.check_rows(backend_.get()));
-        return backend_->apply(batch, options);
+        return backend_->commit(batch, Always(), options);
     }
 
     /// Adds a put with a TTL to a batch that this store will apply. The TTL counts from this call, not from apply().
@@ -128,7 +128,7 @@ public:
     {
         const KeyView bytes(key);
         KVILT_TRY(check_writable(bytes));
-        return backend_->add_to(batch, bytes, ValueBytes<Value>(value), options);
+        return detail::add_put(*backend_, batch, bytes, ValueBytes<Value>(value), options);
     }
 
     // Writes `value` if `key` is absent. Returns whether it wrote.
@@ -138,7 +138,7 @@ public:
     {
         const KeyView bytes(key);
         KVILT_TRY(check_writable(bytes));
-        return backend_->compare_and_set(bytes, std::nullopt, Bytes(ValueBytes<Value>(value)), options);
+        return backend_->write(bytes, Bytes(ValueBytes<Value>(value)), Equals(), options);
     }
 
     // Writes `desired` if the present value has the same bytes as `expected`. Returns whether it wrote.
@@ -150,7 +150,7 @@ public:
         const KeyView bytes(key);
         KVILT_TRY(check_writable(bytes));
         return detail::compare_encodings(expected, [&](Bytes present) {
-            return backend_->compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
+            return backend_->write(bytes, Bytes(ValueBytes<Value>(desired)), Equals{present}, options);
         });
     }
 
@@ -162,7 +162,7 @@ public:
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
         const KeyView bytes(key);
         KVILT_TRY(check_readable(bytes));
-        return read_value<Value>(*backend_, bytes, std::nullopt);
+        return read_value<Value>(*backend_, bytes, {});
     }
 
     // Returns what get() returns for each key, in order, but faster. To read keys as of one moment, use a snapshot.
@@ -182,7 +182,7 @@ public:
     [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {
         const KeyView bytes(key);
         KVILT_TRY(check_readable(bytes));
-        return backend_->view(bytes, std::nullopt, std::forward<Use>(use));
+        return detail::view_value(*backend_, bytes, {}, std::forward<Use>(use));
     }
 
     // The same for many keys: calls use(n, Bytes) with the value of keys[n], in order, and leaves out absent keys.
@@ -202,7 +202,7 @@ public:
         const KeyView bytes(key);
         KVILT_TRY(check_not_forked());
         KVILT_TRY(check_no_row_key(bytes));
-        return backend_->ttl(bytes);
+        return backend_->ttl(bytes, {});
     }
 
     // Returns the pairs of `range` in key order, as of now: for (auto [key, value] : store.scan(prefix("a"))) ...
@@ -214,8 +214,9 @@ public:
         requires(has<Capability::ordered_keys>) && (has<Capability::ordered_placement>)
     {
         check_usable().value();
-        return detail::make_scan_range<Key, Value>(backend_.lifetime(),
-                                                   [&] { return Chosen::scan(*backend_, std::move(range), options); });
+        return detail::make_scan_range<Key, Value>(backend_.lifetime(), [&] {
+            return backend_->cursor(std::move(range), Chosen::read_at(options), KeySpace::user);
+        });
     }
 
     template <class Key = Bytes, class Value = Bytes, ConsistencyLevel L>

@@ -21,8 +21,8 @@ template <class S>
     if constexpr (S::template has<Capability::ordered_keys>) {
         auto& backend = detail::BackendAccess::backend(store);
         const Bytes first = collections::ring_entry_key_prefix;
-        const std::size_t shard = collections::shard_of(backend, collections::catalogue_key(first, ""));
-        auto rows = collections::scan_shard(backend, shard, prefix(first));
+        const std::size_t shard = collections::shard_index(backend, collections::catalogue_key(first, ""));
+        auto rows = collections::shard_cursor(backend, shard, prefix(first));
         while (rows.next())
             unlisted.emplace_back(rows.key().substr(first.size(), rows.key().size() - first.size() - 2));
         KVILT_TRY(rows.status());

@@ -4,9 +4,9 @@
 #pragma once
 
 #include <kvilt/core/codec.hpp>
+#include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
-#include <kvilt/detail/txn/transaction_backend.hpp>
 #include <kvilt/detail/txn/transaction_outcome.hpp>
 #include <kvilt/front/scan_range.hpp>
 #include <kvilt/front/snapshot.hpp>
@@ -56,8 +56,7 @@ concept CollectionOf = requires(const C& collection, T& transaction) { collectio
 // writes. For one thread. Its scans and collections fail with Errc::closed once the attempt has ended.
 template <class S>
 class Transaction : CanHoldTransactions<S> {
-    using Monitor = TransactionMonitor<collections::BackendOf<S>>;
-    using Backend = TransactionBackend<typename Monitor::Unmonitored>;
+    using Backend = typename collections::BackendOf<S>::Transaction;
 
 public:
     // As the store has, so that a transaction can stand for it in a collection.
@@ -67,8 +66,7 @@ public:
     using EraseOptions = typename S::EraseOptions;
     using PutResult = Result<void>;
 
-    explicit Transaction(S& store)
-        : monitor_(detail::BackendAccess::backend(store)), kept_(detail::BackendAccess::backend(store)) {}
+    explicit Transaction(S& store) : kept_(detail::BackendAccess::backend(store)) {}
     Transaction(const Transaction&) = delete;
     Transaction& operator=(const Transaction&) = delete;
 
@@ -110,35 +108,35 @@ public:
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) {
         const KeyView bytes(key);
         KVILT_TRY(check_no_row_key(bytes));
-        return read_value<Value>(kept_, bytes, std::nullopt);
+        return read_value<Value>(kept_, bytes, {});
     }
     template <class Key, class Value>
         requires(!detail::CollectionOf<Key, Transaction>)
     void put(const Key& key, const Value& value) {
         const KeyView bytes(key);
         keep_error(check_no_row_key(bytes));
-        keep_error(kept_.put(bytes, ValueBytes<Value>(value)));
+        keep_error(kept_.write(bytes, Bytes(ValueBytes<Value>(value)), Always(), WriteOptions()));
     }
     template <class Key, class Value>
         requires(!detail::CollectionOf<Key, Transaction> && has<Capability::expires>)
     void put(const Key& key, const Value& value, const PutOptions& options) { // see <kvilt/expiry.hpp>
         const KeyView bytes(key);
         keep_error(check_no_row_key(bytes));
-        keep_error(kept_.put(bytes, ValueBytes<Value>(value), options));
+        keep_error(kept_.write(bytes, Bytes(ValueBytes<Value>(value)), Always(), options));
     }
     template <class Key>
     void erase(const Key& key) {
         const KeyView bytes(key);
         keep_error(check_no_row_key(bytes));
-        keep_error(kept_.erase(bytes));
+        keep_error(kept_.write(bytes, std::nullopt, Always(), WriteOptions()));
     }
     template <class Key = Bytes, class Value = Bytes>
     [[nodiscard]] auto scan(Range range) {
         static_assert(collections::ordered<S>,
                       "kvilt: this store keeps its keys in no order, so its transactions have no scans. Use "
                       "memtable::Art, and for hashed shards partition::ScatterGather.");
-        return detail::make_scan_range<Key, Value>(
-            backend_.lifetime(), [&] { return kept_.scan(std::move(range), std::nullopt, KeySpace::user); });
+        return detail::make_scan_range<Key, Value>(backend_.lifetime(),
+                                                   [&] { return kept_.cursor(std::move(range), {}, KeySpace::user); });
     }
 
     // For collections: whether `backend` is that of this transaction's store.
@@ -150,7 +148,7 @@ public:
     // For transact(): whether everything was written. If not, another commit has changed what was read here.
     Result<bool> commit(const TransactionOptions& options) {
         if (error_) return std::unexpected(std::move(*error_));
-        return monitor_.reported(kept_.commit({.sync = options.sync}));
+        return kept_.try_commit({.sync = options.sync});
     }
 
 private:
@@ -161,7 +159,6 @@ private:
         if (!result && !error_) error_ = std::move(result).error();
     }
 
-    [[no_unique_address]] Monitor monitor_; // outlives kept_, so that hooks run after its locks are released
     Backend kept_;
     detail::BackendOwner<Backend> backend_{kept_}; // where BackendAccess looks for it
     std::optional<Error> error_{};
@@ -227,12 +224,12 @@ template <class S, class Function>
     using Returned = std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>;
     using Outcome = typename detail::OutcomeOf<Returned>::type;
     static_cast<void>(detail::HasClearOutcome<Returned>());
-    engine::LeaseClock::duration longest{}; // of the function, in the optimistic attempts
+    detail::LeaseClock::duration longest{}; // of the function, in the optimistic attempts
     for (std::size_t attempt = 1;; ++attempt) {
         KVILT_TRY(detail::BackendAccess::check(store)); // each time: the function may have moved it
-        const void* const backend = &detail::BackendAccess::backend(store);
+        const void* const backend = detail::identity_of(detail::BackendAccess::backend(store));
         KVILT_TRY(RunningTransaction::check_none(backend, "transact", "use the argument of the function that runs"));
-        const engine::WorkTimer timer;
+        const detail::WorkTimer timer;
         Transaction<S> transaction(store);
         const bool alone = detail::holds_back_writers(attempt, options);
         if (alone) detail::BackendAccess::backend(transaction).hold_back_writers(longest);

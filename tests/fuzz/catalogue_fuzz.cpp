@@ -109,7 +109,7 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     Memory store;
     Batch batch;
     for (const auto& [key, value] : entries) batch.add({.key = key, .cell = {.kind = Kind::put, .value = value}});
-    detail::BackendAccess::backend(store).apply(batch, {}).value();
+    detail::BackendAccess::backend(store).commit(batch, Always(), {}).value();
     use_maps(store, {.intact = size == 0});
     use_tables(store, {.intact = size == 0});
     return 0;

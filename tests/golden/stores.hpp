@@ -189,7 +189,7 @@ inline Pairs write_maps(MemoryWorld& world) {
     store.put("key", "value").value();
     Pairs pairs;
     {
-        auto rows = detail::BackendAccess::backend(store).scan(all(), std::nullopt);
+        auto rows = detail::BackendAccess::backend(store).cursor(all(), {}, KeySpace::all);
         while (rows.next()) pairs.emplace(rows.key(), rows.value());
     }
     store.close().value();
@@ -221,7 +221,7 @@ inline Pairs write_tables(MemoryWorld& world) {
     Pairs pairs;
     const auto& node = detail::BackendAccess::backend(store);
     for (std::size_t shard = 0; shard < shards; ++shard)
-        for (auto rows = node.scan_shard(shard, all()); rows.next();) pairs.emplace(rows.key(), rows.value());
+        for (auto rows = node.shard_cursor(shard, all(), {}); rows.next();) pairs.emplace(rows.key(), rows.value());
     return pairs;
 }
 

@@ -133,7 +133,7 @@ Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration 
     KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
     program.type = typed::describe_value_type<Value>();
     program.maintains_indexes = CommitsRows<Backend>;
-    program.is_shared = FencesAllWrites<Backend>;
+    program.is_shared = Provides<Backend, Capability::remote, Capability::fences>;
     (add_function<Value>(program, functions), ...);
     RowWork work{&detail::BackendAccess::backend(store)};
     constexpr bool may_upgrade = sizeof...(Functions) != 0 || !std::is_same_v<Indexes, NoIndexes>;

@@ -181,7 +181,7 @@ public:
         KVILT_TRY(backend_.check());
         KVILT_TRY_ASSIGN(row, row_to_put(key));
         KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, Kind::put));
-        return backend_->add_to(batch, row, current->encode(value), options);
+        return detail::add_put(*backend_, batch, row, current->encode(value), options);
     }
     template <class K = Key>
     void erase_in(Batch& batch, const K& key) const {
@@ -219,7 +219,7 @@ public:
     [[nodiscard]] Answer<bool> contains(const K& key) const {
         KVILT_TRY(backend_.check());
         const std::optional<RowKey> row = row_of(key);
-        return row ? backend_->view(*row, std::nullopt, [](Bytes) {}) : Result<bool>(false);
+        return row ? detail::view_value(*backend_, *row, {}, [](Bytes) {}) : Result<bool>(false);
     }
 
     // How long the pair will still be there, or `forever`: see <kvilt/expiry.hpp>. Empty if the key is absent.
@@ -229,7 +229,7 @@ public:
     {
         KVILT_TRY(backend_.check());
         const std::optional<RowKey> row = row_of(key);
-        return row ? backend_->ttl(*row) : std::optional<std::chrono::microseconds>();
+        return row ? backend_->ttl(*row, {}) : std::optional<std::chrono::microseconds>();
     }
 
     // Scans return pairs in the order of their keys, as of now. They can be reversed, as those of the store:
@@ -355,7 +355,7 @@ private:
                       "kvilt: this store keeps its keys in no order, so its maps have no scans. Use memtable::Art or "
                       "remote::Etcd, and for hashed shards partition::ScatterGather.");
         return collections::RowCursor(
-            collections::PresentCursor(backend_->scan(std::move(rows), std::nullopt), collection_),
+            collections::PresentCursor(backend_->cursor(std::move(rows), {}, KeySpace::all), collection_),
             collection_->rows());
     }
     auto pairs(Range rows) const {

@@ -50,7 +50,7 @@ template <class Backend, bool all>
 struct RowSource {
     static constexpr bool in_all_shards = all;
     detail::BackendRef<Backend> backend;
-    std::optional<typename Backend::ReadPoint> at{};
+    ReadAtOf<Backend> at{};
 
     // `placed` is the key of one of the rows, or its beginning and append_placed_bytes().
     auto scan(Bytes placed, Range rows) const { return scan_placed<all>(*backend, placed, std::move(rows), at); }

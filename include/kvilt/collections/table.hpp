@@ -295,12 +295,12 @@ public:
     [[nodiscard]] Answer<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(backend_.check());
         const std::optional<std::string> key = find_key(first, rest...);
-        return key ? collections::read_row<Row>(*backend_, *key, collection(), level_.mark()) : std::optional<Row>();
+        return key ? collections::read_row<Row>(*backend_, *key, collection(), level_.at()) : std::optional<Row>();
     }
     [[nodiscard]] Answer<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(backend_.check());
         const std::optional<std::string> key = find_key(first, rest...);
-        return key ? backend_->view(*key, level_.mark(), [](Bytes) {}) : Result<bool>(false);
+        return key ? detail::view_value(*backend_, *key, level_.at(), [](Bytes) {}) : Result<bool>(false);
     }
 
     // How long the row will still be there, or `forever`: see <kvilt/expiry.hpp>. Empty if the row is absent.
@@ -310,7 +310,7 @@ public:
     {
         KVILT_TRY(backend_.check());
         const std::optional<std::string> key = find_key(first, rest...);
-        return key ? backend_->ttl(*key) : std::optional<std::chrono::microseconds>();
+        return key ? backend_->ttl(*key, {}) : std::optional<std::chrono::microseconds>();
     }
 
     // Returns the rows whose first members are these. See Query for ranges of the next member, the order, and pages.
@@ -321,7 +321,7 @@ public:
                       "kvilt: this store keeps its keys in no order, so its tables have no queries. Use memtable::Art "
                       "or remote::Etcd.");
         constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
-        return query_in<Members>(collections::RowSource<Backend, all>{backend_, level_.mark()}, std::nullopt,
+        return query_in<Members>(collections::RowSource<Backend, all>{backend_, level_.at()}, std::nullopt,
                                  indexes_.rows(), named...);
     }
 
@@ -359,7 +359,7 @@ public:
                       "kvilt: this store keeps its partitions in no order, so its tables have queries, but no scan. "
                       "Use memtable::Art, and for hashed shards partition::ScatterGather.");
         return detail::make_scan_range<void, Row>(backend_.lifetime(), [this] {
-            return collections::PresentCursor(collections::scan_all(*backend_, prefix(indexes_.rows()), level_.mark()),
+            return collections::PresentCursor(collections::scan_all(*backend_, prefix(indexes_.rows()), level_.at()),
                                               indexes_.collection());
         });
     }

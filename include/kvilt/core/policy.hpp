@@ -116,6 +116,8 @@ public:
     constexpr bool has(Capability one) const noexcept { return (bits_ & bit(one)) != 0; }
     constexpr bool has(Capabilities all) const noexcept { return (bits_ & all.bits_) == all.bits_; }
     constexpr bool empty() const noexcept { return bits_ == 0; }
+    /// This set if `condition` is true, else the empty set.
+    constexpr Capabilities when(bool condition) const noexcept { return condition ? *this : Capabilities(); }
     friend constexpr Capabilities operator|(Capabilities a, Capabilities b) noexcept { return a |= b; }
     friend constexpr Capabilities operator-(Capabilities a, Capabilities b) noexcept {
         a.bits_ &= ~b.bits_;

@@ -1,6 +1,7 @@
 // A snapshot: the store as it was at one moment.
 #pragma once
 
+#include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
@@ -33,6 +34,8 @@ public:
     }
 
     const typename Backend::ReadPoint& mark() const noexcept { return at_; }
+    // Valid until this object is moved or destroyed.
+    ReadAtOf<Backend> at() const noexcept { return {&at_}; }
 
 private:
     const Backend* backend_;
@@ -58,7 +61,7 @@ public:
         const KeyView bytes(key);
         KVILT_TRY(backend_.check());
         KVILT_TRY(check_no_row_key(bytes));
-        return read_value<Value>(*backend_, bytes, at_->mark());
+        return read_value<Value>(*backend_, bytes, at_->at());
     }
 
     template <class Key, class Use>
@@ -66,7 +69,7 @@ public:
         const KeyView bytes(key);
         KVILT_TRY(backend_.check());
         KVILT_TRY(check_no_row_key(bytes));
-        return backend_->view(bytes, at_->mark(), std::forward<Use>(use));
+        return detail::view_value(*backend_, bytes, at_->at(), std::forward<Use>(use));
     }
 
     template <class Key = Bytes, class Value = Bytes>
@@ -74,7 +77,7 @@ public:
         requires ordered
     {
         return detail::make_scan_range<Key, Value>(
-            backend_.lifetime(), [&] { return backend_->scan(std::move(range), at_->mark(), KeySpace::user); });
+            backend_.lifetime(), [&] { return backend_->cursor(std::move(range), at_->at(), KeySpace::user); });
     }
 
     template <class Key = Bytes, class Value = Bytes, class Visitor>
@@ -91,12 +94,11 @@ private:
 
 // Returns the value of `key` as a Value, or an empty optional.
 template <class Value, class Backend>
-Answer<std::optional<Value>> read_value(const Backend& backend, Bytes key,
-                                        std::optional<typename Backend::ReadPoint> at) {
+Answer<std::optional<Value>> read_value(const Backend& backend, Bytes key, ReadAtOf<Backend> at) {
     std::optional<Value> value;
     std::optional<Error> error;
-    KVILT_TRY(backend.view(key, std::move(at), [&](Bytes bytes) {
-        auto decoded = decode_value<Value>(bytes);
+    KVILT_TRY(backend.read(key, at, [&](const Record& record) {
+        auto decoded = decode_value<Value>(record.cell.value);
         if (decoded)
             value.emplace(std::move(*decoded));
         else
@@ -110,16 +112,16 @@ Answer<std::optional<Value>> read_value(const Backend& backend, Bytes key,
 // these look-ups.
 template <class Backend, class Key, class Use>
 Result<void> view_values(const Backend& backend, std::span<const Key> keys, Use&& use) {
-    if constexpr (!requires { backend.view_many(std::span<const Bytes>(), use); }) {
+    if constexpr (!Provides<Backend, Capability::multi_get>) {
         for (std::size_t n = 0; n < keys.size(); ++n) {
             const KeyView bytes(keys[n]);
             KVILT_TRY(check_no_row_key(bytes));
-            KVILT_TRY(backend.view(bytes, std::nullopt, [&](Bytes value) { use(n, value); }));
+            KVILT_TRY(detail::view_value(backend, bytes, {}, [&](Bytes value) { use(n, value); }));
         }
         return {};
     } else if constexpr (std::same_as<Key, Bytes>) {
         for (const Bytes key : keys) KVILT_TRY(check_no_row_key(key));
-        return backend.view_many(keys, use);
+        return backend.read_many(keys, {}, [&](std::size_t n, const Record& record) { use(n, record.cell.value); });
     } else {
         std::vector<Bytes> wanted;
         wanted.reserve(keys.size());

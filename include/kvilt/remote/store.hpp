@@ -43,11 +43,11 @@ class RemoteStore : public detail::SingleKeyCalls<RemoteStore<E>> {
 public:
     using Engine = E;
     using Options = typename E::Options;
-    using PutOptions = typename E::PutOptions;
+    using PutOptions = typename Backend::PutOptions;
     using EraseOptions = WriteOptions;
     using PutResult = Result<void>;
     using ReadOptions = remote::ReadOptions;
-    static constexpr Capabilities provides = E::provides;
+    static constexpr Capabilities provides = Backend::provides;
     template <Capability one>
     static constexpr bool has = provides.has(one);
 
@@ -66,19 +66,18 @@ public:
     // Writes everything in the batch or nothing.
     template <class B = Batch>
     [[nodiscard]] Result<void> apply(const B& batch, const WriteOptions& options = {}) {
-        static_assert(
-            requires { backend_->apply(batch, options); },
-            "kvilt: this engine cannot commit keys together that are on several servers. Use a "
-            "remote::TaggedBatch, whose keys are on one, or remote::Etcd.");
+        static_assert(std::same_as<B, Batch> ? has<Capability::batches> : has<Capability::tagged_batches>,
+                      "kvilt: this engine cannot commit keys together that are on several servers. Use a "
+                      "remote::TaggedBatch, whose keys are on one, or remote::Etcd.");
         KVILT_TRY(check_usable());
         KVILT_TRY(batch.check_rows(backend_.get()));
-        return backend_->apply(batch, options);
+        return backend_->commit(batch, Always(), options);
     }
 
     // Removes all keys of `range`, as in store.erase_range(prefix("2025-")). Maps and tables keep their rows.
     [[nodiscard]] Result<void> erase_range(const Range& range, const EraseOptions& options = {}) {
         static_assert(
-            requires(const Batch& ranges) { backend_->erase_ranges(ranges, options); },
+            has<Capability::range_erase>,
             "kvilt: this engine keeps its keys in no order, so it cannot erase a range of them. Erase the keys one by "
             "one, or use remote::Etcd.");
         KVILT_TRY(check_usable());
@@ -88,11 +87,11 @@ public:
     // Adds a value with a deadline to a batch that this store will apply. Times count from this call.
     template <class Key, class Value>
     [[nodiscard]] Result<void> put_in(Batch& batch, const Key& key, const Value& value, const PutOptions& options)
-        requires requires(Backend& backend) { backend.add_to(batch, {}, {}, options); }
+        requires(has<Capability::deadlines>)
     {
         const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
-        return backend_->add_to(batch, bytes, ValueBytes<Value>(value), options);
+        return detail::add_put(*backend_, batch, bytes, ValueBytes<Value>(value), options);
     }
 
     // ---- reading
@@ -105,11 +104,11 @@ public:
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, const ReadOptions& options) const {
         const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
-        return read_value<Value>(ReadsAt{*backend_, options.level}, bytes, std::nullopt);
+        return read_value<Value>(*backend_, bytes, {.level = options.level});
     }
     template <class Value = std::string, class Key, ConsistencyLevel L>
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, LevelTag<L>) const
-        requires(E::template offers<L>)
+        requires(Backend::offers(L))
     {
         return get<Value>(key, ReadOptions{L});
     }
@@ -131,7 +130,7 @@ public:
         const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         const detail::RunningCallback running(backend_.get());
-        return backend_->view(bytes, std::nullopt, std::forward<Use>(use));
+        return detail::view_value(*backend_, bytes, {}, std::forward<Use>(use));
     }
     template <class Key, class Use>
     [[nodiscard]] Result<void> view_many(std::span<const Key> keys, Use&& use) const {
@@ -148,7 +147,7 @@ public:
                       "belong together in a value of its own, or use remote::Etcd.");
         check_usable().value();
         return detail::make_scan_range<Key, Value>(
-            backend_.lifetime(), [&] { return backend_->scan(std::move(range), std::nullopt, KeySpace::user); });
+            backend_.lifetime(), [&] { return backend_->cursor(std::move(range), {}, KeySpace::user); });
     }
 
     // Calls visit(key, value) for each pair, until it returns Visit::stop; it may return nothing. Returns errors.
@@ -175,7 +174,7 @@ public:
     {
         const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
-        return backend_->ttl(bytes);
+        return backend_->ttl(bytes, {});
     }
 
     // ---- maintenance
@@ -194,24 +193,12 @@ public:
     // Errc::invalid_argument: a callback of this store has called it, and the store stays open: see docs/threads.md.
     [[nodiscard]] Result<void> close() {
         KVILT_TRY(check_usable());
-        KVILT_TRY(RunningTransaction::check_none(backend_.get(), "close store", "close it later"));
-        if (detail::RunningCallback::exists_for(backend_.get())) return detail::closed_by_callback();
+        KVILT_TRY(detail::check_may_close(*backend_));
         return backend_.close();
     }
 
 private:
     friend struct detail::BackendAccess; // for <kvilt/map.hpp>
-
-    // Reads at a level, for read_value().
-    struct ReadsAt {
-        using ReadPoint = typename Backend::ReadPoint;
-        template <class Use>
-        Result<bool> view(Bytes key, std::optional<ReadPoint>, Use&& use) const {
-            return backend.view_at(level, key, std::forward<Use>(use));
-        }
-        const Backend& backend;
-        ConsistencyLevel level;
-    };
 
     using Owner = detail::BackendOwner<Backend, true>;
 

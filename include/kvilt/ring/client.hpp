@@ -128,7 +128,7 @@ public:
             fetched.repaired = summary.repaired;
             if (!cell) return;
             fetched.context = Conflict::context(*cell);
-            for_each_fetched(*cell, add);
+            cluster::for_each_sibling<Conflict>(*cell, add);
         }));
         if (!result) return std::unexpected(std::move(result).error());
         return fetched;
@@ -139,17 +139,6 @@ protected:
 
 private:
     friend struct detail::BackendAccess; // for counters, sets and sessions
-
-    // If the policy can merge siblings, they are one value.
-    template <class Add>
-    static void for_each_fetched(const Cell& cell, Add add) {
-        if constexpr (requires(std::string& scratch) { Conflict::merged(cell, scratch); }) {
-            std::string scratch;
-            if (Conflict::values(cell) != 0) add(Conflict::merged(cell, scratch));
-        } else {
-            Conflict::for_each_value(cell, add);
-        }
-    }
 
     Requests requests_;
 };

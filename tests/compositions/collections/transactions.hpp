@@ -60,7 +60,7 @@ public:
         if constexpr (planted == Anomaly::phantom) reads_.add(kvilt::key<std::uint64_t>(key));
         if constexpr (planted == Anomaly::dirty_read)
             return store_.template get<Version>(kvilt::key<std::uint64_t>(key)).value();
-        return read_value<Version>(commit_.node(), kvilt::key<std::uint64_t>(key), commit_.snapshot()).value();
+        return read_value<Version>(commit_.backend(), kvilt::key<std::uint64_t>(key), {&commit_.snapshot()}).value();
     }
     void put(std::uint64_t key, Version version) {
         own_[key] = version;
@@ -86,7 +86,7 @@ public:
 
 private:
     S& store_;
-    cluster::OptimisticCommit<collections::BackendOf<S>> commit_;
+    typename collections::BackendOf<S>::Committer commit_;
     engine::ReadSet reads_{};
     Batch batch_{};
     std::map<std::uint64_t, Version> own_{};

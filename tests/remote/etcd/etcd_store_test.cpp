@@ -87,15 +87,15 @@ TEST_CASE("a store on etcd") {
         auto& node = detail::BackendAccess::backend(config);
         Batch batch;
         for (int n = 0; n < 200; ++n) batch.put(kvilt::key<int>(n), n);
-        const auto apply_if = [&](Bytes value) {
-            const std::array<std::pair<Bytes, std::optional<Bytes>>, 1> expected{{{"a", value}}};
-            return node.apply_if(expected, no_deadline, batch, WriteOptions()).value();
+        const auto commit_if = [&](Bytes value) {
+            const std::array<ExpectedValue, 1> expected{{{"a", value}}};
+            return node.commit(batch, AllEqual{expected}, WriteOptions()).value();
         };
-        CHECK(!apply_if("1"));
+        CHECK(!commit_if("1"));
         config.put("a", "2").value();
-        CHECK(!apply_if("1"));
+        CHECK(!commit_if("1"));
         CHECK(!config.get(kvilt::key<int>(7)).value());
-        CHECK(apply_if("2"));
+        CHECK(commit_if("2"));
         CHECK(config.get<int>(kvilt::key<int>(7)).value() == 7);
     }
 

@@ -112,7 +112,7 @@ TEST_CASE("a value is not copied without its deadline because the server was not
     const Bytes keys[] = {"a"};
     Deadline deadline = no_deadline;
     const auto use = [&](std::size_t, const Record& record) { deadline = DeadlineStamp::read(record.cell); };
-    kvilt::detail::BackendAccess::backend(store).view_records(std::span<const Bytes>(keys), use).value();
+    kvilt::detail::BackendAccess::backend(store).read_each(std::span<const Bytes>(keys), use).value();
     CHECK(deadline != no_deadline);
 }
 
@@ -140,7 +140,7 @@ TEST_CASE("a reply of the wrong type is an error for every command, and an unkno
         {"text nil", Errc::corruption, [&] { return code(store.get("a")); }},
         {"text nil", Errc::corruption, [&] { return code(store.get_many({"a", "b"})); }},
         {"one seven", Errc::corruption, [&] { return code(store.ttl("a")); }},
-        {"", Errc::corruption, [&] { return code(node.view_records(keys, [](std::size_t, const Record&) {})); }},
+        {"", Errc::corruption, [&] { return code(node.read_each(keys, [](std::size_t, const Record&) {})); }},
         {"", Errc::corruption, [&] { return code(node.for_each_key([](Bytes) { return Visit::more; })); }},
         {"ok", Errc::unknown, [&] { return code(store.put("a", "1")); }},
         {"ok nil", Errc::unknown, [&] { return code(store.put_if_absent("a", "1")); }},

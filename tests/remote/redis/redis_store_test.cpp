@@ -106,7 +106,7 @@ void check_list_of_keys(Sessions& sessions, Sessions& other) {
     detail::BackendAccess::backend(other).for_each_key(list).value();
     CHECK(keys.size() == 2000 + 6 + 2); // with the root of the catalogue and one entry
     for (const std::string& key : keys)
-        CHECK(detail::BackendAccess::backend(other).view(key, std::nullopt, [](Bytes) {}).value());
+        CHECK(kvilt::detail::view_value(detail::BackendAccess::backend(other), key, {}, [](Bytes) {}).value());
     keys.clear();
     detail::BackendAccess::backend(sessions).for_each_key(list).value();
     CHECK(keys.size() > 300);
@@ -147,9 +147,9 @@ TEST_CASE("maps on Redis stay apart after the catalogue is evicted, and older pr
     Texts::open(first, "tokens").value().put("admin", "secret").value();
     Texts::open(first, "pages").value().put("home", "text").value();
     auto& node = kvilt::detail::BackendAccess::backend(first);
-    node.erase(map_catalogue_key).value();
+    node.write(map_catalogue_key, std::nullopt, Always(), {}).value();
     for (const char* name : {"tokens", "pages"})
-        node.erase(collections::catalogue_key(collections::entry_key_prefix, name)).value();
+        node.write(collections::catalogue_key(collections::entry_key_prefix, name), std::nullopt, Always(), {}).value();
     const auto pages = Texts::open(second, "pages").value();
     CHECK(!pages.get("admin").value());
     CHECK(pages.get("home").value() == "text");

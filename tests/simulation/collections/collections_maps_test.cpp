@@ -79,7 +79,7 @@ private:
         if (!first.has_value() || *first) return "a new map has pairs";
         names->emplace_back("new");
         for (const std::string& name : *names) drop_map(*store, name).value();
-        auto rows = detail::BackendAccess::backend(*store).scan(prefix(row_marker), std::nullopt);
+        auto rows = detail::BackendAccess::backend(*store).cursor(prefix(row_marker), {}, KeySpace::all);
         while (rows.next())
             if (!collections::is_catalogue_key(rows.key())) return "a pair is left without a map";
         return {};

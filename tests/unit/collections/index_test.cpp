@@ -63,7 +63,7 @@ std::size_t pairs_in(S& store) {
     const auto& node = detail::BackendAccess::backend(store);
     std::size_t pairs = 0;
     for (std::size_t shard = 0; shard < collections::shard_count(node); ++shard)
-        for (auto scan = collections::scan_shard(node, shard, all()); scan.next();)
+        for (auto scan = collections::shard_cursor(node, shard, all()); scan.next();)
             pairs += !collections::is_catalogue_key(scan.key());
     return pairs;
 }
@@ -71,20 +71,20 @@ std::size_t pairs_in(S& store) {
 // An engine in which another thread acts before and after the first look at a key.
 struct InterruptedNode {
     using Node = collections::BackendOf<InMemory>;
-    static constexpr bool expires = Node::expires;
+    using ReadPoint = Node::ReadPoint;
+    static constexpr Capabilities provides = Node::provides;
 
     template <class Use>
-    Result<bool> view(Bytes wanted, std::nullopt_t, Use use) const {
-        if (wanted != key) return node.view(wanted, std::nullopt, use);
+    Result<bool> read(Bytes wanted, ReadAt<ReadPoint> at, Use use) const {
+        if (wanted != key) return node.read(wanted, at, use);
         std::exchange(before, [] {})();
-        auto found = node.view(wanted, std::nullopt, use);
+        auto found = node.read(wanted, at, use);
         std::exchange(after, [] {})();
         return found;
     }
 
-    Result<bool> apply_if(std::span<const engine::ExpectedValue> expected, Deadline first, const Batch& batch,
-                          const WriteOptions& options) {
-        return node.apply_if(expected, first, batch, options);
+    Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
+        return node.commit(batch, condition, options);
     }
 
     Node& node;
@@ -380,26 +380,26 @@ TEST_CASE("verify() sees a row without its entry, and an entry without its row")
     for (int id = 0; id < 10; ++id) orders.put({"ann", id, "open"}).value();
     auto& node = detail::BackendAccess::backend(store);
     const auto first_key = [&](std::uint64_t number) {
-        auto scan = node.scan(prefix(collections::row_prefix(number, table_marker)), std::nullopt);
+        auto scan = node.cursor(prefix(collections::row_prefix(number, table_marker)), {}, KeySpace::all);
         REQUIRE(scan.next());
         return std::string(scan.key());
     };
     const auto value_of = [&](const std::string& key) {
         std::string value;
-        (void)node.view(key, std::nullopt, [&](Bytes bytes) { value = bytes; }).value();
+        (void)kvilt::detail::view_value(node, key, {}, [&](Bytes bytes) { value = bytes; }).value();
         return value;
     };
     const auto listed = collections::catalogue_of(store)->find("orders")->entry;
     for (const std::uint64_t number : {listed.number, listed.indexes[0].number}) {
         const std::string key = first_key(number);
         const std::string value = value_of(key);
-        node.erase(key, {}).value();
+        node.write(key, std::nullopt, Always(), {}).value();
         CHECK(orders.verify().error() == Errc::corruption);
         if (number == listed.number)
             CHECK(orders.by<&Order::status>("open").page().error() == Errc::corruption);
         else
             CHECK(ids_in(orders.by<&Order::status>("open").limit(1)) == "ann1 ");
-        node.put(key, value, {}).value();
+        node.write(key, value, Always(), {}).value();
         CHECK(orders.verify().value() == 10);
     }
 }

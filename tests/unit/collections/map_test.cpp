@@ -112,7 +112,7 @@ TEST_CASE("a renamed map keeps its pairs, and a dropped one takes them with it")
     CHECK(!drop_map(store, "new").value());
     CHECK(map_names(store).value() == std::vector<std::string>{"old"});
     CHECK(!Map<int, std::string>::open(store, "new").value().pop_first().value());
-    auto rows = detail::BackendAccess::backend(store).scan(prefix(row_marker), std::nullopt);
+    auto rows = detail::BackendAccess::backend(store).cursor(prefix(row_marker), {}, KeySpace::all);
     while (rows.next()) CHECK(collections::is_catalogue_key(rows.key()));
 }
 

@@ -239,7 +239,7 @@ TEST_CASE("a dropped table takes its rows with it, also from hashed shards") {
     const auto& node = detail::BackendAccess::backend(store);
     std::size_t rows = 0;
     for (std::size_t shard = 0; shard < node.shard_count(); ++shard)
-        for (auto scan = node.scan_shard(shard, all()); scan.next();)
+        for (auto scan = node.shard_cursor(shard, all(), {}); scan.next();)
             rows += !collections::is_catalogue_key(scan.key());
     CHECK(rows == 2'000);
     CHECK(kept.contains("7", 7).value());
@@ -265,7 +265,7 @@ TEST_CASE("the partition key alone decides the shard, so a query asks one shard"
     std::size_t shards_with_rows = 0;
     for (std::size_t shard = 0; shard < node.shard_count(); ++shard) {
         std::size_t rows = 0;
-        for (auto scan = node.scan_shard(shard, prefix(orders.row_prefix())); scan.next();) ++rows;
+        for (auto scan = node.shard_cursor(shard, prefix(orders.row_prefix()), {}); scan.next();) ++rows;
         CHECK(rows % 100 == 0);
         shards_with_rows += rows != 0;
     }

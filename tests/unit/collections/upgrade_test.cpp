@@ -63,19 +63,21 @@ void add_users(S& store, int count) {
 template <class S>
 std::map<std::string, std::string> stored_rows(S& store) {
     std::map<std::string, std::string> rows;
-    for (auto scan = detail::BackendAccess::backend(store).scan(all(), std::nullopt); scan.next();)
+    for (auto scan = detail::BackendAccess::backend(store).cursor(all(), {}, KeySpace::all); scan.next();)
         if (!collections::is_catalogue_key(scan.key())) rows.emplace(scan.key(), scan.value());
     return rows;
 }
 
 // Writes a catalogue as kvilt 0.6.0 did.
 void put_legacy_list(InMemory& store, const collections::LegacyList& list) {
-    detail::BackendAccess::backend(store).put(map_catalogue_key, ValueBytes<collections::LegacyList>(list), {}).value();
+    detail::BackendAccess::backend(store)
+        .write(map_catalogue_key, Bytes(ValueBytes<collections::LegacyList>(list)), Always(), {})
+        .value();
 }
 template <class Value>
 void put_legacy_row(InMemory& store, std::uint64_t map, int key, const Value& value) {
     const std::string row = collections::row_prefix(map) + kvilt::key<int>(key);
-    detail::BackendAccess::backend(store).put(row, ValueBytes<Value>(value), {}).value();
+    detail::BackendAccess::backend(store).write(row, Bytes(ValueBytes<Value>(value)), Always(), {}).value();
 }
 
 } // namespace
@@ -520,9 +522,9 @@ TEST_CASE("a damaged catalogue entry or row is refused or read, but never crashe
     int written = 0;
     for (int round = 0; round < 400; ++round) {
         InMemory other;
-        detail::BackendAccess::backend(other).put(entry.key, damaged(*entry.bytes), {}).value();
+        detail::BackendAccess::backend(other).write(entry.key, damaged(*entry.bytes), Always(), {}).value();
         for (const auto& [key, value] : pairs)
-            detail::BackendAccess::backend(other).put(key, damaged(value), {}).value();
+            detail::BackendAccess::backend(other).write(key, damaged(value), Always(), {}).value();
         if (auto users = Users<User>::open(other, "users")) written += users->put({0, "bob"}).has_value();
     }
     CHECK((written > 0 && written < 400));

@@ -140,7 +140,7 @@ TEST_CASE("a version that no reader can see is unlinked when its successor is wr
     MemoryWorld world;
     const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
     const auto put = [&](Bytes value) {
-        engine->put("key", value, {}).value();
+        engine->write("key", value, Always(), {}).value();
         return engine->state().active->index.find("key");
     };
     put("first");
@@ -200,23 +200,24 @@ TEST_CASE("an erased key leaves the index at once, unless a snapshot sees it, an
     MemoryWorld world;
     const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
     const auto head_of = [&](Bytes key) { return engine->state().active->index.find(key); };
-    for (const char* key : {"seen", "unseen", "batched"}) engine->put(key, "value", {}).value();
-    engine->erase("unseen", {}).value();
+    for (const char* key : {"seen", "unseen", "batched"}) engine->write(key, "value", Always(), {}).value();
+    engine->write("unseen", std::nullopt, Always(), {}).value();
     CHECK(head_of("unseen") == nullptr);
     Batch batch;
     batch.erase("batched");
     batch.put("batched", "again");
-    engine->apply(batch, {}).value();
+    engine->commit(batch, Always(), {}).value();
     CHECK(head_of("batched")->value() == "again");
     const Sequence at = engine->take_snapshot();
-    engine->erase("seen", {}).value();
+    engine->write("seen", std::nullopt, Always(), {}).value();
     CHECK(head_of("seen")->kind() == Kind::tombstone);
-    CHECK(engine->view("seen", at, [](Bytes value) { CHECK(value == "value"); }).value());
+    CHECK(kvilt::detail::view_value(*engine, "seen", {&at}, [](Bytes value) { CHECK(value == "value"); }).value());
     engine->release_snapshot(at);
 
     const auto next = world.kill();
     const auto again = engine::Engine<EnginePolicies>::open({}, "store", next->environment()).value();
-    for (const char* key : {"seen", "unseen"}) CHECK_FALSE(again->view(key, std::nullopt, [](Bytes) {}).value());
+    for (const char* key : {"seen", "unseen"})
+        CHECK_FALSE(kvilt::detail::view_value(*again, key, {}, [](Bytes) {}).value());
     again->compact().value();
     again->compact().value();
     CHECK(again->stats().memtable_keys == 1);

@@ -53,7 +53,7 @@ Model content_of(const Source& source, bool reverse = false) {
 
 // As erase_range(), which erases few keys one by one.
 void erase_by_tombstone(auto& store, const Range& range) {
-    detail::BackendAccess::backend(store).apply(detail::range_tombstones(range), {}).value();
+    detail::BackendAccess::backend(store).commit(detail::range_tombstones(range), Always(), {}).value();
 }
 
 void erase_in(Model& model, const Range& range) {

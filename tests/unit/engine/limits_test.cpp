@@ -38,11 +38,11 @@ TEST_CASE("a batch that writes one key many times leaves only the last version")
     MemoryWorld world;
     const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
     const auto head = [&] { return engine->state().active->index.find("key"); };
-    engine->put("key", "before", {}).value();
+    engine->write("key", "before", Always(), {}).value();
     const Sequence at = engine->take_snapshot();
     Batch batch;
     for (int i = 0; i < times; ++i) batch.put("key", std::to_string(i));
-    engine->apply(batch, {}).value();
+    engine->commit(batch, Always(), {}).value();
     CHECK(head()->value() == std::to_string(times - 1));
     CHECK(head()->older()->value() == "before"); // the version that the snapshot sees
     CHECK(head()->older()->older() == nullptr);

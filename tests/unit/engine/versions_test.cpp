@@ -159,7 +159,7 @@ TEST_CASE("the version chain of a hot key grows only with the number of open sna
     std::vector<Sequence> open;
     const auto overwrite = [&](int times, std::size_t snapshots) {
         for (int n = 0; n < times; ++n) {
-            engine->put("hot", "value", {}).value();
+            engine->write("hot", "value", Always(), {}).value();
             open.push_back(engine->take_snapshot());
             while (open.size() > snapshots) {
                 engine->release_snapshot(open.front());
@@ -208,12 +208,12 @@ TEST_CASE("an erased key stays erased in logs in which version 0.1.0 copied its 
     MemoryWorld world;
     std::unique_ptr<MemoryWorld> next;
     const auto churn = [](auto& engine, int records) {
-        for (int n = 0; n < records; ++n) engine->put("churn", std::string(500, 'c'), {}).value();
+        for (int n = 0; n < records; ++n) engine->write("churn", std::string(500, 'c'), Always(), {}).value();
     };
     {
         const auto engine = engine::Engine<OnDisk>::open({}, "store", world.environment()).value();
-        engine->put("key", "old", {}).value();
-        engine->erase("key", {}).value();
+        engine->write("key", "old", Always(), {}).value();
+        engine->write("key", std::nullopt, Always(), {}).value();
         churn(engine, 200); // so that a new segment begins
         const Record old{.key = "key", .sequence = 1, .cell = {.value = "old"}};
         auto& log = *engine->state().log;
@@ -223,7 +223,7 @@ TEST_CASE("an erased key stays erased in logs in which version 0.1.0 copied its 
     }
     for (int round = 0; round < 60; ++round) {
         const auto engine = engine::Engine<OnDisk>::open({}, "store", next->environment()).value();
-        REQUIRE_FALSE(engine->view("key", std::nullopt, [](Bytes) {}).value());
+        REQUIRE_FALSE(kvilt::detail::view_value(*engine, "key", {}, [](Bytes) {}).value());
         churn(engine, 40);
         next = next->kill();
     }

@@ -55,7 +55,7 @@ TEST_CASE("the query for January finds two orders, and asks only replicas of one
 
     auto& cluster = detail::BackendAccess::backend(store);
     std::string key;
-    for (auto row = cluster.scan(prefix(table_marker), {}, KeySpace::all); row.next();)
+    for (auto row = cluster.cursor(prefix(table_marker), {}, KeySpace::all); row.next();)
         if (const auto order = decode_value<Order>(row.value()); order && order->user == "1001") key = row.key();
     const std::vector<NodeId> replicas = store.cluster().owners(key);
     REQUIRE(replicas.size() == 3);
@@ -216,7 +216,9 @@ TEST_CASE("a table of a ring keeps unknown fields and migrates rows as they are 
     auto store = Gathered::open(small<Gathered>()).value();
     const collections::LegacyEntry legacy{"orders", 77, "table", "{user:string,day:i64,}", typed::shape_of<Order>()};
     const std::string key = collections::catalogue_key(collections::ring_entry_key_prefix, "orders");
-    detail::BackendAccess::backend(store).put(key, ValueBytes<collections::LegacyEntry>(legacy), {}).value();
+    detail::BackendAccess::backend(store)
+        .write(key, Bytes(ValueBytes<collections::LegacyEntry>(legacy)), Always(), {})
+        .value();
     CHECK(table_names(store).value() == std::vector<std::string>{"orders"});
     auto older = Orders::open_existing(store, "orders").value();
     auto newer = NotedOrders::open(store, "orders").value();

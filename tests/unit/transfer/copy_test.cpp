@@ -42,7 +42,7 @@ std::map<std::string, std::string> content(S& store) {
     auto& node = kvilt::detail::BackendAccess::backend(store);
     const Bytes hidden = collections::copy_state_key;
     for (std::size_t shard = 0; shard < collections::shard_count(node); ++shard) {
-        auto rows = collections::scan_shard(node, shard, all());
+        auto rows = collections::shard_cursor(node, shard, all());
         while (rows.next())
             if (rows.key() != hidden)
                 pairs[std::string(rows.key())] = std::string(rows.cell().stamp) + std::string(rows.value());

@@ -28,48 +28,43 @@ namespace {
 // outcome is unknown may have happened.
 struct Distant {
     struct Options {};
-    using PutOptions = ExpiringWriteOptions;
     static constexpr std::string_view name = "remote::Distant";
-    static constexpr Capabilities provides{Capability::total_order, Capability::threads_many, Capability::expires};
-    template <ConsistencyLevel level>
-    static constexpr bool offers = level == ConsistencyLevel::standard;
 
-    class Node {
+    class Backend {
     public:
-        struct ReadPoint {};
+        using ReadPoint = NoReadPoint;
+        using PutOptions = ExpiringWriteOptions;
+        using EraseOptions = WriteOptions;
+        using WriteResult = Result<void>;
+        static constexpr Capabilities provides{
+            Capability::total_order,        Capability::threads_many, Capability::expires, Capability::deadlines,
+            Capability::conditional_writes, Capability::lists_keys,   Capability::remote};
 
-        static Result<std::unique_ptr<Node>> open(const Options&) { return std::make_unique<Node>(); }
+        static Result<std::unique_ptr<Backend>> open(const Options&) { return std::make_unique<Backend>(); }
 
-        Result<void> put(Bytes key, Bytes value, const PutOptions& options) {
-            return write([&] { values_[std::string(key)] = {std::string(value), options.deadline(0)}; });
+        Result<void> write(Bytes key, std::optional<Bytes> value, Always, const auto& options) {
+            const Deadline deadline = kvilt::detail::as_put_options<PutOptions>(options).deadline(0);
+            return attempt([&] { set(key, value, deadline); });
         }
-        Result<void> erase(Bytes key, const WriteOptions&) {
-            return write([&] { values_.erase(std::string(key)); });
-        }
-        Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                     const PutOptions&) {
+        Result<bool> write(Bytes key, std::optional<Bytes> desired, Equals expected, const auto&) {
             bool equal = false;
-            KVILT_TRY(write([&] {
+            KVILT_TRY(attempt([&] {
                 const auto found = values_.find(std::string(key));
-                equal = found == values_.end() ? !expected : expected == found->second.value;
-                if (equal && desired) values_[std::string(key)] = {std::string(*desired), no_deadline};
-                if (equal && !desired) values_.erase(found);
+                equal = found == values_.end() ? !expected.value : expected.value == found->second.value;
+                if (equal) set(key, desired, no_deadline);
             }));
             return equal;
         }
-        Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                     const WriteOptions&) {
-            return compare_and_set(key, expected, desired, PutOptions());
+        Result<Deadline> deadline_of(const PutOptions& options) const { return options.deadline(0); }
+        Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const {
+            RemainingTtl left;
+            KVILT_TRY(read(key, at, [&](const Record& record) {
+                left = conflict::Expiring::ttl(DeadlineStamp::read(record.cell), 0);
+            }));
+            return left;
         }
         template <class Use>
-        Result<bool> view(Bytes key, std::optional<ReadPoint>, Use&& use) const {
-            std::optional<std::string> value;
-            KVILT_TRY(view_record(key, std::nullopt, [&](const Record& record) { value = record.cell.value; }));
-            if (value) use(Bytes(*value));
-            return value.has_value();
-        }
-        template <class Use>
-        Result<bool> view_record(Bytes key, std::optional<ReadPoint>, Use&& use) const {
+        Result<bool> read(Bytes key, ReadAt<ReadPoint>, Use&& use) const {
             std::this_thread::yield();
             std::unique_lock lock(mutex_);
             if (fails(2)) return failure(Errc::unavailable, "get", "no server answers");
@@ -83,10 +78,6 @@ struct Distant {
             }
             return value.has_value();
         }
-        template <class Use>
-        Result<bool> view_at(ConsistencyLevel, Bytes key, Use&& use) const {
-            return view(key, std::nullopt, use);
-        }
         template <class Visitor>
         Result<void> for_each_key(Visitor visit) {
             std::unique_lock lock(mutex_);
@@ -97,7 +88,6 @@ struct Distant {
             return {};
         }
         std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
-        bool opened_read_only() const noexcept { return false; }
         int stats() const { return 0; }
         Result<void> close() { return {}; }
 
@@ -112,8 +102,15 @@ struct Distant {
 
         bool fails(std::uint64_t kind) const { return mix(seed() + kind, ++calls_) % 100 < percent_failing; }
 
+        void set(Bytes key, std::optional<Bytes> value, Deadline deadline) {
+            if (value)
+                values_[std::string(key)] = {std::string(*value), deadline};
+            else
+                values_.erase(std::string(key));
+        }
+
         template <class Write>
-        Result<void> write(Write write_now) {
+        Result<void> attempt(Write write_now) {
             if (meanwhile) meanwhile();
             std::this_thread::yield();
             const std::lock_guard lock(mutex_);

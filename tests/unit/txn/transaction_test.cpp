@@ -229,8 +229,8 @@ TEST_CASE("a batch is applied if all keys have the expected values") {
     Batch batch;
     batch.put("b", "2");
     batch.erase("a");
-    const auto apply = [&](std::initializer_list<engine::ExpectedValue> expected) {
-        return node.apply_if(std::span(expected.begin(), expected.size()), no_deadline, batch, {}).value();
+    const auto apply = [&](std::initializer_list<ExpectedValue> expected) {
+        return node.commit(batch, AllEqual{{expected.begin(), expected.size()}}, {}).value();
     };
     CHECK(!apply({{"a", "2"}}));
     CHECK(!apply({{"a", std::nullopt}}));
@@ -523,7 +523,7 @@ TEST_CASE("waiting for a lease to run out does not count as work, from which the
     constexpr std::chrono::milliseconds lease(20);
     engine::WriteGate<threads::Many> gate;
     const auto begin = engine::LeaseClock::now();
-    const engine::WorkTimer timer;
+    const detail::WorkTimer timer;
     gate.close(lease);
     std::thread([&] { CHECK((!gate.admits() && gate.wait_if_turned_away())); }).join();
     const auto work = timer.elapsed();
@@ -541,15 +541,15 @@ struct InterruptedEngine : engine::Engine<TreePolicies> {
     using Engine::Engine;
 
     template <class Use>
-    Result<bool> view(Bytes key, std::optional<ReadPoint> at, Use use) const {
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use use) const {
         interrupt();
-        return Engine::view(key, at, use);
+        return Engine::read(key, at, use);
     }
 
     void write_and_free_log() {
-        put("other", "1", {}).value();
+        write("other", "1", Always(), {}).value();
         flush().value();
-        put("other", "2", {}).value();
+        write("other", "2", Always(), {}).value();
     }
 
     std::function<void()> interrupt{};
@@ -560,9 +560,10 @@ struct InterruptedEngine : engine::Engine<TreePolicies> {
 TEST_CASE("a commit finishes although flushes keep freeing the log that it validates against") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     const auto options = detail::engine_options<Tree::Composition, TreePolicies>({});
-    const auto node = InterruptedEngine::open<InterruptedEngine>(options, "store", world.environment()).value();
+    auto recovery = engine::Recovery<TreePolicies>::begin(options, "store", world.environment()).value();
+    const auto node = std::make_unique<InterruptedEngine>(recovery.finish().value());
     const auto commit = [&] {
-        cluster::OptimisticCommit<InterruptedEngine> attempt(*node);
+        engine::OptimisticCommit<InterruptedEngine> attempt(*node);
         attempt.snapshot();
         engine::ReadSet reads;
         reads.add("read");
@@ -700,8 +701,8 @@ struct CountingNode {
         bool next() { return ++*steps, Node::ScanCursor::next(); }
         bool prev() { return ++*steps, Node::ScanCursor::prev(); }
     };
-    Cursor scan(Range range, std::optional<ReadPoint> at, KeySpace rows) const {
-        return {node->scan(std::move(range), at, rows), &steps};
+    Cursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace rows) const {
+        return {node->cursor(std::move(range), at, rows), &steps};
     }
 
     const Node* node;
@@ -717,12 +718,13 @@ TEST_CASE("taking the entries of a queue within a transaction has constant cost 
     for (const bool reverse : {false, true})
         for (const std::size_t kept : {std::size_t{0}, std::size_t{1}}) { // at the front, where the scans begin
             const CountingNode node{&detail::BackendAccess::backend(store)};
+            const SnapshotGuard snapshot(*node.node);
             WriteSet writes;
             engine::ReadSet reads;
             std::size_t taken = 0;
             for (;; ++taken) {
                 TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
-                    {&node, std::nullopt, &writes, WriteSet::Reader(writes)}, reads, {},
+                    {&node, snapshot.mark(), &writes, WriteSet::Reader(writes)}, reads, {},
                     range(key<std::size_t>(0), key<std::size_t>(entries)));
                 const auto step = [&] { return reverse ? scan.prev() : scan.next(); };
                 if ((kept == 1 && !step()) || !step()) break;
@@ -756,7 +758,7 @@ TEST_CASE("the read set of a cursor covers exactly the keys that its steps have 
         const std::size_t to = from + random.below(keys.size() - from);
         engine::ReadSet reads;
         TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
-            {&node, std::nullopt, &writes, WriteSet::Reader(writes)}, reads, {}, {keys[from], keys[to]});
+            {&node, snapshot.mark(), &writes, WriteSet::Reader(writes)}, reads, {}, {keys[from], keys[to]});
         std::vector<bool> passed(keys.size());
         std::size_t above = from, below = to; // where next() and prev() begin to look
         for (std::size_t moves = random.below(12); moves > 0; --moves) {

@@ -164,6 +164,7 @@ concept KeepsMaintenancePromises = requires(B& b, const B& reader) {
     requires !Provides<B, Capability::checkpoints> || requires {
         { b.checkpoint(std::string()) } -> ResultOf<void>;
     };
+    requires !Provides<B, Capability::checkpoints, Capability::sharded> || requires { b.wait_for_checkpoint(); };
 };
 
 } // namespace detail
@@ -184,16 +185,18 @@ concept Backend = requires(B& backend, const B& reader, Bytes key, ReadAtOf<B> a
     };
     requires Provides<B, Capability::in_transaction> || requires {
         { backend.collections_in_use() } -> std::same_as<std::shared_ptr<void>&>;
-        { reader.opened_read_only() } -> std::same_as<bool>;
     };
 };
+
+// The `Transaction` of engines, routers and etcd. The header of such a store includes its definition.
+template <class Store>
+class TransactionBackend;
 
 /// The backend of one attempt of a transaction on `Store`. It buffers its writes until try_commit().
 template <class T, class Store>
 concept TransactionOf = Backend<T> && Provides<T, Capability::in_transaction> && std::constructible_from<T, Store&> &&
-                        requires(T& transaction, const Fence& fence, std::chrono::steady_clock::duration expected) {
+                        requires(T& transaction, std::chrono::steady_clock::duration expected) {
                             { transaction.store() } -> std::same_as<const void*>;
-                            transaction.require(fence);
                             transaction.hold_back_writers(expected);
                             { transaction.try_commit(WriteOptions()) } -> detail::ResultOf<bool>;
                         };

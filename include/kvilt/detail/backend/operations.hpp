@@ -42,16 +42,19 @@ template <class B, class Use>
     return backend.read(key, at, UseValue<std::remove_reference_t<Use>>{use});
 }
 
-// Calls use(n, const Record&) for each keys[n] that is present, in order.
+// These two call use(n, const Record&) for each keys[n] that is present, in order.
+template <class B, class Use>
+Result<void> read_one_by_one(const B& backend, std::span<const Bytes> keys, ReadAtOf<B> at, Use& use) {
+    for (std::size_t n = 0; n < keys.size(); ++n)
+        KVILT_TRY(backend.read(keys[n], at, [&](const Record& record) { use(n, record); }));
+    return {};
+}
 template <class B, class Use>
 Result<void> read_many(const B& backend, std::span<const Bytes> keys, ReadAtOf<B> at, Use&& use) {
-    if constexpr (Provides<B, Capability::multi_get>) {
+    if constexpr (Provides<B, Capability::multi_get>)
         return backend.read_many(keys, at, use);
-    } else {
-        for (std::size_t n = 0; n < keys.size(); ++n)
-            KVILT_TRY(backend.read(keys[n], at, [&](const Record& record) { use(n, record); }));
-        return {};
-    }
+    else
+        return read_one_by_one(backend, keys, at, use);
 }
 
 // Evaluates a condition against the newest state. The caller keeps other writers out.
@@ -72,11 +75,8 @@ Result<bool> all_equal(const B& backend, const AllEqual& condition) {
 // ---- shards: a backend without any counts as one shard
 
 template <class B>
-concept ScansShards = Provides<B, Capability::sharded, Capability::ordered_keys>;
-
-template <class B>
 std::size_t shard_count([[maybe_unused]] const B& backend) {
-    if constexpr (ScansShards<B>)
+    if constexpr (Provides<B, Capability::sharded>)
         return backend.shard_count();
     else
         return 1;
@@ -85,7 +85,7 @@ std::size_t shard_count([[maybe_unused]] const B& backend) {
 // The shard of all keys that are placed as `key` is.
 template <class B>
 std::size_t shard_index([[maybe_unused]] const B& backend, [[maybe_unused]] Bytes key) {
-    if constexpr (ScansShards<B>)
+    if constexpr (Provides<B, Capability::sharded>)
         return backend.shard_index(key);
     else
         return 0;
@@ -93,10 +93,31 @@ std::size_t shard_index([[maybe_unused]] const B& backend, [[maybe_unused]] Byte
 
 template <class B>
 auto shard_cursor(const B& backend, [[maybe_unused]] std::size_t shard, Range range, ReadAtOf<B> at = {}) {
-    if constexpr (ScansShards<B>)
+    if constexpr (Provides<B, Capability::sharded>)
         return backend.shard_cursor(shard, std::move(range), at);
     else
         return backend.cursor(std::move(range), at, KeySpace::all);
+}
+
+template <class B>
+struct ShardCursorType {
+    using type = typename B::ScanCursor;
+};
+template <Provides<Capability::sharded> B>
+struct ShardCursorType<B> {
+    using type = typename B::ShardCursor;
+};
+// The result of shard_cursor().
+template <class B>
+using ShardCursorOf = typename ShardCursorType<B>::type;
+
+template <class B>
+Result<void> erase_ranges_in_shard(B& backend, [[maybe_unused]] std::size_t shard, const Batch& ranges,
+                                   const WriteOptions& options) {
+    if constexpr (Provides<B, Capability::sharded>)
+        return backend.erase_ranges_in_shard(shard, ranges, options);
+    else
+        return backend.erase_ranges(ranges, options);
 }
 
 // ---- writing

@@ -6,6 +6,7 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
@@ -31,78 +32,43 @@ inline constexpr bool on_disk = S::template has<Capability::durable> || S::templ
 
 // The backend of a transaction, which keeps all writes until its commit.
 template <class Backend>
-concept InTransaction = requires(const Backend& backend) { backend.store(); };
+concept InTransaction = Provides<Backend, Capability::in_transaction>;
 
-// The shards of a backend, which is one engine if it has none.
+using detail::shard_count;
+using detail::shard_cursor;
+using detail::shard_index;
+
 template <class Backend>
-std::size_t shard_count(const Backend& backend) noexcept {
-    if constexpr (requires { backend.shard_count(); }) {
-        return backend.shard_count();
-    } else {
-        static_assert(!requires { backend.shard_index(Bytes()); }, "a backend with shards must say how many it has");
-        return 1;
-    }
-}
-template <class Backend>
-auto scan_shard(const Backend& backend, std::size_t shard, Range range,
-                const std::optional<typename Backend::ReadPoint>& at = std::nullopt) {
-    if constexpr (requires { backend.scan_shard(shard, range, at); })
-        return backend.scan_shard(shard, std::move(range), at);
-    else
-        return backend.scan(std::move(range), at);
-}
-template <class Backend>
-auto scan_all(const Backend& backend, Range range,
-              const std::optional<typename Backend::ReadPoint>& at = std::nullopt) {
-    if constexpr (requires { backend.scan(range, at); })
-        return backend.scan(std::move(range), at);
-    else
-        return backend.scan(std::move(range), {.level = at.value_or(typename Backend::ReadPoint{})},
-                            KeySpace::all); // a ring, whose scans have options
-}
-// The shard of all keys that are placed as `key` is.
-template <class Backend>
-std::size_t shard_of(const Backend& backend, Bytes key) {
-    if constexpr (requires { backend.shard_index(key); })
-        return backend.shard_index(key);
-    else
-        return 0;
+auto scan_all(const Backend& backend, Range range, ReadAtOf<Backend> at = {}) {
+    return backend.cursor(std::move(range), at, KeySpace::all);
 }
 // Scans the shard of `placed`, or `all`.
 template <bool all, class Backend>
-auto scan_placed(const Backend& backend, Bytes placed, Range range,
-                 const std::optional<typename Backend::ReadPoint>& at = std::nullopt) {
+auto scan_placed(const Backend& backend, Bytes placed, Range range, ReadAtOf<Backend> at = {}) {
     if constexpr (all)
         return scan_all(backend, std::move(range), at);
     else
-        return scan_shard(backend, shard_of(backend, placed), std::move(range), at);
+        return shard_cursor(backend, shard_index(backend, placed), std::move(range), at);
 }
 
 // The options and the result of a write, which a store with replicas has of its own.
 template <class S>
 struct WritesOf {
-    using Options = WriteOptions;
-    using EraseOptions = WriteOptions;
-    using Written = Result<void>;
-};
-template <class S>
-    requires requires { typename S::PutResult; }
-struct WritesOf<S> {
-    using Options = typename S::PutOptions;
-    using EraseOptions = typename S::EraseOptions;
-    using Written = typename S::PutResult;
+    using Options = typename BackendOf<S>::PutOptions;
+    using EraseOptions = typename BackendOf<S>::EraseOptions;
+    using Written = typename BackendOf<S>::WriteResult;
 };
 
-// What reads of a table pass on as a snapshot: none, or on a ring the level that at() has chosen.
+// Where a table reads: the newest state, on a ring at the level that Table::at() has chosen.
 template <class S>
 struct ReadLevel {
-    static constexpr std::nullopt_t mark() noexcept { return std::nullopt; }
+    static constexpr ReadAtOf<BackendOf<S>> at() noexcept { return {}; }
 };
 template <class S>
     requires(S::template has<Capability::replicated>)
 struct ReadLevel<S> {
-    constexpr const std::optional<ConsistencyLevel>& mark() const noexcept { return level; }
-    std::optional<ConsistencyLevel> level{};
+    constexpr ReadAtOf<BackendOf<S>> at() const noexcept { return {.level = level}; }
+    ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
 // Part of each object that writes to a collection.
@@ -115,7 +81,8 @@ public:
         KVILT_TRY(backend.check());
         if constexpr (on_disk<S>) KVILT_TRY(creator_.check_is_current());
         return RunningTransaction::check_none(
-            backend.get(), "write", "write through the argument of the function, as in t.put(map, key, value)");
+            detail::identity_of(*backend), "write",
+            "write through the argument of the function, as in t.put(map, key, value)");
     }
 
 private:

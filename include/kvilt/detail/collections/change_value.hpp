@@ -13,43 +13,33 @@
 
 namespace kvilt::collections {
 
-// The backend verifies a fence when it commits a put: a local engine, or etcd.
-template <class Backend>
-concept FencesPuts =
-    requires(Backend& backend, Bytes key, const Fence& fence) { backend.put(key, key, WriteOptions(), fence); };
-
-// It also does so for the other writes of one key, because other processes share its catalogue. A local store needs no
-// more than FencesPuts: a compare-and-set sees the fields of its row, and CollectionsInUse keeps indexes from
-// appearing.
-template <class Backend>
-concept FencesAllWrites =
-    requires(Backend& backend, Bytes key, const Fence& fence) { backend.erase(key, WriteOptions(), fence); };
-
 // Every write of a collection goes through this call: see Collection::write().
 template <class Backend, class Attempt>
-auto write_rows([[maybe_unused]] Backend& backend, const Collection& collection, Attempt attempt) {
-    return collection.write([&](const Definition& current) {
-        if constexpr (InTransaction<Backend>) backend.require(current.fence);
-        return attempt(current);
-    });
+auto write_rows(Backend&, const Collection& collection, Attempt attempt) {
+    return collection.write(attempt);
+}
+
+// Writes a row while `current` is the definition of its collection, if the backend can verify that.
+template <class Backend, class Condition, class Options>
+[[gnu::always_inline]] inline auto write_fenced(Backend& backend, [[maybe_unused]] const Definition& current, Bytes key,
+                                                std::optional<Bytes> value, const Condition& condition,
+                                                const Options& options) {
+    if constexpr (Provides<Backend, Capability::fences>)
+        return backend.write(key, value, condition, options, current.fence);
+    else
+        return backend.write(key, value, condition, options);
 }
 
 template <class Backend, class Options>
-auto erase_value(Backend& backend, [[maybe_unused]] const Definition& current, Bytes key, const Options& options) {
-    if constexpr (FencesAllWrites<Backend>)
-        return backend.erase(key, options, current.fence);
-    else
-        return backend.erase(key, options);
+auto erase_value(Backend& backend, const Definition& current, Bytes key, const Options& options) {
+    return write_fenced(backend, current, key, std::nullopt, Always(), options);
 }
 
 template <class Backend, class Options>
 Result<bool> swap_value(Backend& backend, const Definition& current, Bytes key, std::optional<Bytes> expected,
                         std::optional<Bytes> desired, const Options& options) {
     KVILT_TRY(current.fence.check());
-    if constexpr (FencesAllWrites<Backend>)
-        return backend.compare_and_set(key, expected, desired, options, current.fence);
-    else
-        return backend.compare_and_set(key, expected, desired, options);
+    return write_fenced(backend, current, key, desired, Equals{expected}, options);
 }
 
 // Reads the row that a write will replace. Errc::conflict: it has a schema that is newer than `current`.
@@ -57,7 +47,7 @@ template <class Backend>
 Result<std::optional<std::string>> read_replaced(const Backend& backend, const Collection& collection,
                                                  const Definition& current, Bytes key) {
     std::optional<std::string> stored;
-    KVILT_TRY(backend.view(key, std::nullopt, [&](Bytes bytes) { stored = bytes; }));
+    KVILT_TRY(detail::view_value(backend, key, {}, [&](Bytes bytes) { stored = bytes; }));
     if (!stored || collection.is_plain(*stored)) return stored;
     KVILT_TRY(collection.recognize(*stored));
     KVILT_TRY(current.fence.check());
@@ -69,7 +59,7 @@ template <class S, class Value, class Options>
 [[gnu::noinline]] typename WritesOf<S>::Written put_over(BackendOf<S>& backend, const Collection& collection,
                                                          const Definition& current, Bytes key, const Value& value,
                                                          Options options) {
-    if constexpr (requires { backend.put_over_same_tag(key, key, options); }) { // only saves a round trip
+    if constexpr (Provides<BackendOf<S>, Capability::schema_guard>) { // only saves a round trip
         KVILT_TRY_ASSIGN(written, backend.put_over_same_tag(key, current.encode(value), options));
         if (written) return {};
     }
@@ -79,7 +69,7 @@ template <class S, class Value, class Options>
         KVILT_TRY_ASSIGN(stored, read_replaced(backend, collection, current, key));
         KVILT_TRY_ASSIGN(row, current.encode_over(value, stored));
         if constexpr (S::template has<Capability::replicated>) {
-            return backend.put(key, row, options);
+            return backend.write(key, row, Always(), options);
         } else {
             KVILT_TRY_ASSIGN(written, swap_value(backend, current, key, stored, Bytes(row), options));
             if (written) return {};
@@ -93,15 +83,11 @@ template <class S, class Value, class Options>
 typename WritesOf<S>::Written put_value(BackendOf<S>& backend, const Collection& collection, const Definition& current,
                                         Bytes key, const Value& value, const Options& options) {
     using Backend = BackendOf<S>;
-    constexpr bool sees_changes =
-        FencesPuts<Backend> || InTransaction<Backend> || S::template has<Capability::replicated>;
+    constexpr bool sees_changes = Provides<Backend, Capability::fences> || Provides<Backend, Capability::replicated>;
     if constexpr (typed::has_schema<Value>)
         if (!sees_changes || current.has_unknown_fields) [[unlikely]]
             return put_over<S>(backend, collection, current, key, value, options);
-    if constexpr (FencesPuts<Backend>)
-        return backend.put(key, current.encode(value), options, current.fence);
-    else
-        return backend.put(key, current.encode(value), options);
+    return write_fenced(backend, current, key, Bytes(current.encode(value)), Always(), options);
 }
 
 // Calls change(std::optional<Value>&) with the value of `key`, which it may replace, set or reset. Writes the result if

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/batch.hpp>
+#include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/declaration.hpp>
 #include <kvilt/detail/core/fence.hpp>
@@ -174,13 +175,13 @@ Result<Value> decode_row(const Collection& collection, Bytes stored) {
 }
 
 // Returns the value of a row, or an empty optional. As read_value() does for the keys of the store itself.
-// `at`: a snapshot, or none.
-template <class Value, class Backend, class Mark = std::nullopt_t>
+template <class Value, class Backend>
 Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const Collection& collection,
-                                      const Mark& at = std::nullopt) {
+                                      ReadAtOf<Backend> at = {}) {
     std::optional<Result<Value>> value;
     std::string stored;
-    KVILT_TRY_ASSIGN(present, backend.view(key, at, [&](Bytes bytes) {
+    KVILT_TRY_ASSIGN(present, backend.read(key, at, [&](const Record& record) {
+        const Bytes bytes = record.cell.value;
         if (collection.is_plain(bytes)) [[likely]]
             value.emplace(decode_value<Value>(bytes));
         else

@@ -17,7 +17,7 @@ namespace kvilt::collections {
 // Calls erase(options), which commits several times. All of it is synced together at the end.
 template <class Backend, class Erase>
 Result<void> sync_once(Backend& backend, const WriteOptions& options, Erase erase) {
-    if constexpr (requires { backend.sync(); }) {
+    if constexpr (Provides<Backend, Capability::syncs>) {
         KVILT_TRY(erase(WriteOptions()));
         return options.sync ? backend.sync() : Result<void>();
     } else {
@@ -72,7 +72,7 @@ private:
         if constexpr (decltype(query.source_.source)::in_all_shards)
             return erase_rows<S>(backend_, selected, fence, options);
         else
-            return erase_range_of_shard(backend_, shard_of(backend_, query.placed_key()), selected, fence, options);
+            return erase_range_of_shard(backend_, shard_index(backend_, query.placed_key()), selected, fence, options);
     }
 
     // Calls visit(row) for each row. No scan is open meanwhile, because it would hold back what is freed.

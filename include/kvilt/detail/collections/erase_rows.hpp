@@ -4,7 +4,6 @@
 
 #include <kvilt/core/batch.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
-#include <kvilt/detail/front/erase_range.hpp>
 
 #include <string>
 #include <utility>
@@ -22,23 +21,13 @@ Result<void> erase_range_of_shard(Backend& backend, std::size_t shard, const Ran
     Batch batch;
     batch.require(fence);
     add_range_tombstone(batch, rows);
-    if constexpr (requires { backend.shards(); }) {
-        auto& engine = *backend.shards()[shard];
-        if constexpr (requires { backend.sync(); })
-            if (engine.syncs(options)) { // a durable write syncs all shards
-                KVILT_TRY(cluster::erase_ranges(engine, batch, {}));
-                return backend.sync();
-            }
-        return cluster::erase_ranges(engine, batch, options);
-    } else {
-        return cluster::erase_ranges(backend, batch, options);
-    }
+    return detail::erase_ranges_in_shard(backend, shard, batch, options);
 }
 
 // Erases many rows at a time, each time from the last key on, so as not to pass the erased ones again.
 template <class Backend>
 Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows) {
-    if constexpr (requires(const Batch& ranges) { backend.erase_ranges(ranges, {}); }) {
+    if constexpr (Provides<Backend, Capability::remote, Capability::range_erase>) {
         Batch range;
         add_range_tombstone(range, rows);
         return backend.erase_ranges(range, {});
@@ -47,7 +36,7 @@ Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows
     for (;;) {
         Batch erased;
         {
-            auto scan = scan_shard(backend, shard, rows);
+            auto scan = shard_cursor(backend, shard, rows);
             while (erased.bytes().size() < batch_bytes && scan.next()) {
                 rows.from = scan.key();
                 erased.add({.key = rows.from, .cell = {.kind = Kind::tombstone}});
@@ -55,27 +44,20 @@ Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows
             KVILT_TRY(scan.status());
         }
         if (erased.empty()) return {};
-        KVILT_TRY(backend.apply(erased, {}));
+        KVILT_TRY(backend.commit(erased, Always(), {}));
     }
 }
 
 // Erases the rows of a range, which has an end, in all shards of a store of type S.
 template <class S, class Backend>
-Result<void> erase_rows(Backend& backend, const Range& rows, [[maybe_unused]] const Fence& fence,
-                        const WriteOptions& options) {
+Result<void> erase_rows(Backend& backend, const Range& rows, const Fence& fence, const WriteOptions& options) {
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
                   "memtable::Art or remote::Etcd.");
-    if constexpr (InTransaction<Backend>) {
-        for (std::size_t shard = 0; shard < shard_count(backend); ++shard)
-            KVILT_TRY(erase_rows_of_shard(backend, shard, rows));
-        return {};
-    } else {
-        Batch batch;
-        batch.require(fence);
-        add_range_tombstone(batch, rows);
-        return cluster::erase_ranges(backend, batch, options);
-    }
+    Batch batch;
+    batch.require(fence);
+    add_range_tombstone(batch, rows);
+    return backend.erase_ranges(batch, options);
 }
 
 } // namespace kvilt::collections

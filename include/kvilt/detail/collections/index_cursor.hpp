@@ -20,7 +20,7 @@ public:
     // `rows` is the beginning of the keys of all rows of the table. See scan_placed() for `placed` and `all`.
     IndexCursor(const Backend& backend, std::string rows, Bytes placed, Range entries)
         : backend_(&backend), rows_(std::move(rows)), moment_(backend),
-          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.mark())) {
+          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.at())) {
         static_assert(detail::Cursor<IndexCursor>);
     }
 
@@ -42,7 +42,7 @@ private:
         std::string key = rows_;
         Result<bool> found = false;
         if (Index::append_row_key(key, entries_.key(), entries_.value()))
-            found = backend_->view(key, moment_.mark(), [this](Bytes row) { row_ = row; });
+            found = detail::view_value(*backend_, key, moment_.at(), [this](Bytes row) { row_ = row; });
         if (found && *found) return true;
         if (found)
             status_ = failure(Errc::corruption, "read by index",
@@ -66,7 +66,7 @@ class ReadAheadIndexCursor : public detail::CursorBase<ReadAheadIndexCursor<Back
 public:
     ReadAheadIndexCursor(const Backend& backend, std::string rows, Bytes placed, Range entries)
         : backend_(&backend), rows_(std::move(rows)), moment_(backend),
-          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.mark())) {
+          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.at())) {
         static_assert(detail::Cursor<ReadAheadIndexCursor>);
     }
 
@@ -116,7 +116,8 @@ private:
         KVILT_TRY(entries_.status());
         ahead_ = std::min(2 * ahead_, rows_max);
         const std::vector<Bytes> wanted(keys.begin(), keys.end());
-        return backend_->view_many(wanted, moment_.mark(), [this](std::size_t n, Bytes row) { found_[n].row = row; });
+        return backend_->read_many(wanted, moment_.at(),
+                                   [this](std::size_t n, const Record& row) { found_[n].row = row.cell.value; });
     }
 
     const Backend* backend_;
@@ -136,9 +137,7 @@ struct IndexSource {
     std::string rows;
 
     auto scan(Bytes placed, Range entries) const {
-        if constexpr (requires(const typename Backend::ReadPoint& at) {
-                          backend->view_many({}, at, [](std::size_t, Bytes) {});
-                      })
+        if constexpr (Provides<Backend, Capability::remote, Capability::multi_get>)
             return ReadAheadIndexCursor<Backend, Index, all>(*backend, rows, placed, std::move(entries));
         else
             return IndexCursor<Backend, Index, all>(*backend, rows, placed, std::move(entries));

@@ -115,7 +115,7 @@ public:
             add_range_tombstone(batch, kvilt::prefix(rows_));
             for (const CatalogueIndex& index : current.entry.indexes)
                 add_range_tombstone(batch, kvilt::prefix(row_prefix(index.number, table_marker)));
-            return cluster::erase_ranges(backend, batch, options);
+            return backend.erase_ranges(batch, options);
         }
     }
 
@@ -144,7 +144,8 @@ public:
             if (key != key_of(row)) return disagreement("a row lies under the key of another one");
             for (const IndexEntry& entry : entries_of(row, key)) {
                 bool same = false;
-                KVILT_TRY(backend.view(entry.key, moment.mark(), [&](Bytes found) { same = found == entry.value; }));
+                KVILT_TRY(detail::view_value(backend, entry.key, moment.at(),
+                                             [&](Bytes found) { same = found == entry.value; }));
                 if (!same) return disagreement("a row has no entry in an index");
             }
             return {};
@@ -182,7 +183,7 @@ private:
     static Result<void> for_each_pair(const Backend& backend, const std::string& first,
                                       const SnapshotGuard<Backend>& moment, Visitor visit) {
         for (std::size_t shard = 0; shard < shard_count(backend); ++shard) {
-            auto pairs = scan_shard(backend, shard, kvilt::prefix(first), moment.mark());
+            auto pairs = shard_cursor(backend, shard, kvilt::prefix(first), moment.at());
             while (pairs.next()) KVILT_TRY(visit(pairs.key(), pairs.value()));
             KVILT_TRY(pairs.status());
         }

@@ -4,13 +4,12 @@
 
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
 #include <kvilt/detail/collections/unique_violation.hpp>
 #include <kvilt/detail/core/deadline.hpp>
-#include <kvilt/detail/txn/transaction_backend.hpp>
 
 #include <optional>
-#include <span>
 #include <string>
 #include <vector>
 
@@ -18,15 +17,13 @@ namespace kvilt::collections {
 
 // Whether a backend can commit several keys on a condition. Rings, Redis and a DualStore cannot.
 template <class Backend>
-concept CommitsRows = requires(Backend& backend, std::span<const engine::ExpectedValue> keys, const Batch& batch) {
-    backend.apply_if(keys, no_deadline, batch, WriteOptions());
-};
+concept CommitsRows = Provides<Backend, Capability::conditional_batches>;
 
 // For one attempt: if commit() returns false, begin again with another object. `key` and all other keys must outlive
 // it. In a store whose values expire, the row and its entries get the same deadline.
 template <class Backend>
 class RowCommit {
-    static constexpr bool expires = Backend::expires;
+    static constexpr bool expires = Provides<Backend, Capability::deadlines>;
 
 public:
     RowCommit(Backend& backend, Bytes key) : backend_(backend), key_(key) {}
@@ -35,13 +32,10 @@ public:
 
     // Returns whether the row is present. Its value is then stored().
     Result<bool> read() {
-        if constexpr (expires)
-            present_ = backend_.view_record(key_, std::nullopt, [this](const Record& record) {
-                stored_ = record.cell.value;
-                deadline_ = DeadlineStamp::read(record.cell);
-            });
-        else
-            present_ = backend_.view(key_, std::nullopt, [this](Bytes value) { stored_ = value; });
+        present_ = backend_.read(key_, {}, [this](const Record& record) {
+            stored_ = record.cell.value;
+            if constexpr (expires) deadline_ = DeadlineStamp::read(record.cell);
+        });
         return present_;
     }
     const std::string& stored() const noexcept { return stored_; }
@@ -51,7 +45,7 @@ public:
     Result<void> choose_deadline([[maybe_unused]] const Options& options, [[maybe_unused]] bool stays) {
         if constexpr (expires) {
             next_deadline_ = stays ? deadline_ : no_deadline;
-            if constexpr (engine::TtlOptions<Options>)
+            if constexpr (TtlOptions<Options>)
                 if (options.has_deadline()) {
                     KVILT_TRY_ASSIGN(chosen, backend_.deadline_of(options));
                     next_deadline_ = chosen;
@@ -78,7 +72,7 @@ public:
         if (after.key.empty()) return {};
         if (index.unique) {
             std::string row;
-            KVILT_TRY_ASSIGN(taken, backend_.view(after.key, std::nullopt, [&](Bytes value) { row = value; }));
+            KVILT_TRY_ASSIGN(taken, detail::view_value(backend_, after.key, {}, [&](Bytes value) { row = value; }));
             if (taken && row != after.value) return unique_violation(table, index, row);
             // Another thread may take or free the place before the commit.
             expect(after.key, taken ? std::optional<Bytes>(after.value) : std::nullopt);
@@ -91,7 +85,7 @@ public:
     // Returns whether it wrote: not if the row has changed, or another expected value.
     Result<bool> commit(const WriteOptions& options) {
         expected_.insert(expected_.begin(), {key_, *present_ ? std::optional<Bytes>(stored_) : std::nullopt});
-        return backend_.apply_if(expected_, deadline_, batch_, options);
+        return backend_.commit(batch_, AllEqual{expected_, deadline_}, options);
     }
 
 private:
@@ -99,8 +93,8 @@ private:
     Result<void> erase_entry(const CatalogueIndex& index, const IndexEntry& entry) {
         if (index.unique && index.state == IndexState::building) {
             bool is_own = false;
-            KVILT_TRY_ASSIGN(taken,
-                             backend_.view(entry.key, std::nullopt, [&](Bytes row) { is_own = row == entry.value; }));
+            KVILT_TRY_ASSIGN(
+                taken, detail::view_value(backend_, entry.key, {}, [&](Bytes row) { is_own = row == entry.value; }));
             if (taken && !is_own) return {};
             expect(entry.key, taken ? std::optional<Bytes>(entry.value) : std::nullopt);
         }
@@ -115,7 +109,7 @@ private:
     Deadline deadline_ = no_deadline;
     Deadline next_deadline_ = no_deadline;
     Batch batch_{};
-    std::vector<engine::ExpectedValue> expected_{}; // beside the row
+    std::vector<ExpectedValue> expected_{}; // beside the row
 };
 
 } // namespace kvilt::collections

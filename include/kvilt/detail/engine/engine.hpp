@@ -2,13 +2,14 @@
 // docs/life_of_a_write.md, docs/life_of_a_read.md
 #pragma once
 
+#include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/engine/checkpoint.hpp>
 #include <kvilt/detail/engine/compaction/maintenance_scheduler.hpp>
 #include <kvilt/detail/engine/read/reader.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
 #include <kvilt/detail/engine/recovery.hpp>
 #include <kvilt/detail/engine/stats.hpp>
-#include <kvilt/detail/engine/write/expected_values.hpp>
+#include <kvilt/detail/engine/write/range_eraser.hpp>
 
 #include <algorithm>
 #include <concepts>
@@ -27,10 +28,8 @@ namespace kvilt::engine {
 // frames, or that holds a lock, syncs once afterwards.
 enum class SyncBy : std::uint8_t { commit, caller };
 
-// The check of an unconditional commit.
-struct Always {
-    Result<bool> operator()() const noexcept { return true; }
-};
+template <class Local>
+class OptimisticCommit;
 
 // The TTL part of an engine. It is empty unless records can expire; detail/expiry/expiry.hpp supplies it for that case,
 // so other stores do not compile it.
@@ -43,35 +42,40 @@ public:
     Expiry(State<P>&, Writer<P>&, MaintenanceScheduler<P>&) noexcept {}
 };
 
-// Thread-safe under threads::Many. Calls do not keep references to the bytes that they are given.
+// A Backend: see docs/backend.md. Thread-safe under threads::Many.
 template <class P>
 class Engine {
+    static constexpr bool expires = P::expires;
+
 public:
+    using Policies = P;
     using Pin = typename Epochs<typename P::Threads>::Pin;
     using ReadPoint = typename SnapshotsOf<P>::type::Mark;
     using ScanCursor = Scan<P>;
     using PutOptions = typename Expiry<P>::PutOptions;
-    static constexpr bool expires = P::expires; // whether values can have a TTL
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
+    using Transaction = TransactionBackend<Engine>;
+    using Committer = OptimisticCommit<Engine>;
+    static constexpr Capabilities provides =
+        P::provides | Capabilities{Capability::ordered_placement, Capability::multi_get};
 
-    // `Made` may be a class that is derived from this one.
-    template <class Made = Engine>
-    static Result<std::unique_ptr<Made>> open(EngineOptions<P> options)
+    static Result<std::unique_ptr<Engine>> open(EngineOptions<P> options)
         requires(!P::on_disk)
     {
         if constexpr (expires) Expiry<P>::add_clock(options);
         KVILT_TRY_ASSIGN(state, open_in_memory<P>(std::move(options)));
-        return start<Made>(std::move(state));
+        return start(std::move(state));
     }
 
-    template <class Made = Engine>
-    static Result<std::unique_ptr<Made>> open(EngineOptions<P> options, const std::string& directory,
-                                              const Environment& environment)
+    static Result<std::unique_ptr<Engine>> open(EngineOptions<P> options, const std::string& directory,
+                                                const Environment& environment)
         requires P::on_disk
     {
         if constexpr (expires) Expiry<P>::add_clock(options, environment);
         KVILT_TRY_ASSIGN(recovery, Recovery<P>::begin(std::move(options), directory, environment));
         KVILT_TRY_ASSIGN(state, recovery.finish());
-        return start<Made>(std::move(state));
+        return start(std::move(state));
     }
 
     // For a shard, whose router calls expiry().start(). Others use open().
@@ -85,20 +89,53 @@ public:
 
     // ---- writing
 
-    // Maps and tables pass a fence. Errc::conflict: it does not hold.
     template <class Options = PutOptions, std::same_as<Fence>... Fences>
-    Result<void> put(Bytes key, Bytes value, const Options& options, const Fences&... fences) {
+    [[gnu::always_inline]] Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
+                                              const Fences&... fences) {
+        const Cell cell{.kind = value ? Kind::put : Kind::tombstone, .value = value.value_or(Bytes())};
         if constexpr (TtlOptions<Options>) {
-            KVILT_TRY_ASSIGN(deadline, deadline_of(options));
+            KVILT_TRY_ASSIGN(deadline, value ? deadline_of(options) : no_deadline);
             const DeadlineStamp stamp(deadline);
-            return write({.key = key, .cell = {.stamp = stamp.bytes(), .value = value}}, {.sync = options.sync},
-                         fences...);
+            return write_record({.key = key, .cell = {cell.kind, stamp.bytes(), cell.value}}, {.sync = options.sync},
+                                fences...);
         } else {
-            return write({.key = key, .cell = {.kind = Kind::put, .value = value}}, options, fences...);
+            return write_record({.key = key, .cell = cell}, options, fences...);
         }
     }
-    Result<void> erase(Bytes key, const WriteOptions& options) {
-        return write({.key = key, .cell = {.kind = Kind::tombstone}}, options);
+
+    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& condition, const Options& options,
+                       const Fences&... fences) {
+        std::optional<Deadline> deadline;
+        if constexpr (TtlOptions<Options>)
+            if (options.has_deadline()) {
+                KVILT_TRY_ASSIGN(chosen, deadline_of(options));
+                deadline = chosen;
+            }
+        const Bytes value = desired.value_or(Bytes());
+        KVILT_TRY(check_sizes(key.size(), value.size()));
+        bool equal = false;
+        Deadline current = no_deadline;
+        const auto compare = [&]() -> Result<bool> {
+            if (!(fences.holds() && ...)) [[unlikely]]
+                return Fence::stale();
+            equal = !condition.value;
+            current = no_deadline;
+            KVILT_TRY(read(key, {}, [&](const Record& record) {
+                equal = condition.value && *condition.value == record.cell.value;
+                if constexpr (expires) current = DeadlineStamp::read(record.cell);
+            }));
+            return equal;
+        };
+        const auto append_desired = [&] {
+            const DeadlineStamp stamp(expires && desired ? deadline.value_or(current) : no_deadline);
+            const Kind kind = desired ? Kind::put : Kind::tombstone;
+            return append({.key = key, .cell = {.kind = kind, .stamp = stamp.bytes(), .value = value}});
+        };
+        const std::size_t bytes =
+            LogRecord::bytes_for(expires ? DeadlineStamp::bytes_max : 0, key.size(), value.size());
+        KVILT_TRY(commit_frame(bytes, desired.has_value(), compare, append_desired, {.sync = options.sync}));
+        return equal;
     }
 
     // Writes a record about the owner of the engine, a node of cluster/. Such records are few and small, and each
@@ -125,7 +162,7 @@ public:
         return ended;
     }
 
-    Result<void> apply(const Batch& batch, const WriteOptions& options) {
+    Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
         KVILT_TRY(batch.check());
         if (batch.empty()) return {};
         KVILT_TRY(begin_range_tombstones_for(batch));
@@ -133,9 +170,13 @@ public:
         return commit_frame(batch.bytes().size(), batch.grows(), Always(), write, options);
     }
 
+    Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
+        return commit_if(batch, [&] { return kvilt::detail::all_equal(*this, condition); }, options);
+    }
+
     // Applies the batch if check() returns true, as a Result<bool>. Returns whether it did. See commit_frame().
     template <class Check>
-    Result<bool> commit(const Batch& batch, Check&& check, const WriteOptions& options) {
+    Result<bool> commit_if(const Batch& batch, Check&& check, const WriteOptions& options) {
         KVILT_TRY(batch.check());
         KVILT_TRY(check_sync(options));
         KVILT_TRY(begin_range_tombstones_for(batch));
@@ -150,92 +191,44 @@ public:
         return passed;
     }
 
-    // Applies the batch if the keys have the expected values, and the first key the deadline `first`. Returns whether
-    // it did. So a caller can read a row and commit changes that depend on it, unless the row has changed meanwhile.
-    Result<bool> apply_if(std::span<const ExpectedValue> expected, Deadline first, const Batch& batch,
-                          const WriteOptions& options) {
-        return commit(batch, [&] { return all_present(*this, expected, first); }, options);
-    }
-
-    // Writes `desired` if the current value is `expected`. An empty optional stands for an absent key, so this can also
-    // erase. The value keeps its TTL unless `options` sets one. Returns whether it wrote.
-    template <class Options = PutOptions>
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const Options& options) {
-        std::optional<Deadline> deadline;
-        if constexpr (TtlOptions<Options>)
-            if (options.has_deadline()) {
-                KVILT_TRY_ASSIGN(chosen, deadline_of(options));
-                deadline = chosen;
-            }
-        const Bytes value = desired.value_or(Bytes());
-        KVILT_TRY(check_sizes(key.size(), value.size()));
-        bool equal = false;
-        Deadline current = no_deadline;
-        const auto compare = [&]() -> Result<bool> {
-            equal = !expected;
-            current = no_deadline;
-            KVILT_TRY(view_record(key, std::nullopt, [&](const Record& record) {
-                equal = expected && *expected == record.cell.value;
-                if constexpr (expires) current = DeadlineStamp::read(record.cell);
-            }));
-            return equal;
-        };
-        const auto write = [&] {
-            const DeadlineStamp stamp(expires && desired ? deadline.value_or(current) : no_deadline);
-            const Kind kind = desired ? Kind::put : Kind::tombstone;
-            return append({.key = key, .cell = {.kind = kind, .stamp = stamp.bytes(), .value = value}});
-        };
-        const std::size_t bytes =
-            LogRecord::bytes_for(expires ? DeadlineStamp::bytes_max : 0, key.size(), value.size());
-        KVILT_TRY(commit_frame(bytes, desired.has_value(), compare, write, {.sync = options.sync}));
-        return equal;
+    Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options)
+        requires P::erases_ranges
+    {
+        return engine::erase_ranges(*this, ranges, options);
     }
 
     // ---- reading
 
-    // Calls `use(Bytes value)` if the key is present. The bytes are valid until `use` returns, which may write.
+    // `use` may write to this engine.
     template <class Use>
-    Result<bool> view(Bytes key, std::optional<ReadPoint> at, Use&& use) const {
-        if constexpr (expires) {
-            return view_record(key, at, [&](const Record& record) { use(record.cell.value); });
-        } else { // spelled out, because one more closure adds up to 80 instructions to a get
-            const Pin pin(state_->epochs);
-            bool live = false;
-            const auto use_record = [&](const Record& record) {
-                live = record.cell.kind == Kind::put;
-                if (live) use(record.cell.value);
-            };
-            auto found = at ? reader_.find(pin, key, *at, use_record) : reader_.find_newest(pin, key, use_record);
-            maintenance_.after_read(pin);
-            if (!found) return found;
-            return live;
-        }
-    }
-
-    // Like view(), but calls `use(const Record&)`, for callers that need the stamp.
-    template <class Use>
-    Result<bool> view_record(Bytes key, const std::optional<ReadPoint>& at, Use use) const {
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         const Pin pin(state_->epochs);
+        const ReadPoint* const snapshot = at.snapshot;
         bool live = false;
         const auto use_record = [&](const Record& record) {
-            live = state_->snapshots.shows(record.cell, at);
+            if constexpr (expires)
+                live = snapshot != nullptr ? state_->snapshots.shows(record.cell, *snapshot)
+                                           : state_->snapshots.shows(record.cell);
+            else
+                live = record.cell.kind == Kind::put;
             if (live) use(record);
         };
-        auto found = at ? reader_.find(pin, key, *at, use_record) : reader_.find_newest(pin, key, use_record);
+        auto found = snapshot != nullptr ? reader_.find(pin, key, *snapshot, use_record)
+                                         : reader_.find_newest(pin, key, use_record);
         maintenance_.after_read(pin);
         if (!found) return found;
         return live;
     }
 
-    // Calls use(n, Bytes value) with the newest value of each key that is present, in order, as view() does.
+    // Without a snapshot, it overlaps the cache misses of several lookups.
     template <class Use>
-    Result<void> view_many(std::span<const Bytes> keys, Use&& use) const {
+    Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
+        if (at.snapshot != nullptr) return kvilt::detail::read_one_by_one(*this, keys, at, use);
         for (std::size_t done = 0; done < keys.size(); done += interleaved_lookups_max) {
             const auto some = keys.subspan(done, std::min(interleaved_lookups_max, keys.size() - done));
             const Pin pin(state_->epochs);
             KVILT_TRY(reader_.find_newest_of(pin, some, [&](std::size_t n, const Record& record) {
-                if (state_->snapshots.shows(record.cell)) use(done + n, record.cell.value);
+                if (state_->snapshots.shows(record.cell)) use(done + n, record);
             }));
             maintenance_.after_read(pin);
         }
@@ -244,7 +237,7 @@ public:
 
     // For the nodes of a ring, which take no snapshots and check deadlines themselves: reads the newest record.
     template <class Use>
-    [[gnu::always_inline]] Result<bool> view_record(Bytes key, Use&& use) const
+    [[gnu::always_inline]] Result<bool> read_newest(Bytes key, Use&& use) const
         requires(!expires)
     {
         const Pin pin(state_->epochs);
@@ -257,9 +250,10 @@ public:
         return live;
     }
 
-    Scan<P> scan(Range range, std::optional<ReadPoint> at, KeySpace rows = KeySpace::all) const {
+    Scan<P> cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
         if constexpr (counts_reads<P>) maintenance_.after_read(Pin(state_->epochs)); // counts the scans before this one
-        return Scan<P>(*state_, std::move(range), at, rows);
+        return Scan<P>(*state_, std::move(range), at.snapshot != nullptr ? std::optional(*at.snapshot) : std::nullopt,
+                       keys);
     }
 
     ReadPoint take_snapshot() const { return state_->snapshots.take(state_->published); }
@@ -287,22 +281,14 @@ public:
         return options.deadline(now());
     }
 
-    // Adds a put to a batch that this engine will apply. Its TTL counts from this call.
-    Result<void> add_to(Batch& batch, Bytes key, Bytes value, const PutOptions& options)
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const
         requires expires
     {
-        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
-        batch.add_row({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, this);
-        return {};
-    }
-
-    // The remaining TTL of `key`, or an empty optional if the key is absent.
-    Result<std::optional<std::chrono::microseconds>> ttl(Bytes key) const
-        requires expires
-    {
-        std::optional<std::chrono::microseconds> left;
-        KVILT_TRY(view_record(key, std::nullopt,
-                              [&](const Record& record) { left = time_until(DeadlineStamp::read(record.cell)); }));
+        RemainingTtl left;
+        KVILT_TRY(read(key, at, [&](const Record& record) {
+            left =
+                P::Conflict::ttl(DeadlineStamp::read(record.cell), at.snapshot != nullptr ? at.snapshot->now : now());
+        }));
         return left;
     }
     std::chrono::microseconds time_until(Deadline deadline) const
@@ -398,6 +384,12 @@ public:
         return {};
     }
 
+    // A point read runs its callback, or a codec, under an epoch pin.
+    Result<void> check_may_close() const {
+        if (state_->epochs.pinned_by_this_thread()) return kvilt::detail::closed_by_callback();
+        return {};
+    }
+
     // If it succeeds, everything acknowledged is durable. No member may be called afterwards.
     Result<void> close() {
         if constexpr (expires) expiry_.stop();
@@ -406,6 +398,12 @@ public:
             if (!is_shard()) expiry_.settle_clock();
         return closed;
     }
+
+    // ---- the engines of a store, for code that works on an engine and on a router alike
+
+    static constexpr std::size_t engine_count() noexcept { return 1; }
+    Engine& engine_at(std::size_t) noexcept { return *this; }
+    static constexpr std::size_t shard_index(Bytes) noexcept { return 0; }
 
     // ---- for cluster/, which locks several engines at once
 
@@ -449,7 +447,7 @@ public:
     // ---- committing
 
     template <std::same_as<Fence>... Fences>
-    Result<void> write(const Record& record, const WriteOptions& options, const Fences&... fences) {
+    Result<void> write_record(const Record& record, const WriteOptions& options, const Fences&... fences) {
         KVILT_TRY(check_sizes(record.key.size(), record.cell.value.size()));
         const auto append_fenced = [&]() -> Result<LogPosition> {
             if (!(fences.holds() && ...)) [[unlikely]]
@@ -527,9 +525,9 @@ private:
                            std::string(P::LogKind::name));
     }
 
-    template <class Made>
-    static std::unique_ptr<Made> start(std::unique_ptr<State<P>> state) {
-        auto engine = std::make_unique<Made>(std::move(state));
+    static std::unique_ptr<Engine> start(std::unique_ptr<State<P>> state) {
+        static_assert(Backend<Engine>);
+        auto engine = std::make_unique<Engine>(std::move(state));
         if constexpr (expires) engine->expiry().start();
         return engine;
     }

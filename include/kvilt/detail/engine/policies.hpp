@@ -36,6 +36,22 @@ struct EnginePolicies {
     static constexpr bool erases_ranges = tables || (ordered && !evicting);
     // Whether the engine looks at deadlines. On replicas their nodes do.
     static constexpr bool expires = Conflict::provides.has(Capability::expires) && Conflict::stamp_bytes == 0;
+
+    // What these policies provide, and the operations of an engine or router that is made of them.
+    static constexpr Capabilities provides =
+        MemTable::provides | LogKind::provides | Table::provides |
+        (Conflict::provides - Capabilities{Capability::expires}) | Capabilities{Capability::leader,
+                                                                                Capability::linearizable,
+                                                                                Capability::reads_see_writes,
+                                                                                Capability::conditional_writes,
+                                                                                Capability::fences,
+                                                                                Capability::batches,
+                                                                                Capability::conditional_batches,
+                                                                                Capability::embedded} |
+        Capabilities{Capability::expires, Capability::deadlines}.when(expires) |
+        Capabilities{Capability::range_erase}.when(erases_ranges) |
+        Capabilities{Capability::transactions}.when(MemTable::provides.has(Capability::snapshots) && !evicting) |
+        Capabilities{Capability::files, Capability::checkpoints}.when(on_disk);
 };
 
 template <ThreadsTag Threads>
@@ -103,9 +119,5 @@ EngineOptions<P> options_per_shard(EngineOptions<P> options, std::size_t shards)
 }
 
 using kvilt::WriteOptions;
-
-// The options of a write that can set a TTL. A store with TTLs also accepts plain WriteOptions.
-template <class Options>
-concept TtlOptions = !std::same_as<Options, WriteOptions>;
 
 } // namespace kvilt::engine

@@ -13,6 +13,7 @@
 // 4. A forked child never destroys a lease that it has inherited from its parent: see fork_guard.hpp.
 #pragma once
 
+#include <kvilt/core/policy.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 
@@ -249,7 +250,7 @@ public:
 private:
     void end_lifetime() noexcept {
         // Only a monitored backend has a hook, which may be using handles in a background thread.
-        if constexpr (requires(Backend& backend) { backend.stop_events(); })
+        if constexpr (Backend::provides.has(Capability::monitored))
             if (owns_) backend_->stop_events();
         lifetime_->end();
     }

@@ -51,9 +51,6 @@ public:
         if (at.first_deadline != nullptr) *at.first_deadline = std::min(*at.first_deadline, deadline);
         return true;
     }
-    [[gnu::always_inline]] bool shows(const Cell& cell, const std::optional<Mark>& at) const {
-        return at ? shows(cell, *at) : shows(cell);
-    }
 
     // Whether the record hides older versions from all readers, and shows none a value.
     bool hides(const LogRecord& record) const {

@@ -20,15 +20,11 @@
 namespace kvilt::cluster {
 
 // The states of the engines behind a store.
-template <class P>
-std::vector<engine::State<P>*> states_of(engine::Engine<P>& engine) {
-    return {&engine.state()};
-}
 template <class Backend>
-    requires requires(Backend& backend) { backend.shards(); }
 auto states_of(Backend& backend) {
-    std::vector<decltype(&backend.shards().front()->state())> states;
-    for (const auto& shard : backend.shards()) states.push_back(&shard->state());
+    std::vector<engine::State<typename Backend::Policies>*> states;
+    for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
+        states.push_back(&backend.engine_at(shard).state());
     return states;
 }
 

@@ -2,8 +2,9 @@
 // nodes.
 #pragma once
 
-#include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/engine/write/optimistic_commit.hpp>
 #include <kvilt/detail/shards/router.hpp>
+#include <kvilt/detail/txn/transaction_backend.hpp>
 #include <kvilt/replication/concept.hpp>
 
 #include <optional>
@@ -30,9 +31,7 @@ struct ComposedBackend : ReplicationNeedsRingHeader<Replication::kind> {
     using Put = Result<void>;
     using Scan = std::nullopt_t; // scans have no options
     static constexpr Scan newest = std::nullopt;
-    static auto scan(const auto& backend, Range range, Scan) {
-        return backend.scan(std::move(range), std::nullopt, KeySpace::user);
-    }
+    static ReadAtOf<type> read_at(Scan) { return {}; }
 };
 
 // `Backend`, or what a store with a monitor has in its place: see <kvilt/monitoring.hpp>.
@@ -40,29 +39,6 @@ template <class EnginePolicies, class Backend>
 struct MonitoredBackendOf {
     using type = Backend;
 };
-
-// Whether this thread is inside a point read, whose callback or codec then runs under an epoch pin.
-template <class Backend>
-bool is_inside_read(Backend& backend) noexcept {
-    if constexpr (requires { typename Backend::Ring; }) {
-        return false; // a ring calls back after it has left its engines
-    } else if constexpr (requires { backend.shards(); }) {
-        for (const auto& shard : backend.shards())
-            if (is_inside_read(*shard)) return true;
-        return false;
-    } else {
-        return backend.state().epochs.pinned_by_this_thread();
-    }
-}
-
-// Errc::invalid_argument: this thread runs code that the store has called.
-template <class Backend>
-Result<void> check_may_close(Backend& backend) {
-    KVILT_TRY(RunningTransaction::check_none(&backend, "close store", "close it later"));
-    if constexpr (requires { backend.check_outside_hook(); }) KVILT_TRY(backend.check_outside_hook());
-    if (RunningCallback::exists_for(&backend) || is_inside_read(backend)) return closed_by_callback();
-    return {};
-}
 
 // The options of each engine of a store with composition C.
 template <class C, class EnginePolicies>

@@ -5,7 +5,6 @@
 #include <kvilt/core/policy.hpp>
 #include <kvilt/detail/core/range_batch.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
-#include <kvilt/detail/shards/erase_ranges.hpp>
 
 namespace kvilt::detail {
 
@@ -28,7 +27,7 @@ public:
                       "(memtable::Art), and no replicas. Erase the keys one by one, or choose these.");
         S_& store = static_cast<S_&>(*this);
         KVILT_TRY(BackendAccess::check(store));
-        return cluster::erase_ranges(BackendAccess::backend(store), range_tombstones(range), options);
+        return BackendAccess::backend(store).erase_ranges(range_tombstones(range), options);
     }
 };
 

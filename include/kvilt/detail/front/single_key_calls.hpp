@@ -22,7 +22,7 @@ public:
                                              const typename S_::PutOptions& options = {}) {
         const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
-        return backend().put(bytes, ValueBytes<Value>(value), options);
+        return backend().write(bytes, Bytes(ValueBytes<Value>(value)), Always(), options);
     }
 
     // Erasing an absent key succeeds.
@@ -30,7 +30,7 @@ public:
     [[nodiscard]] typename S_::PutResult erase(const Key& key, const typename S_::EraseOptions& options = {}) {
         const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
-        return backend().erase(bytes, options);
+        return backend().write(bytes, std::nullopt, Always(), options);
     }
 
     // Writes `value` if `key` is absent. Returns whether it wrote.
@@ -41,7 +41,7 @@ public:
     {
         const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
-        return backend().compare_and_set(bytes, std::nullopt, Bytes(ValueBytes<Value>(value)), options);
+        return backend().write(bytes, Bytes(ValueBytes<Value>(value)), Equals(), options);
     }
 
     // Writes `desired` if the present value has the same bytes as `expected`. Returns whether it wrote.
@@ -53,7 +53,7 @@ public:
         const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
         return compare_encodings(expected, [&](Bytes present) {
-            return backend().compare_and_set(bytes, present, Bytes(ValueBytes<Value>(desired)), options);
+            return backend().write(bytes, Bytes(ValueBytes<Value>(desired)), Equals{present}, options);
         });
     }
 
@@ -62,7 +62,7 @@ public:
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
         const KeyView bytes(key);
         KVILT_TRY(check_key(bytes));
-        return read_value<Value>(backend(), bytes, std::nullopt);
+        return read_value<Value>(backend(), bytes, {});
     }
 
 protected:

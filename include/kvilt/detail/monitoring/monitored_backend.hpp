@@ -3,8 +3,8 @@
 #pragma once
 
 #include <kvilt/detail/backend/cursor.hpp>
+#include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/monitoring/monitor.hpp>
-#include <kvilt/detail/txn/optimistic_commit.hpp>
 #include <kvilt/monitoring/metrics.hpp>
 
 #include <concepts>
@@ -45,19 +45,27 @@ private:
     StoreCall call_ = StoreCall::scan;
 };
 
-// Does what its base does, times the calls and counts the errors. `P` are the policies of the engines.
-template <class Base, class P>
-class MonitoredBackend final : public Base {
+// A Backend that forwards each call to `Local`, an engine or a router. It times the calls and counts their errors.
+template <class Local>
+class MonitoredBackend {
+    using P = typename Local::Policies;
     using Monitor = typename engine::MonitorOf<P>::Shared;
 
 public:
-    using Base::Base;
-    using typename Base::ReadPoint;
-    using ScanCursor = MonitoredScan<typename Base::ScanCursor, Monitor>;
+    using Policies = P;
+    using ReadPoint = typename Local::ReadPoint;
+    using PutOptions = typename Local::PutOptions;
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
+    using ScanCursor = MonitoredScan<typename Local::ScanCursor, Monitor>;
+    using ShardCursor = MonitoredScan<engine::Scan<P>, Monitor>;
+    using Transaction = TransactionBackend<MonitoredBackend>;
+    static constexpr Capabilities provides = Local::provides | Capabilities{Capability::monitored};
 
     // `where` ends with the directory and the environment if the store has files.
     template <class... Where>
     static Result<std::unique_ptr<MonitoredBackend>> open(engine::EngineOptions<P> options, const Where&... where) {
+        static_assert(Backend<MonitoredBackend>);
         const std::shared_ptr<Monitor> monitor = options.monitor;
         Event event{.kind = EventKind::opened};
         if constexpr (P::on_disk) {
@@ -66,12 +74,11 @@ public:
             event.directory = std::get<sizeof...(Where) - 2>(all);
         }
         const std::uint64_t begin_us = monitor->now_us();
-        auto backend = Base::template open<MonitoredBackend>(std::move(options), where...);
-        if (!backend) return backend;
-        (*backend)->monitor_ = monitor.get();
+        KVILT_TRY_ASSIGN(local, Local::open(std::move(options), where...));
+        auto backend = std::make_unique<MonitoredBackend>(std::move(local), *monitor);
         event.duration = from_us(monitor->now_us() - begin_us);
         std::uint64_t cut = 0;
-        (*backend)->for_each_engine([&](auto& engine) {
+        backend->for_each_engine([&](auto& engine) {
             event.bytes += engine.state().active->log_bytes;
             cut += engine.state().counters.bytes_cut.load();
         });
@@ -82,85 +89,89 @@ public:
         return backend;
     }
 
+    MonitoredBackend(std::unique_ptr<Local> local, Monitor& monitor) : local_(std::move(local)), monitor_(&monitor) {}
+    ~MonitoredBackend() { stop_events(); }
+
     // Returns when no thread runs the hook any more. The hook may use the store, and workers still run.
     void stop_events() noexcept { monitor().stop_events(); }
-    ~MonitoredBackend() {
-        if (monitor_ != nullptr) stop_events();
-    }
 
-    // ---- writing
+    // ---- timed calls
 
-    template <class Options, std::same_as<Fence>... Fences>
-    Result<void> put(Bytes key, Bytes value, const Options& options, const Fences&... fences) {
-        return timed(StoreCall::put, [&] { return Base::put(key, value, options, fences...); });
+    template <class Condition, class Options = PutOptions, std::same_as<Fence>... Fences>
+    [[gnu::always_inline]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
+    write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
+          const Fences&... fences) {
+        const StoreCall unconditional = value ? StoreCall::put : StoreCall::erase;
+        return timed(std::same_as<Condition, Always> ? unconditional : StoreCall::compare_and_set,
+                     [&] { return local_->write(key, value, condition, options, fences...); });
     }
-    Result<void> erase(Bytes key, const WriteOptions& options) {
-        return timed(StoreCall::erase, [&] { return Base::erase(key, options); });
+    template <class Condition>
+    Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
+    commit(const Batch& batch, const Condition& condition, const WriteOptions& options) {
+        return timed(StoreCall::batch, [&] { return local_->commit(batch, condition, options); });
     }
-    template <class Options>
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const Options& options) {
-        return timed(StoreCall::compare_and_set,
-                     [&] { return Base::compare_and_set(key, expected, desired, options); });
+    Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options) {
+        return timed(StoreCall::batch, [&] { return local_->erase_ranges(ranges, options); });
     }
-    Result<void> apply(const Batch& batch, const WriteOptions& options) {
-        return timed(StoreCall::batch, [&] { return Base::apply(batch, options); });
-    }
-    // For collections, which write a row and its entries in the indexes.
-    Result<bool> apply_if(std::span<const engine::ExpectedValue> expected, Deadline first, const Batch& batch,
-                          const WriteOptions& options) {
-        return timed(StoreCall::batch, [&] { return Base::apply_if(expected, first, batch, options); });
-    }
-
-    // ---- reading
-
-    template <class Use>
-    Result<bool> view(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
-        return timed(StoreCall::get, [&] { return Base::view(key, at, std::forward<Use>(use)); });
+    Result<void> erase_ranges_in_shard(std::size_t shard, const Batch& ranges, const WriteOptions& options) {
+        return timed(StoreCall::batch, [&] { return local_->erase_ranges_in_shard(shard, ranges, options); });
     }
     template <class Use>
-    Result<void> view_many(std::span<const Bytes> keys, Use&& use) const
-        requires requires(const Base& base) { base.view_many(keys, use); }
-    {
-        return timed(StoreCall::get_many, [&] { return Base::view_many(keys, std::forward<Use>(use)); });
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        return timed(StoreCall::get, [&] { return local_->read(key, at, std::forward<Use>(use)); });
     }
-    ScanCursor scan(Range range, const std::optional<ReadPoint>& at, KeySpace rows = KeySpace::all) const {
-        return ScanCursor(Base::scan(std::move(range), at, rows), monitor());
+    template <class Use>
+    Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
+        return timed(StoreCall::get_many, [&] { return local_->read_many(keys, at, std::forward<Use>(use)); });
     }
-    auto scan_shard(std::size_t shard, Range range, const std::optional<ReadPoint>& at = {}) const
-        requires sharded<Base>
-    {
-        return MonitoredScan<engine::Scan<P>, Monitor>(Base::scan_shard(shard, std::move(range), at), monitor());
+    ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
+        return ScanCursor(local_->cursor(std::move(range), at, keys), monitor());
+    }
+    ShardCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const {
+        return ShardCursor(local_->shard_cursor(shard, std::move(range), at), monitor());
+    }
+    Result<void> sync() {
+        return timed(StoreCall::sync, [&] { return local_->sync(); });
     }
 
     // ---- maintenance, after which there may be events
 
-    Result<void> sync()
-        requires P::durable
-    {
-        return timed(StoreCall::sync, [&] { return Base::sync(); });
-    }
-    Result<void> flush()
-        requires P::tables
-    {
-        return after_maintenance(Base::flush());
-    }
-    Result<void> compact() { return after_maintenance(Base::compact()); }
-    Result<void> resume()
-        requires P::on_disk
-    {
-        return after_maintenance(Base::resume());
-    }
-    Result<void> checkpoint(const std::string& directory)
-        requires P::on_disk
-    {
-        return after_maintenance(Base::checkpoint(directory));
-    }
+    Result<void> flush() { return after_maintenance(local_->flush()); }
+    Result<void> compact() { return after_maintenance(local_->compact()); }
+    Result<void> resume() { return after_maintenance(local_->resume()); }
+    Result<void> checkpoint(const std::string& directory) { return after_maintenance(local_->checkpoint(directory)); }
     Result<void> close() {
-        Result<void> closed = Base::close();
+        Result<void> closed = local_->close();
         monitor().resume_events(); // for the last events; by now the store refuses the hook's calls
         return after_maintenance(std::move(closed));
     }
+    Result<void> check_may_close() const {
+        if (!monitor().in_hook()) return local_->check_may_close();
+        return failure(Errc::invalid_argument, "close store", "its event hook has called this; close it later");
+    }
+
+    // ---- calls that are only forwarded
+
+    ReadPoint take_snapshot() const { return local_->take_snapshot(); }
+    void release_snapshot(const ReadPoint& at) const noexcept { local_->release_snapshot(at); }
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const { return local_->ttl(key, at); }
+    Result<Deadline> deadline_of(const PutOptions& options) { return local_->deadline_of(options); }
+    std::size_t shard_count() const noexcept { return local_->shard_count(); }
+    std::size_t shard_index(Bytes key) const { return local_->shard_index(key); }
+    Result<std::uint64_t> verify() const { return local_->verify(); }
+    Stats stats() const { return local_->stats(); }
+    bool opened_read_only() const noexcept { return local_->opened_read_only(); }
+    std::shared_ptr<void>& collections_in_use() noexcept { return local_->collections_in_use(); }
+    void wait_for_checkpoint() { local_->wait_for_checkpoint(); }
+    auto hold_back_checkpoints() { return local_->hold_back_checkpoints(); }
+    const auto& disk() const noexcept { return local_->disk(); }
+    std::size_t engine_count() const noexcept { return local_->engine_count(); }
+    engine::Engine<P>& engine_at(std::size_t shard) noexcept { return local_->engine_at(shard); }
+
+    // ---- measurements
+
+    // For transactions, which are measured as a whole.
+    Local& unmonitored() noexcept { return *local_; }
 
     Metrics metrics() const {
         Metrics metrics = monitor().metrics();
@@ -168,16 +179,10 @@ public:
             metrics.oldest_snapshot_age =
                 from_us(std::max(to_us(metrics.oldest_snapshot_age), engine.state().snapshots.oldest_us()));
         });
-        metrics.stats = Base::stats();
-        if constexpr (requires(const Base& base) { base.shards(); })
-            for (const auto& shard : Base::shards()) metrics.shards.push_back(shard->stats());
+        metrics.stats = stats();
+        if constexpr (Provides<Local, Capability::sharded>)
+            for_each_engine([&](auto& engine) { metrics.shards.push_back(engine.stats()); });
         return metrics;
-    }
-
-    // Errc::invalid_argument: the hook has called, and this store is on its stack.
-    Result<void> check_outside_hook() const {
-        if (!monitor().in_hook()) return {};
-        return failure(Errc::invalid_argument, "close store", "its event hook has called this; close it later");
     }
 
     // Measures what happens while it exists.
@@ -216,10 +221,7 @@ public:
 private:
     template <class Visit>
     void for_each_engine(Visit visit) const {
-        if constexpr (requires(const Base& base) { base.shards(); })
-            for (const auto& shard : Base::shards()) visit(*shard);
-        else
-            visit(const_cast<engine::Engine<P>&>(static_cast<const engine::Engine<P>&>(*this)));
+        for (std::size_t shard = 0; shard < local_->engine_count(); ++shard) visit(local_->engine_at(shard));
     }
     Monitor& monitor() const noexcept { return *monitor_; }
 
@@ -233,7 +235,8 @@ private:
         monitor().deliver();
     }
 
-    Monitor* monitor_ = nullptr; // belongs to the engines
+    std::unique_ptr<Local> local_;
+    Monitor* monitor_; // belongs to the engines
 };
 
 } // namespace kvilt::cluster

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <kvilt/core/range.hpp>
+#include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/remote/options.hpp>
 
@@ -159,12 +160,10 @@ private:
 
     Result<std::optional<std::string>> read(Bytes key) {
         std::optional<std::string> value;
-        KVILT_TRY(backend_.view(key, std::nullopt, [&](Bytes found) { value = found; }));
+        KVILT_TRY(kvilt::detail::view_value(backend_, key, {}, [&](Bytes found) { value = found; }));
         return value;
     }
-    Result<bool> record(Bytes layout) {
-        return backend_.compare_and_set(layout_key, std::nullopt, layout, typename Backend::PutOptions());
-    }
+    Result<bool> record(Bytes layout) { return backend_.write(layout_key, layout, Equals(), WriteOptions()); }
 
     Backend& backend_;
     List list_;

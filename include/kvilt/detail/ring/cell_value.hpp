@@ -29,6 +29,17 @@ Result<bool> use_value(const Cell& cell, Use&& use) {
     }
 }
 
+// Calls use(Bytes) with each concurrent value, or once with their merge if the policy has one.
+template <ConflictPolicy C, class Use>
+void for_each_sibling(const Cell& cell, Use&& use) {
+    if constexpr (requires(std::string& scratch) { C::merged(cell, scratch); }) {
+        std::string scratch;
+        if (C::values(cell) != 0) use(C::merged(cell, scratch));
+    } else {
+        C::for_each_value(cell, use);
+    }
+}
+
 template <ConflictPolicy C>
 Result<std::optional<std::string>> value_of(const Cell& cell) {
     std::optional<std::string> value;

@@ -25,12 +25,15 @@ namespace kvilt::cluster {
 template <class Ring>
 class MemberChanges;
 
+// A Backend: see docs/backend.md.
+//
 // Thread-safe under threads::Many: each thread coordinates its own requests, and nodes serve requests in parallel.
 template <class Ring_>
 class Cluster final : public EngineMaintenance<Cluster<Ring_>, typename Ring_::P> {
 public:
     using Ring = Ring_;
     using P = typename Ring::P;
+    using Policies = P;
     using C = typename Ring::Conflict;
     using Engine = engine::Engine<P>;
     using Coordinator = typename Ring::Coordinator;
@@ -42,6 +45,7 @@ public:
     // or belongs to another composition, or if no node can be opened.
     template <class... Where>
     static Result<std::unique_ptr<Cluster>> open(Options options, const Where&... where) {
+        static_assert(Backend<Cluster>);
         NodeOpener<Ring> opening(options, where...);
         const auto reserve = opening.use_reserve();
         KVILT_TRY(opening.open_directory(options.partition));
@@ -70,51 +74,84 @@ public:
         end_nodes(nodes_, *environment_.clock);
     }
 
-    // ---- requests that the store's front coordinates
+    // ---- the Backend, whose requests the store's front coordinates
 
+    using ReadPoint = NoReadPoint;
     using PutOptions = RingPutOptions<C>;
-    Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options) {
-        return put(key, value, options, front());
-    }
-    Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options) { return erase(key, options, front()); }
-
-    // A ring has no snapshots. Where other stores take one, it takes the level of a read.
-    using ReadPoint = ConsistencyLevel;
+    using EraseOptions = RingWriteOptions;
+    using WriteResult = Result<WriteSummary>;
     using ScanCursor = ClusterScan<Ring>;
+    using ShardCursor = ScanCursor;
+    // The nodes share no order of commits, so the ring has no snapshots although its memtables do.
+    static constexpr Capabilities provides = (P::MemTable::provides - Capabilities{Capability::snapshots}) |
+                                             P::LogKind::provides | P::Table::provides | Ring::Partition::provides |
+                                             Ring::Replication::provides | C::provides |
+                                             Capabilities{Capability::consistency_levels, Capability::embedded} |
+                                             Capabilities{Capability::files}.when(P::on_disk);
+
+    static constexpr bool offers(ConsistencyLevel level) noexcept {
+        using enum ConsistencyLevel;
+        using R = typename Ring::Replication;
+        constexpr bool offered[] = {R::template offers<standard>, R::template offers<one>,
+                                    R::template offers<two>,      R::template offers<quorum>,
+                                    R::template offers<all>,      R::template offers<linearizable>};
+        return offered[static_cast<std::size_t>(level)];
+    }
+
+    template <class Options = PutOptions>
+    [[gnu::always_inline]] WriteResult write(Bytes key, std::optional<Bytes> value, Always, const Options& options) {
+        if (value) return put(key, *value, converted<PutOptions>(options), front());
+        return erase(key, converted<EraseOptions>(options), front());
+    }
+
+    // Errc::siblings: the key has concurrent values, and the conflict policy cannot merge them.
     template <class Use>
-    Result<bool> view(Bytes key, const std::optional<ConsistencyLevel>& level, Use&& use) const {
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         Result<bool> used = false;
-        KVILT_TRY(read(key, level.value_or(ConsistencyLevel::standard), front(),
-                       [&](const std::optional<Cell>& cell, const ReadSummary&) {
-                           if (cell) used = use_value<C>(*cell, use);
-                       }));
+        KVILT_TRY(read(key, at.level, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
+            if (cell)
+                used = use_value<C>(*cell, [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
+        }));
         return used;
     }
-    ScanCursor scan(Range range, const RingReadOptions& options, KeySpace rows = KeySpace::user) const {
-        return ScanCursor(*front_, nodes_, std::move(range), options.level, rows);
+    template <class Use>
+    Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        std::string context;
+        KVILT_TRY(read(key, at.level, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
+            if (!cell) return;
+            context = C::context(*cell);
+            for_each_sibling<C>(*cell, use);
+        }));
+        return context;
     }
-
-    std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
-
-    // For tables, whose queries ask the replicas of one shard.
-    std::size_t shard_index(Bytes key) const {
-        const typename Gate::Pass pass(nodes_.gate());
-        return placement().shard_of(key);
-    }
-    ScanCursor scan_shard(std::size_t shard, Range range, const std::optional<ConsistencyLevel>& level) const {
-        return ScanCursor(*front_, nodes_, std::move(range), level.value_or(ConsistencyLevel::standard), KeySpace::all,
-                          static_cast<ShardId>(shard));
-    }
-
-    // How long the value of `key` will still be there: see <kvilt/expiry.hpp>.
-    template <has_deadlines Expiring = C>
-    Result<std::optional<decltype(Expiring::ttl(no_deadline, 0))>> ttl(Bytes key) const {
-        std::optional<decltype(Expiring::ttl(no_deadline, 0))> left;
-        KVILT_TRY(read(key, ConsistencyLevel::standard, front(), [&](const auto& cell, const auto&) {
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const
+        requires has_deadlines<C>
+    {
+        RemainingTtl left;
+        KVILT_TRY(read(key, at.level, front(), [&](const auto& cell, const auto&) {
             if (cell && C::values(*cell) != 0) left = C::ttl(C::deadline(*cell), front_->wall_us());
         }));
         return left;
     }
+
+    ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
+        return ScanCursor(*front_, nodes_, std::move(range), at.level, keys);
+    }
+    // Shards may split at any time, so a scan of all keys needs cursor().
+    std::size_t shard_count() const {
+        const typename Gate::Pass pass(nodes_.gate());
+        return placement().shards();
+    }
+    std::size_t shard_index(Bytes key) const {
+        const typename Gate::Pass pass(nodes_.gate());
+        return placement().shard_of(key);
+    }
+    ShardCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const {
+        return ShardCursor(*front_, nodes_, std::move(range), at.level, KeySpace::all, static_cast<ShardId>(shard));
+    }
+
+    std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
+    Result<void> check_may_close() const { return {}; } // a ring calls back after it has left its engines
 
     // ---- requests that the front or a node coordinates
 
@@ -260,6 +297,15 @@ private:
 
     Cluster(Options options, const Environment& environment)
         : options_(std::move(options)), environment_(environment), nodes_(options_.partition, *environment_.clock) {}
+
+    // The two option types differ only if values can expire. Then a put has no context, and an erase has no TTL.
+    template <class Wanted, class Given>
+    static decltype(auto) converted(const Given& options) {
+        if constexpr (std::same_as<Wanted, Given>)
+            return (options);
+        else
+            return Wanted{.level = options.level, .sync = options.sync};
+    }
 
     RingContext<Ring> context() {
         return {nodes_.placement(), nodes_.network(), environment_,      options_.replication,

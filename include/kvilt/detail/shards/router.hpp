@@ -15,7 +15,6 @@
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <span>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -23,25 +22,32 @@
 
 namespace kvilt::cluster {
 
+// A Backend: see docs/backend.md.
+//
 // Each node of the partition has one engine, which is called a shard here and on disk. Thread-safe under threads::Many:
 // threads write to different shards in parallel. A batch that spans several shards locks the writers of all of them, in
 // the order of their numbers.
 template <class P, PartitionPolicy Partition>
-class Router : private engine::ShardGroup {
+class Router final : private engine::ShardGroup {
+    static constexpr bool expires = P::expires; // all shards then share one clock
+
 public:
+    using Policies = P;
     using Engine = engine::Engine<P>;
-    using WriteOptions = engine::WriteOptions;
     using ReadPoint = std::vector<typename engine::SnapshotsOf<P>::type::Mark>; // one for each shard
     using Map = typename Partition::Map;
     using ScanCursor = std::conditional_t<scatters<Partition>, MergedScan<P>, ConcatenatedScan<P>>;
     using StoreDirectory = engine::StoreDirectoryOf<P>;
     using PutOptions = typename engine::Expiry<P>::PutOptions;
-    static constexpr bool expires = P::expires; // whether values can have a TTL; all shards then share one clock
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
+    using ShardCursor = engine::Scan<P>;
+    using Transaction = TransactionBackend<Router>;
+    using Committer = engine::OptimisticCommit<Router>;
+    static constexpr Capabilities provides = P::provides | Partition::provides | Capabilities{Capability::sharded};
 
-    // `Made` may be a class that is derived from this one.
-    template <class Made = Router>
-    static Result<std::unique_ptr<Made>> open(engine::EngineOptions<P> options,
-                                              const typename Partition::Options& partition)
+    static Result<std::unique_ptr<Router>> open(engine::EngineOptions<P> options,
+                                                const typename Partition::Options& partition)
         requires(!P::on_disk)
     {
         if constexpr (expires) engine::Expiry<P>::add_clock(options);
@@ -51,20 +57,19 @@ public:
             KVILT_TRY_ASSIGN(state, engine::open_in_memory<P>(engine::options_per_shard(options, map.nodes().size())));
             shards.push_back(std::make_unique<Engine>(std::move(state)));
         }
-        return start<Made>(std::move(map), std::move(shards), StoreDirectory{});
+        return start(std::move(map), std::move(shards), StoreDirectory{});
     }
 
-    template <class Made = Router>
-    static Result<std::unique_ptr<Made>> open(engine::EngineOptions<P> options,
-                                              const typename Partition::Options& partition,
-                                              const std::string& directory, const Environment& environment)
+    static Result<std::unique_ptr<Router>> open(engine::EngineOptions<P> options,
+                                                const typename Partition::Options& partition,
+                                                const std::string& directory, const Environment& environment)
         requires P::on_disk
     {
         if constexpr (expires) engine::Expiry<P>::add_clock(options, environment);
         Map map(partition);
         ShardOpener<P> opening(std::move(options), directory, environment);
         KVILT_TRY_ASSIGN(shards, opening.open(map.nodes()));
-        return start<Made>(std::move(map), std::move(shards), opening.take_disk());
+        return start(std::move(map), std::move(shards), opening.take_disk());
     }
 
     Router(Map map, std::vector<std::unique_ptr<Engine>> shards, StoreDirectory disk)
@@ -72,41 +77,43 @@ public:
         for (auto& shard : shards_) shard->state().shard_group = this;
     }
     // A shard's maintenance calls the other shards, so it stops in all of them before the first one is destroyed.
-    virtual ~Router() {
+    ~Router() {
         stop_expiry();
         for (auto& shard : shards_) shard->maintenance().stop();
     }
 
     // ---- writing: see Engine
 
-    template <class Options = PutOptions, std::same_as<Fence>... Fences>
-    Result<void> put(Bytes key, Bytes value, const Options& options, const Fences&... fences) {
-        if constexpr (engine::TtlOptions<Options>) KVILT_TRY(enable_expiry_for(options));
-        return synced(options, [&](const Options& rest) { return shard_of(key).put(key, value, rest, fences...); });
-    }
-    Result<void> erase(Bytes key, const WriteOptions& options) {
-        return synced(options, [&](const WriteOptions& rest) { return shard_of(key).erase(key, rest); });
-    }
-    template <class Options = PutOptions>
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const Options& options) {
-        if constexpr (engine::TtlOptions<Options>) KVILT_TRY(enable_expiry_for(options));
+    template <class Condition, class Options = PutOptions, std::same_as<Fence>... Fences>
+    [[gnu::always_inline]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
+    write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
+          const Fences&... fences) {
+        if constexpr (TtlOptions<Options>) KVILT_TRY(enable_expiry_for(options));
         return synced(options,
-                      [&](const Options& rest) { return shard_of(key).compare_and_set(key, expected, desired, rest); });
+                      [&](const Options& rest) { return shard_of(key).write(key, value, condition, rest, fences...); });
     }
 
-    Result<void> apply(const Batch& batch, const WriteOptions& options) {
+    Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
         KVILT_TRY(batch.check());
         if (batch.empty()) return Engine::check_sync(options);
-        KVILT_TRY(commit(batch, engine::Always(), options, {}));
+        KVILT_TRY(commit_if(batch, []() -> Result<bool> { return true; }, options, {}));
         return {};
+    }
+
+    Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
+        std::vector<std::size_t> read;
+        for (const ExpectedValue& one : condition.values) read.push_back(shard_index(one.key));
+        std::sort(read.begin(), read.end());
+        read.erase(std::unique(read.begin(), read.end()), read.end());
+        return commit_if(batch, [&] { return kvilt::detail::all_equal(*this, condition); }, options, std::move(read));
     }
 
     // Applies the batch if check() returns true, as a Result<bool>. Returns whether it did. `read` are the shards on
     // which check() depends, sorted: their writers are locked with those that the batch changes, and a crash that loses
     // what was read there also loses the batch.
     template <class Check>
-    Result<bool> commit(const Batch& batch, Check&& check, const WriteOptions& options, std::vector<std::size_t> read) {
+    Result<bool> commit_if(const Batch& batch, Check&& check, const WriteOptions& options,
+                           std::vector<std::size_t> read) {
         KVILT_TRY(batch.check());
         KVILT_TRY(Engine::check_sync(options));
         KVILT_TRY(begin_range_tombstones(batch));
@@ -118,7 +125,7 @@ public:
                 return check();
             };
             const auto attempt = [&]() -> Result<bool> {
-                if (parts.size() == 1 && read.empty()) return shards_[parts[0].shard]->commit(batch, check, rest);
+                if (parts.size() == 1 && read.empty()) return shards_[parts[0].shard]->commit_if(batch, check, rest);
                 return batches_.apply(parts, read, fenced, rest);
             };
             auto committed = attempt();
@@ -130,46 +137,46 @@ public:
         });
     }
 
-    Result<bool> apply_if(std::span<const engine::ExpectedValue> expected, Deadline first, const Batch& batch,
-                          const WriteOptions& options) {
-        std::vector<std::size_t> read;
-        for (const engine::ExpectedValue& one : expected) read.push_back(shard_index(one.key));
-        std::sort(read.begin(), read.end());
-        read.erase(std::unique(read.begin(), read.end()), read.end());
-        return commit(batch, [&] { return engine::all_present(*this, expected, first); }, options, std::move(read));
+    Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options)
+        requires P::erases_ranges
+    {
+        return engine::erase_ranges(*this, ranges, options);
+    }
+    Result<void> erase_ranges_in_shard(std::size_t shard, const Batch& ranges, const WriteOptions& options)
+        requires P::erases_ranges
+    {
+        if constexpr (P::durable)
+            if (shards_[shard]->syncs(options)) { // a durable write syncs all shards
+                KVILT_TRY(shards_[shard]->erase_ranges(ranges, {}));
+                return sync();
+            }
+        return shards_[shard]->erase_ranges(ranges, options);
     }
 
     // ---- reading
 
     template <class Use>
-    Result<bool> view(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         const std::size_t shard = shard_index(key);
-        return shards_[shard]->view(key, at ? std::optional((*at)[shard]) : std::nullopt, std::forward<Use>(use));
-    }
-
-    template <class Use>
-    Result<bool> view_record(Bytes key, const std::optional<ReadPoint>& at, Use use) const {
-        const std::size_t shard = shard_index(key);
-        return shards_[shard]->view_record(key, at ? std::optional((*at)[shard]) : std::nullopt, std::move(use));
+        return shards_[shard]->read(key, in_shard(at, shard), std::forward<Use>(use));
     }
 
     // One shard after the other if their keys are in that order, else merged.
-    ScanCursor scan(Range range, const std::optional<ReadPoint>& at, KeySpace rows = KeySpace::all) const
+    ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const
         requires(Map::ordered || scatters<Partition>)
     {
         std::vector<engine::Scan<P>> scans;
-        const ReadPoint marks = at ? *at : take_snapshot();
+        const ReadPoint marks = at.snapshot != nullptr ? *at.snapshot : take_snapshot();
         for (std::size_t shard = 0; shard < shards_.size(); ++shard)
-            scans.push_back(shards_[shard]->scan(range, marks[shard], rows));
-        if (!at) release_snapshot(marks);
+            scans.push_back(shards_[shard]->cursor(range, {&marks[shard]}, keys));
+        if (at.snapshot == nullptr) release_snapshot(marks);
         return ScanCursor(std::move(scans));
     }
 
-    // For tables, whose queries ask one shard.
     std::size_t shard_count() const noexcept { return shards_.size(); }
     std::size_t shard_index(Bytes key) const { return map_.owner(map_.shard_of(placed_part(key))).number; }
-    engine::Scan<P> scan_shard(std::size_t shard, Range range, const std::optional<ReadPoint>& at = {}) const {
-        return shards_[shard]->scan(std::move(range), at ? std::optional((*at)[shard]) : std::nullopt);
+    ShardCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const {
+        return shards_[shard]->cursor(std::move(range), in_shard(at, shard), KeySpace::all);
     }
 
     // One sequence for each shard, taken while no thread writes to any shard. All check TTLs against the same time.
@@ -186,7 +193,8 @@ public:
         for (std::size_t shard = 0; shard < shards_.size(); ++shard) shards_[shard]->release_snapshot(marks[shard]);
     }
 
-    std::span<const std::unique_ptr<Engine>> shards() const noexcept { return shards_; }
+    std::size_t engine_count() const noexcept { return shards_.size(); }
+    Engine& engine_at(std::size_t shard) noexcept { return *shards_[shard]; }
     const StoreDirectory& disk() const noexcept { return disk_; }
 
     // ---- TTL: see Engine
@@ -202,17 +210,11 @@ public:
         KVILT_TRY(enable_expiry_for(options));
         return shards_.front()->deadline_of(options);
     }
-    Result<void> add_to(Batch& batch, Bytes key, Bytes value, const PutOptions& options)
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const
         requires expires
     {
-        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
-        batch.add_row({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, this);
-        return {};
-    }
-    Result<std::optional<std::chrono::microseconds>> ttl(Bytes key) const
-        requires expires
-    {
-        return shard_of(key).ttl(key);
+        const std::size_t shard = shard_index(key);
+        return shards_[shard]->ttl(key, in_shard(at, shard));
     }
     std::chrono::microseconds time_until(Deadline deadline) const
         requires expires
@@ -241,6 +243,10 @@ public:
     {
         KVILT_TRY(disk_.check_present());
         return each([](Engine& shard) { return shard.resume(); });
+    }
+    Result<void> check_may_close() const {
+        for (const auto& shard : shards_) KVILT_TRY(shard->check_may_close());
+        return {};
     }
     Result<void> close() {
         stop_expiry();
@@ -271,6 +277,7 @@ public:
 
     // While the returned lock exists, no checkpoint is made.
     auto hold_back_checkpoints() { return std::unique_lock(batches_.mutex()); }
+    void wait_for_checkpoint() { const std::lock_guard passed(batches_.mutex()); }
 
     Result<std::uint64_t> verify() const
         requires P::on_disk
@@ -295,12 +302,15 @@ private:
     using Part = typename BatchWriter<P>::Part;
 
     Engine& shard_of(Bytes key) const { return *shards_[shard_index(key)]; }
+    static ReadAtOf<Engine> in_shard(ReadAt<ReadPoint> at, std::size_t shard) noexcept {
+        return {at.snapshot != nullptr ? &(*at.snapshot)[shard] : nullptr};
+    }
 
-    template <class Made>
-    static std::unique_ptr<Made> start(Map map, std::vector<std::unique_ptr<Engine>> shards, StoreDirectory disk) {
-        auto router = std::make_unique<Made>(std::move(map), std::move(shards), std::move(disk));
+    static std::unique_ptr<Router> start(Map map, std::vector<std::unique_ptr<Engine>> shards, StoreDirectory disk) {
+        static_assert(Backend<Router>);
+        auto router = std::make_unique<Router>(std::move(map), std::move(shards), std::move(disk));
         if constexpr (expires)
-            for (auto& shard : router->shards()) shard->expiry().start();
+            for (auto& shard : router->shards_) shard->expiry().start();
         return router;
     }
     void stop_expiry() noexcept {

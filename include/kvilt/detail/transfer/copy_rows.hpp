@@ -8,7 +8,6 @@
 #include <kvilt/detail/core/deadline.hpp>
 #include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/core/row_key.hpp>
-#include <kvilt/detail/front/erase_range.hpp>
 #include <kvilt/detail/transfer/copy_tables.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/transfer/copy_options.hpp>
@@ -46,8 +45,7 @@ struct CopyState {
 template <class S>
 struct StoreKeys {
     // Redis lists its keys in no order.
-    static constexpr bool listed =
-        requires(BackendOf<S>& backend, Visit (*visit)(Bytes)) { backend.for_each_key(visit); };
+    static constexpr bool listed = Provides<BackendOf<S>, Capability::lists_keys>;
     static constexpr bool can_be_found = listed || S::template has<Capability::ordered_keys>;
 
     static std::size_t shards(S& store) {
@@ -60,7 +58,7 @@ struct StoreKeys {
         if constexpr (S::template has<Capability::replicated>)
             return scan_all(detail::BackendAccess::backend(store), std::move(range));
         else
-            return scan_shard(detail::BackendAccess::backend(store), shard, std::move(range));
+            return shard_cursor(detail::BackendAccess::backend(store), shard, std::move(range));
     }
 
     // Calls visit(Bytes key) for each key of a range, until it returns Visit::stop.
@@ -86,7 +84,8 @@ struct StoreKeys {
 // removes damage from a file, so the second call finds all that arose in between. A server checks its own files.
 template <class S>
 Result<void> verify_source([[maybe_unused]] const S& from) {
-    if constexpr (requires { typename S::Composition; } && on_disk<S>) KVILT_TRY(from.verify());
+    if constexpr (Provides<BackendOf<const S>, Capability::files>)
+        KVILT_TRY(detail::BackendAccess::backend(from).verify());
     return {};
 }
 
@@ -108,10 +107,10 @@ template <class S, class Cursor>
 Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
     if constexpr (!S::template has<Capability::expires>) {
         to.add({.key = rows.key(), .cell = {.value = rows.value()}});
-    } else if constexpr (requires { rows.cell(); }) {
+    } else if constexpr (Provides<BackendOf<S>, Capability::deadlines>) {
         to.add({.key = rows.key(), .cell = rows.cell()});
     } else {
-        KVILT_TRY_ASSIGN(left, detail::BackendAccess::backend(from).ttl(rows.key()));
+        KVILT_TRY_ASSIGN(left, detail::BackendAccess::backend(from).ttl(rows.key(), {}));
         if (left) to.add({.key = rows.key(), .cell = {.stamp = deadline_after(*left).bytes(), .value = rows.value()}});
     }
     return {};
@@ -165,19 +164,18 @@ Result<std::vector<PresentValue>> read_present(S& from, const std::vector<std::s
     const auto take = [&](std::size_t n, const Record& record) {
         values[n] = {std::string(record.cell.value), DeadlineStamp::read(record.cell)};
     };
-    if constexpr (requires { backend.view_records(std::span<const Bytes>(), take); }) {
+    if constexpr (Provides<BackendOf<S>, Capability::pipelining>) {
         const std::vector<Bytes> bytes(keys.begin(), keys.end());
-        KVILT_TRY(backend.view_records(std::span<const Bytes>(bytes), take));
+        KVILT_TRY(backend.read_each(std::span<const Bytes>(bytes), take));
         return values;
     }
     for (std::size_t n = 0; n < keys.size(); ++n) {
-        if constexpr (S::template has<Capability::expires> &&
-                      requires { backend.view_record(keys[n], std::nullopt, [](const Record&) {}); }) {
-            KVILT_TRY(backend.view_record(keys[n], std::nullopt, [&](const Record& record) { take(n, record); }));
+        if constexpr (Provides<BackendOf<S>, Capability::deadlines>) {
+            KVILT_TRY(backend.read(keys[n], {}, [&](const Record& record) { take(n, record); }));
         } else {
-            KVILT_TRY(backend.view(keys[n], std::nullopt, [&](Bytes value) { values[n].value = value; }));
+            KVILT_TRY(detail::view_value(backend, keys[n], {}, [&](Bytes value) { values[n].value = value; }));
             if constexpr (S::template has<Capability::expires>) {
-                KVILT_TRY_ASSIGN(left, backend.ttl(keys[n]));
+                KVILT_TRY_ASSIGN(left, backend.ttl(keys[n], {}));
                 if (left) values[n].deadline = DeadlineStamp::read({.stamp = deadline_after(*left).bytes()});
             }
         }
@@ -194,19 +192,21 @@ Result<std::vector<PresentValue>> read_present(S& from, const std::vector<std::s
 template <class S>
 class CopyTarget {
     using Backend = BackendOf<S>;
-    static constexpr bool commits = requires { typename S::Composition; } && !S::template has<Capability::replicated>;
-    static constexpr bool has_batches =
-        requires(Backend& backend, const Batch& some) { backend.apply(some, WriteOptions()); };
+    // A server limits the size of a batch.
+    static constexpr bool commits =
+        Provides<Backend, Capability::embedded, Capability::batches, Capability::range_erase>;
+    static constexpr bool has_batches = Provides<Backend, Capability::batches>;
+    static constexpr bool each_by_itself = Provides<Backend, Capability::pipelining>;
 
 public:
     explicit CopyTarget(S& store) : store_(store), backend_(detail::BackendAccess::backend(store)) {}
 
     // `records` may write a key several times. This changes them.
     Result<void> write(Batch& records, const CopyState& state) {
-        if constexpr (commits && detail::can_erase_ranges<S>) {
+        if constexpr (commits) {
             KVILT_TRY(prepare(records));
             records.add({.key = copy_state_key, .cell = {.value = ValueBytes<CopyState>(state)}});
-            return backend_.apply(records, WriteOptions());
+            return backend_.commit(records, Always(), WriteOptions());
         } else {
             KVILT_TRY(write(records));
             return write_state(state);
@@ -214,8 +214,8 @@ public:
     }
     Result<void> write(Batch& records) {
         KVILT_TRY(prepare(records));
-        if constexpr (commits && detail::can_erase_ranges<S>) {
-            return backend_.apply(records, WriteOptions());
+        if constexpr (commits) {
+            return backend_.commit(records, Always(), WriteOptions());
         } else {
             // Writes may overtake each other, so each key is written once.
             std::map<Bytes, const LogRecord*> last;
@@ -235,12 +235,13 @@ public:
     }
 
     Result<void> write_state(const CopyState& state) {
-        KVILT_TRY(backend_.put(copy_state_key, ValueBytes<CopyState>(state), typename S::PutOptions()));
+        KVILT_TRY(
+            backend_.write(copy_state_key, Bytes(ValueBytes<CopyState>(state)), Always(), typename S::PutOptions()));
         return {};
     }
     // Returns the state of a copy that was begun, or an empty optional if the store is empty. Errc::exists: otherwise.
     Result<std::optional<CopyState>> find_state(Bytes kind) const {
-        KVILT_TRY_ASSIGN(state, read_value<CopyState>(backend_, copy_state_key, std::nullopt));
+        KVILT_TRY_ASSIGN(state, read_value<CopyState>(backend_, copy_state_key, {}));
         const char* reason = nullptr;
         if (!state) {
             KVILT_TRY_ASSIGN(empty, is_empty());
@@ -263,7 +264,7 @@ public:
     }
     // Nothing that was written gets lost any more, as far as the store can promise that.
     Result<void> make_durable() {
-        if constexpr (requires { backend_.sync(); })
+        if constexpr (Provides<Backend, Capability::syncs>)
             return backend_.sync();
         else if constexpr (S::template has<Capability::tables>)
             return backend_.flush();
@@ -274,7 +275,7 @@ public:
 private:
     // Whether the store has any key. One without scans is empty if it has no maps and tables.
     Result<bool> is_empty() const {
-        KVILT_TRY_ASSIGN(has_maps, backend_.view(map_catalogue_key, std::nullopt, [](Bytes) {}));
+        KVILT_TRY_ASSIGN(has_maps, detail::view_value(backend_, map_catalogue_key, {}, [](Bytes) {}));
         bool any = has_maps;
         if constexpr (StoreKeys<S>::can_be_found)
             KVILT_TRY(StoreKeys<S>::visit(store_, {}, [&](Bytes) {
@@ -296,13 +297,12 @@ private:
         if constexpr (!S::template has<Capability::expires>)
             return failure(Errc::incompatible, "copy store",
                            "its values expire: give the new store the policy conflict::Expiring");
-        else if constexpr (requires { backend_.deadline_of({}); })
+        else if constexpr (Provides<Backend, Capability::deadlines>)
             KVILT_TRY(backend_.deadline_of({.expires_in = std::chrono::microseconds::max()}));
         return {};
     }
 
     Result<void> write_all(const Records& records) {
-        constexpr bool each_by_itself = requires(const Batch& each) { backend_.write_each(each); };
         // etcd refuses a transaction with more than 128 writes or 1.5 MiB, unless its options say otherwise.
         constexpr std::size_t count_max = 100;
         constexpr std::size_t bytes_max = 1_MiB;
@@ -324,10 +324,10 @@ private:
         return some.empty() ? Result<void>() : write_some(some);
     }
     Result<void> write_some(const Batch& some) {
-        if constexpr (requires { backend_.write_each(some); })
+        if constexpr (each_by_itself)
             return backend_.write_each(some);
         else if constexpr (has_batches)
-            return name_refused(some, backend_.apply(some, WriteOptions()));
+            return name_refused(some, backend_.commit(some, Always(), WriteOptions()));
         else
             return {};
     }
@@ -342,19 +342,19 @@ private:
     }
     Result<void> write_one(const LogRecord& record) {
         if (record.kind() == Kind::tombstone) {
-            KVILT_TRY(backend_.erase(record.key(), typename S::EraseOptions()));
+            KVILT_TRY(backend_.write(record.key(), std::nullopt, Always(), typename S::EraseOptions()));
             return {};
         }
         typename S::PutOptions put{};
         if constexpr (S::template has<Capability::expires>)
             if (const Deadline deadline = DeadlineStamp::read(record.cell()); deadline != no_deadline)
                 put.expires_at.emplace(std::chrono::microseconds(static_cast<std::int64_t>(deadline)));
-        KVILT_TRY(backend_.put(record.key(), record.value(), put));
+        KVILT_TRY(backend_.write(record.key(), record.value(), Always(), put));
         return {};
     }
 
     Result<void> erase_range(Bytes first, Bytes end) {
-        if constexpr (requires(const Batch& ranges) { backend_.erase_ranges(ranges, WriteOptions()); }) {
+        if constexpr (Provides<Backend, Capability::range_erase>) {
             Batch range;
             range.add({.key = first, .cell = {.kind = Kind::range_tombstone, .value = end}});
             return backend_.erase_ranges(range, WriteOptions());

@@ -2,7 +2,6 @@
 // docs/decisions/0041-two-stores-become-equal-without-locks.md
 #pragma once
 
-#include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/transfer/copy_rows.hpp>
 
@@ -28,29 +27,47 @@ struct CanWriteToBoth {
         "Use memtable::Art.");
 };
 
-// What the list of tables of a ring asks its backend for.
-template <class Backend>
-struct PoliciesOf {};
-template <class Backend>
-    requires requires { typename Backend::P; }
-struct PoliciesOf<Backend> {
-    using P = typename Backend::P;
+// The cursor types of a backend, which has none unless it keeps its keys in order.
+template <class B>
+struct CursorsOf {
+    using Scan = void;
+    using Shard = void;
 };
+template <Provides<Capability::ordered_keys> B>
+struct CursorsOf<B> {
+    using Scan = typename B::ScanCursor;
+    using Shard = detail::ShardCursorOf<B>;
+};
+
+// A Backend: see docs/backend.md. Reads and maintenance go to the first store.
+//
 // After each write to the first store, the writer gives the second one what the first then has, and looks whether that
 // is still so; else it does it again. The copier treats all keys in the same way. So whoever writes a key to the second
 // store last sees afterwards that the first one has the same, whatever others write meanwhile. Nobody waits for a lock,
 // and several processes may do this.
 template <class From, class To>
-class DualBackend : public PoliciesOf<BackendOf<From>> {
+class DualBackend {
     using First = BackendOf<From>;
-    using PutOptions = typename From::PutOptions;
-    using EraseOptions = typename From::EraseOptions;
     static constexpr const char* kind = "writes to both";
 
 public:
     using ReadPoint = typename First::ReadPoint;
+    using PutOptions = typename First::PutOptions;
+    using EraseOptions = typename First::EraseOptions;
+    using WriteResult = typename First::WriteResult;
+    using ScanCursor = typename CursorsOf<First>::Scan;
+    using ShardCursor = typename CursorsOf<First>::Shard;
+    // The second store gets one key at a time, so there is no write of several keys.
+    static constexpr Capabilities provides =
+        First::provides - Capabilities{Capability::batches,        Capability::conditional_batches,
+                                       Capability::range_erase,    Capability::transactions,
+                                       Capability::embedded,       Capability::files,
+                                       Capability::monitored,      Capability::type_erased,
+                                       Capability::lists_keys,     Capability::pipelining,
+                                       Capability::tagged_batches, Capability::schema_guard};
 
     static Result<std::unique_ptr<DualBackend>> open(From& from, To& to) {
+        static_assert(Backend<DualBackend>);
         KVILT_TRY(detail::BackendAccess::check(from));
         KVILT_TRY(detail::BackendAccess::check(to));
         CopyTarget<To> target(to);
@@ -64,66 +81,51 @@ public:
 
     // ---- writing
 
-    auto put(Bytes key, Bytes value, const PutOptions& options) {
-        return write(key, [&] { return first_.put(key, value, options); });
-    }
-    auto erase(Bytes key, const EraseOptions& options) {
-        return write(key, [&] { return first_.erase(key, options); });
-    }
-    // Maps and tables also call it with WriteOptions.
-    template <class Options>
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const Options& options) {
-        return write(key, [&] { return first_.compare_and_set(key, expected, desired, options); });
-    }
-
-    // The same for maps and tables, with a fence, as far as the first store verifies one.
-    template <class Options>
-    Result<void> put(Bytes key, Bytes value, const Options& options, const Fence& fence)
-        requires FencesPuts<First>
-    {
-        return write(key, [&] { return first_.put(key, value, options, fence); });
-    }
-    Result<void> erase(Bytes key, const WriteOptions& options, const Fence& fence)
-        requires FencesAllWrites<First>
-    {
-        return write(key, [&] { return first_.erase(key, options, fence); });
-    }
-    template <class Options>
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const Options& options, const Fence& fence) {
-        return write(key, [&] { return first_.compare_and_set(key, expected, desired, options, fence); });
+    template <class Condition, class Options = PutOptions, std::same_as<Fence>... Fences>
+    std::conditional_t<std::same_as<Condition, Always>, WriteResult, Result<bool>>
+    write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
+          const Fences&... fences) {
+        Unfinished unfinished{&lost_};
+        auto written = first_.write(key, value, condition, options, fences...);
+        bool changed = written.has_value();
+        if constexpr (!std::same_as<Condition, Always>) changed = changed && *written;
+        const bool unsure = !written && written.error() != Errc::unavailable;
+        if (changed || unsure) pass_on_or_note(key, unsure);
+        unfinished.lost = nullptr;
+        return written;
     }
 
-    // For the catalogue of a first store with shards.
-    Result<void> sync()
-        requires requires(First& first) { first.sync(); }
-    {
-        return first_.sync();
-    }
-    auto hold_back_checkpoints() { return first_.hold_back_checkpoints(); }
-
-    // ---- reading
+    // ---- calls that are only forwarded
 
     template <class Use>
-    Result<bool> view(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
-        return first_.view(key, at, std::forward<Use>(use));
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        return first_.read(key, at, std::forward<Use>(use));
     }
-    template <class First_ = First>
-    auto ttl(Bytes key) const -> decltype(std::declval<const First_&>().ttl(key)) {
-        return first_.ttl(key);
+    template <class Use>
+    Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
+        return first_.read_many(keys, at, std::forward<Use>(use));
     }
-    template <class... Arguments>
-    auto scan(Arguments&&... arguments) const {
-        return first_.scan(std::forward<Arguments>(arguments)...);
+    template <class Use>
+    Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        return first_.read_siblings(key, at, std::forward<Use>(use));
     }
-    template <class... Arguments>
-    auto scan_shard(std::size_t shard, Arguments&&... arguments) const {
-        return collections::scan_shard(first_, shard, std::forward<Arguments>(arguments)...);
+    static constexpr bool offers(ConsistencyLevel level) noexcept { return First::offers(level); }
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const { return first_.ttl(key, at); }
+    Result<Deadline> deadline_of(const PutOptions& options) { return first_.deadline_of(options); }
+    ReadPoint take_snapshot() const { return first_.take_snapshot(); }
+    void release_snapshot(const ReadPoint& at) const noexcept { first_.release_snapshot(at); }
+    ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
+        return first_.cursor(std::move(range), at, keys);
     }
-    std::size_t shard_count() const noexcept { return collections::shard_count(first_); }
-    std::size_t shard_index(Bytes key) const { return shard_of(first_, key); }
-    bool opened_read_only() const noexcept { return first_.opened_read_only(); }
+    ShardCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const {
+        return first_.shard_cursor(shard, std::move(range), at);
+    }
+    std::size_t shard_count() const { return first_.shard_count(); }
+    std::size_t shard_index(Bytes key) const { return first_.shard_index(key); }
+    Result<void> sync() { return first_.sync(); }
+    Result<void> flush() { return first_.flush(); }
+    Result<void> checkpoint(const std::string& directory) { return first_.checkpoint(directory); }
+    void wait_for_checkpoint() { first_.wait_for_checkpoint(); }
     std::shared_ptr<void>& collections_in_use() noexcept { return first_.collections_in_use(); }
 
     // ---- moving
@@ -131,8 +133,9 @@ public:
     // After an error it goes on with what was missed. Else it reads all keys again, also if some were missed since the
     // last call: other processes may have missed others.
     Result<CopyProgress> copy(const CopyOptions& options) {
-        const detail::RunningCallback in_first(&detail::BackendAccess::backend(from_)); // for options.on_progress
-        const detail::RunningCallback in_second(&detail::BackendAccess::backend(to_));
+        const detail::RunningCallback in_first(
+            detail::identity_of(detail::BackendAccess::backend(from_))); // for options.on_progress
+        const detail::RunningCallback in_second(detail::identity_of(detail::BackendAccess::backend(to_)));
         const std::uint64_t lost = lost_.load();
         if (copied_ != lost || !std::exchange(goes_on_, false)) {
             copied_.reset();
@@ -175,18 +178,6 @@ private:
             if (lost != nullptr) lost->fetch_add(1);
         }
     };
-
-    template <class Write>
-    std::invoke_result_t<Write&> write(Bytes key, Write write_first) {
-        Unfinished unfinished{&lost_};
-        auto written = write_first();
-        bool changed = written.has_value();
-        if constexpr (std::same_as<decltype(written), Result<bool>>) changed = changed && *written;
-        const bool unsure = !written && written.error() != Errc::unavailable;
-        if (changed || unsure) pass_on_or_note(key, unsure);
-        unfinished.lost = nullptr;
-        return written;
-    }
 
     // An error of the second store must not stop the program. `unsure`: the first one may still change.
     void pass_on_or_note(Bytes key, bool unsure = false) {

@@ -1,8 +1,9 @@
-// What the maps of a transaction forward their calls to, in the place of the store's engine or router.
+// The backend of one attempt of a transaction, on top of the backend of its store.
 // docs/decisions/0029-the-log-tells-of-conflicts.md, docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
-#include <kvilt/detail/txn/optimistic_commit.hpp>
+#include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/txn/transaction_scan.hpp>
 #include <kvilt/detail/txn/write_set.hpp>
 
@@ -13,114 +14,152 @@
 
 namespace kvilt {
 
-// Reads from a snapshot, which it takes at the first read, and from its own writes. Keeps all writes until commit().
-// For one thread; destroy it before `Backend`. It has the calls of a backend that collections use, and ignores their
-// option `sync`.
+// Measures one attempt of a transaction. It does nothing unless the store has a monitor: see <kvilt/monitoring.hpp>.
+template <class Store>
+struct TransactionMonitor {
+    using Unmonitored = Store; // the transaction reads from it and commits to it
+
+    explicit TransactionMonitor(Store&) noexcept {}
+    static Store& unmonitored(Store& store) noexcept { return store; }
+    static Result<bool> reported(Result<bool> committed) { return committed; }
+};
+
+// Reads from a snapshot, which it takes at the first read, and from its own writes. Buffers all writes until
+// try_commit(), and ignores their option `sync`. For one thread; destroy it before `Store`, the backend of the store.
 //
 // With TTLs, time stands still within the transaction: a value that it has read or written stays visible to it until
 // the end, so a row and its index entries never disagree. If a value that it has read expires before the commit, the
 // transaction runs again, as if another writer had erased the value.
-template <class Backend>
+template <class Store>
 class TransactionBackend {
+    using Monitor = TransactionMonitor<Store>;
+    using Base = typename Monitor::Unmonitored;
+    static constexpr bool expires = Provides<Base, Capability::deadlines>;
+    static constexpr bool sharded = Provides<Base, Capability::sharded>;
+    static constexpr bool ordered = Provides<Base, Capability::ordered_keys>;
+
 public:
-    // The one snapshot of the transaction, with the writes that it had made when the mark was taken.
+    // The one snapshot of the transaction, with the writes that it had made when the read point was taken.
     using ReadPoint = WriteSet::Reader;
-    using ScanCursor = TransactionScan<Backend, typename Backend::ScanCursor, false>;
-    using PutOptions = typename Backend::PutOptions;
-    static constexpr bool expires = Backend::expires;
+    using ScanCursor = TransactionScan<Base, typename Base::ScanCursor, false>;
+    using ShardCursor = TransactionScan<Base, detail::ShardCursorOf<Base>, true>;
+    using PutOptions = typename Base::PutOptions;
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
+    static constexpr Capabilities provides =
+        (Base::provides - Capabilities{Capability::syncs, Capability::tables, Capability::embedded, Capability::files,
+                                       Capability::checkpoints, Capability::transactions, Capability::multi_get,
+                                       Capability::consistency_levels, Capability::range_erase}) |
+        Capabilities{Capability::in_transaction} | Capabilities{Capability::range_erase}.when(ordered);
 
-    explicit TransactionBackend(Backend& backend) : commit_(backend) {}
-
-    const Backend* store() const noexcept { return &commit_.backend(); }
-
-    // Writes everything, unless another commit has changed what was read here. Returns whether it did. Must be the last
-    // call if it returns true or an error.
-    Result<bool> commit(const WriteOptions& options) {
-        if (writes_.empty()) return true; // what was read was there at the moment of the snapshot
-        KVILT_TRY_ASSIGN(batch, writes_.batch());
-        for (const auto& fence : fences_.fences()) batch.require(*fence);
-        Result<bool> committed = commit_.commit(batch, reads_, options, read_until_);
-        if (!committed && committed.error() == Errc::conflict && !batch.check_fences()) return false;
-        return committed;
+    explicit TransactionBackend(Store& store) : monitor_(store), store_(&store), commit_(Monitor::unmonitored(store)) {
+        static_assert(TransactionOf<TransactionBackend, Store>);
     }
+    TransactionBackend(const TransactionBackend&) = delete;
+    TransactionBackend& operator=(const TransactionBackend&) = delete;
 
-    // The transaction runs again if the fence does not hold at its commit.
-    void require(const Fence& fence) { fences_.require(fence); }
+    const void* store() const noexcept { return store_; }
 
-    // See OptimisticCommit. Call it before the first read.
-    void hold_back_writers(engine::LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
+    // Writes everything, unless another commit has changed what was read here, or a fence no longer holds. Returns
+    // whether it did. Must be the last call if it returns true or an error.
+    Result<bool> try_commit(const WriteOptions& options) { return monitor_.reported(commit_writes(options)); }
 
-    // ---- calls of a backend
+    // See engine::OptimisticCommit. Call it before the first read.
+    void hold_back_writers(detail::LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
 
-    template <class Options = WriteOptions>
-    Result<void> put(Bytes key, Bytes value, const Options& options = {}) {
+    // ---- writing
+
+    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options, const Fences&... fences) {
+        KVILT_TRY(require(fences...));
         KVILT_TRY_ASSIGN(deadline, deadline_in(options));
         writes_.write(key, value, deadline.value_or(no_deadline));
         return {};
     }
-    Result<void> erase(Bytes key, const WriteOptions& = {}) {
-        writes_.write(key, std::nullopt);
-        return {};
-    }
-    Result<void> apply(const Batch& batch, const WriteOptions& = {}) { return writes_.apply(batch); }
-    // The value keeps its TTL unless `options` sets one.
-    template <class Options = WriteOptions>
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const Options& options = {}) {
+    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& condition, const Options& options,
+                       const Fences&... fences) {
+        KVILT_TRY(require(fences...));
         KVILT_TRY_ASSIGN(deadline, deadline_in(options));
-        bool same = !expected;
-        KVILT_TRY(read(key, std::nullopt, [&](Bytes value, Deadline current) {
-            same = expected && *expected == value;
-            if (!deadline) deadline = current;
+        bool same = !condition.value;
+        KVILT_TRY(read(key, {}, [&](const Record& record) {
+            same = condition.value && *condition.value == record.cell.value;
+            if (expires && !deadline) deadline = DeadlineStamp::read(record.cell);
         }));
         if (same) writes_.write(key, desired, deadline.value_or(no_deadline));
         return same;
     }
-    // Need not compare the deadline, which the caller has read in this transaction.
-    Result<bool> apply_if(std::span<const engine::ExpectedValue> expected, Deadline, const Batch& batch,
-                          const WriteOptions& options) {
-        KVILT_TRY_ASSIGN(same, engine::all_present(*this, expected));
-        if (same) KVILT_TRY(apply(batch, options));
+
+    Result<void> commit(const Batch& batch, Always, const WriteOptions&) {
+        for (const auto& fence : batch.fences()) fences_.require(*fence);
+        return writes_.apply(batch);
+    }
+    Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
+        KVILT_TRY_ASSIGN(same, detail::all_equal(*this, condition));
+        if (same) KVILT_TRY(commit(batch, Always(), options));
         return same;
     }
+
+    // These two erase the keys one by one, so the ranges become part of the read set.
+    Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options)
+        requires ordered
+    {
+        for (std::size_t shard = 0; shard < detail::shard_count(*this); ++shard)
+            KVILT_TRY(erase_ranges_in_shard(shard, ranges, options));
+        return {};
+    }
+    Result<void> erase_ranges_in_shard(std::size_t shard, const Batch& ranges, const WriteOptions&)
+        requires ordered
+    {
+        KVILT_TRY(ranges.check());
+        for (const auto& fence : ranges.fences()) fences_.require(*fence);
+        Result<void> erased;
+        ranges.for_each([&](const LogRecord& record) {
+            Range range{std::string(record.key())};
+            if (!record.value().empty()) range.to.emplace(record.value());
+            if (erased) erased = erase_each(shard, std::move(range));
+        });
+        return erased;
+    }
+
+    // ---- reading
 
     ReadPoint take_snapshot() const { return ReadPoint(writes_); }
     void release_snapshot(const ReadPoint&) const noexcept {}
 
-    // The bytes are valid until `use` returns, which must not write the same key.
+    // Finds the transaction's own write, or else the value at its snapshot. `use` must not write the same key.
     template <class Use>
-    Result<bool> view(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
-        return read(key, at, [&](Bytes value, Deadline) { use(value); });
-    }
-    // For rows that have entries in indexes: see detail/collections/row_commit.hpp.
-    template <class Use>
-    Result<bool> view_record(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
-        return read(key, at, [&](Bytes value, Deadline deadline) {
-            const DeadlineStamp stamp(deadline);
-            use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = value}});
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        if (const auto* const own = writes_.find(key, at.snapshot != nullptr ? at.snapshot->at() : writes_.last())) {
+            const DeadlineStamp stamp(expires ? own->deadline : no_deadline);
+            if (own->value) use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = *own->value}});
+            return own->value.has_value();
+        }
+        reads_.add(key);
+        return commit_.backend().read(key, {&commit_.snapshot()}, [&](const Record& record) {
+            if constexpr (expires) read_until_ = std::min(read_until_, DeadlineStamp::read(record.cell));
+            use(record);
         });
     }
 
-    ScanCursor scan(Range range, const std::optional<ReadPoint>& at, KeySpace rows = KeySpace::all) const {
-        return open_scan<ScanCursor>(at, {.rows = rows}, std::move(range));
+    ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
+        return open_scan<ScanCursor>(at, {.rows = keys}, std::move(range));
     }
 
-    // For tables, whose queries ask one shard.
     std::size_t shard_count() const noexcept
-        requires cluster::sharded<Backend>
+        requires sharded
     {
         return commit_.backend().shard_count();
     }
     std::size_t shard_index(Bytes key) const
-        requires cluster::sharded<Backend>
+        requires sharded
     {
         return commit_.backend().shard_index(key);
     }
-    auto scan_shard(std::size_t shard, Range range, const std::optional<ReadPoint>& at) const
-        requires cluster::sharded<Backend>
+    ShardCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const
+        requires sharded
     {
-        using Cursor = decltype(commit_.backend().scan_shard(shard, range, commit_.snapshot()));
-        return open_scan<TransactionScan<Backend, Cursor, true>>(at, {.shard = shard}, std::move(range));
+        return open_scan<ShardCursor>(at, {.shard = shard}, std::move(range));
     }
 
     // ---- TTL
@@ -133,20 +172,56 @@ public:
         return deadline != no_deadline && deadline <= commit_.backend().now() ? WriteSet::expired : deadline;
     }
 
-    Result<std::optional<std::chrono::microseconds>> ttl(Bytes key) const
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const
         requires expires
     {
-        std::optional<std::chrono::microseconds> left;
-        KVILT_TRY(
-            read(key, std::nullopt, [&](Bytes, Deadline deadline) { left = commit_.backend().time_until(deadline); }));
+        RemainingTtl left;
+        KVILT_TRY(read(key, at, [&](const Record& record) {
+            left = commit_.backend().time_until(DeadlineStamp::read(record.cell));
+        }));
         return left;
     }
 
 private:
+    Result<bool> commit_writes(const WriteOptions& options) {
+        if (writes_.empty()) return true; // what was read was there at the moment of the snapshot
+        KVILT_TRY_ASSIGN(batch, writes_.batch());
+        for (const auto& fence : fences_.fences()) batch.require(*fence);
+        Result<bool> committed = commit_.commit(batch, reads_, options, read_until_);
+        if (!committed && committed.error() == Errc::conflict && !batch.check_fences()) return false;
+        return committed;
+    }
+
+    // The fence of a write must hold now, and again at the commit.
+    Result<void> require(const Fence& fence) {
+        KVILT_TRY(fence.check());
+        fences_.require(fence);
+        return {};
+    }
+    static Result<void> require() noexcept { return {}; }
+
+    // Closes its cursor before each write of a batch, so that the write set can drop the versions that it replaces.
+    Result<void> erase_each(std::size_t shard, Range rest) {
+        constexpr std::size_t batch_bytes = 256_KiB;
+        for (;;) {
+            Batch erased;
+            {
+                auto keys = detail::shard_cursor(*this, shard, rest);
+                while (erased.bytes().size() < batch_bytes && keys.next()) {
+                    rest.from = keys.key();
+                    erased.add({.key = rest.from, .cell = {.kind = Kind::tombstone}});
+                }
+                KVILT_TRY(keys.status());
+            }
+            if (erased.empty()) return {};
+            KVILT_TRY(writes_.apply(erased));
+        }
+    }
+
     // Empty if `options` sets no TTL.
     template <class Options>
     Result<std::optional<Deadline>> deadline_in([[maybe_unused]] const Options& options) {
-        if constexpr (engine::TtlOptions<Options>)
+        if constexpr (TtlOptions<Options>)
             if (options.has_deadline()) {
                 KVILT_TRY_ASSIGN(deadline, deadline_of(options));
                 return std::optional(deadline);
@@ -154,47 +229,26 @@ private:
         return std::optional<Deadline>();
     }
 
-    // Calls use(Bytes value, Deadline) with the transaction's own write, or else with the value at its snapshot.
-    template <class Use>
-    Result<bool> read(Bytes key, const std::optional<ReadPoint>& at, Use use) const {
-        if (const WriteSet::Write* const own = writes_.find(key, at ? at->at() : writes_.last())) {
-            if (own->value) use(Bytes(*own->value), own->deadline);
-            return own->value.has_value();
-        }
-        reads_.add(key);
-        return commit_.backend().view_record(key, commit_.snapshot(), [&](const Record& record) {
-            const Deadline deadline = expires ? DeadlineStamp::read(record.cell) : no_deadline;
-            read_until_ = std::min(read_until_, deadline);
-            use(record.cell.value, deadline);
-        });
-    }
-
     // Each value that the scan finds lowers read_until_.
     template <class Scan>
-    Scan open_scan(const std::optional<ReadPoint>& own, const engine::ReadSet::Place& place, Range range) const {
-        typename Backend::ReadPoint stored = commit_.snapshot();
-        if constexpr (expires && cluster::sharded<Backend>)
+    Scan open_scan(ReadAt<ReadPoint> own, const engine::ReadSet::Place& place, Range range) const {
+        typename Base::ReadPoint stored = commit_.snapshot();
+        if constexpr (expires && sharded)
             for (auto& shard : stored) shard.first_deadline = &read_until_;
         else if constexpr (expires)
             stored.first_deadline = &read_until_;
-        return Scan({&commit_.backend(), std::move(stored), &writes_, own ? *own : take_snapshot()}, reads_, place,
-                    std::move(range));
+        return Scan({&commit_.backend(), std::move(stored), &writes_,
+                     own.snapshot != nullptr ? *own.snapshot : take_snapshot()},
+                    reads_, place, std::move(range));
     }
 
-    mutable cluster::OptimisticCommit<Backend> commit_; // changed by reads, as the other members are
+    [[no_unique_address]] Monitor monitor_; // outlives commit_, so that hooks run after its locks are released
+    const Store* store_;
+    mutable typename Base::Committer commit_; // changed by reads, as the other members are
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
     Batch fences_{};                            // has no records
     mutable Deadline read_until_ = no_deadline; // when the first value that was read expires
-};
-
-// Measures one attempt of a transaction. It does nothing unless the store has a monitor: see <kvilt/monitoring.hpp>.
-template <class Backend>
-struct TransactionMonitor {
-    using Unmonitored = Backend; // the transaction reads from it and commits to it
-
-    explicit TransactionMonitor(Backend&) noexcept {}
-    static Result<bool> reported(Result<bool> committed) { return committed; }
 };
 
 } // namespace kvilt

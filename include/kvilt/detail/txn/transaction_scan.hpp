@@ -1,8 +1,8 @@
 // Scans within a transaction: merges the snapshot of the store with the transaction's own writes.
 #pragma once
 
+#include <kvilt/detail/backend/backend.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
-#include <kvilt/detail/txn/optimistic_commit.hpp>
 #include <kvilt/detail/txn/write_set.hpp>
 
 #include <optional>
@@ -29,7 +29,7 @@ public:
     // The inputs of a scan: the store at the snapshot `at`, and the writes of the transaction as `own` sees them.
     struct Source {
         const Backend* backend;
-        std::optional<typename Backend::ReadPoint> at;
+        typename Backend::ReadPoint at;
         WriteSet* writes;
         WriteSet::Reader own;
     };
@@ -157,9 +157,9 @@ private:
 
     void open_stored() {
         if constexpr (one_shard)
-            stored_.emplace(source_.backend->scan_shard(*place_.shard, range_, source_.at));
+            stored_.emplace(source_.backend->shard_cursor(*place_.shard, range_, {&source_.at}));
         else
-            stored_.emplace(source_.backend->scan(range_, source_.at, place_.rows));
+            stored_.emplace(source_.backend->cursor(range_, {&source_.at}, place_.rows));
     }
 
     void step_stored() { stored_valid_ = detail::step(*stored_, direction_); }

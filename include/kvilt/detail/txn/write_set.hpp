@@ -3,7 +3,9 @@
 
 #include <kvilt/core/batch.hpp>
 #include <kvilt/detail/core/deadline.hpp>
-#include <kvilt/detail/txn/optimistic_commit.hpp>
+#include <kvilt/detail/engine/read/empty_ranges.hpp>
+#include <kvilt/detail/engine/read/read_set.hpp>
+#include <kvilt/detail/engine/read/snapshots.hpp>
 
 #include <forward_list>
 #include <iterator>

@@ -2,6 +2,7 @@
 // docs/testing.md
 #pragma once
 
+#include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/testing/sim/workload.hpp>
@@ -16,12 +17,14 @@ namespace kvilt::sim {
 // Functions that return a string return the violation, or an empty string.
 template <class Store>
 class StoreHarness {
+    using Backend = collections::BackendOf<Store>;
+
 public:
     using Log = typename Store::Composition::Log;
     static constexpr bool has_log = Store::template has<Capability::durable>;
     static constexpr bool has_tables = Store::template has<Capability::tables>;
     static constexpr bool survives_process = has_log && Log::survives_process;
-    static constexpr bool erases_ranges = kvilt::detail::can_erase_ranges<Store>;
+    static constexpr bool erases_ranges = Provides<Backend, Capability::range_erase>;
 
     struct Options {
         typename Store::Options store{};
@@ -174,7 +177,7 @@ public:
             if (!value.has_value()) return says("get fails", value.error());
             if (*value) content.emplace(key, std::move(**value));
         }
-        if constexpr (requires { store.scan(all()); }) {
+        if constexpr (Provides<Backend, Capability::ordered_keys, Capability::ordered_placement>) {
             Content scanned;
             auto walked = store.scan(all(), [&](Bytes key, Bytes value) { scanned.emplace(key, value); });
             if (!walked) return says("scan fails", walked.error());
@@ -306,7 +309,7 @@ private:
     }
 
     std::string toggle_snapshot() {
-        if constexpr (requires { store_->snapshot(); }) {
+        if constexpr (Provides<Backend, Capability::snapshots>) {
             if (snapshot_) {
                 for (const std::string& key : workload_.keys()) {
                     auto value = snapshot_->get(key);
@@ -328,7 +331,7 @@ private:
         using type = int;
     };
     template <class S>
-        requires requires(S& store) { store.snapshot(); }
+        requires Provides<collections::BackendOf<S>, Capability::snapshots>
     struct SnapshotOf<S> {
         using type = decltype(std::declval<S&>().snapshot());
     };

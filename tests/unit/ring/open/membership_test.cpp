@@ -225,7 +225,7 @@ TEST_CASE("a ring of version 0.1.0 is accepted, and its nodes are recorded") {
         engine::EngineOptions<EnginePolicies> chosen;
         chosen.formats = engine::Manifest::read(world.environment(), directory).value().state().formats;
         auto engine = engine::Engine<EnginePolicies>::open(chosen, directory, world.environment()).value();
-        engine->erase(cluster::StoredKey::own("ring"), {}).value();
+        engine->write(cluster::StoredKey::own("ring"), std::nullopt, Always(), {}).value();
         engine->close().value();
     }
     const Files old = copy(world, "disk-1");

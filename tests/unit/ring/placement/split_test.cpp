@@ -102,7 +102,7 @@ private:
         }
         auto& node = detail::BackendAccess::backend(*store_);
         std::vector<std::string> placed;
-        for (auto row = node.scan(prefix(table_marker), {}, KeySpace::all); row.next();)
+        for (auto row = node.cursor(prefix(table_marker), {}, KeySpace::all); row.next();)
             placed.emplace_back(placed_part(row.key()));
         if (!placed.empty()) split_at_row(*store_, placed[random_.below(placed.size())]).value();
     }

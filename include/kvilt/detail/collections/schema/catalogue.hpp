@@ -99,7 +99,8 @@ private:
     template <class S>
     static Result<Value> read_from(void* backend, Bytes key) {
         Value value;
-        KVILT_TRY(static_cast<BackendOf<S>*>(backend)->view(key, std::nullopt, [&](Bytes bytes) { value = bytes; }));
+        KVILT_TRY(
+            detail::view_value(*static_cast<BackendOf<S>*>(backend), key, {}, [&](Bytes bytes) { value = bytes; }));
         return value;
     }
 
@@ -111,10 +112,10 @@ private:
             const std::lock_guard lock(in_use->ring_mutex());
             KVILT_TRY_ASSIGN(present, read_from<S>(erased, key));
             if (present != expected) return false;
-            KVILT_TRY(backend.put(key, desired, {.sync = BackendOf<S>::P::durable}));
+            KVILT_TRY(backend.write(key, desired, Always(), {.sync = Provides<BackendOf<S>, Capability::durable>}));
             return true;
         } else {
-            KVILT_TRY_ASSIGN(swapped, backend.compare_and_set(key, expected, desired, WriteOptions()));
+            KVILT_TRY_ASSIGN(swapped, backend.write(key, desired, Equals{expected}, WriteOptions()));
             KVILT_TRY(sync_shards<S>(erased));
             return swapped;
         }
@@ -122,8 +123,8 @@ private:
 
     template <class S>
     static Result<void> sync_shards([[maybe_unused]] void* backend) {
-        if constexpr (S::template has<Capability::sharded> && S::template has<Capability::durable> &&
-                      !S::template has<Capability::replicated>)
+        if constexpr (Provides<BackendOf<S>, Capability::sharded, Capability::syncs> &&
+                      !Provides<BackendOf<S>, Capability::replicated>)
             return static_cast<BackendOf<S>*>(backend)->sync();
         else
             return {};
@@ -133,8 +134,8 @@ private:
     // other and the catalogue last, so none may be running that has copied a shard before these rows were written.
     template <class S>
     static Result<void> settle_shards(void* backend) {
-        if constexpr (S::template has<Capability::sharded> && on_disk<S> && !S::template has<Capability::replicated>)
-            static_cast<void>(static_cast<BackendOf<S>*>(backend)->hold_back_checkpoints());
+        if constexpr (Provides<BackendOf<S>, Capability::sharded, Capability::checkpoints>)
+            static_cast<BackendOf<S>*>(backend)->wait_for_checkpoint();
         return sync_shards<S>(backend);
     }
 
@@ -152,7 +153,7 @@ template <class S>
 Result<Catalogue> catalogue_of(S& store) {
     KVILT_TRY(detail::BackendAccess::check(store));
     auto& backend = detail::BackendAccess::backend(store);
-    KVILT_TRY(RunningTransaction::check_none(&backend, "use collections",
+    KVILT_TRY(RunningTransaction::check_none(detail::identity_of(backend), "use collections",
                                              "open, list, rename and drop maps and tables before transact()"));
     return Catalogue::of<S>(backend);
 }

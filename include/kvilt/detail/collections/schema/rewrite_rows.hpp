@@ -24,7 +24,7 @@ Result<void> visit_keys(Backend& backend, const std::string& first, Select selec
         for (std::size_t seen = rows_max; seen == rows_max;) {
             std::vector<std::string> keys;
             {
-                auto rows = scan_shard(backend, shard, rest);
+                auto rows = shard_cursor(backend, shard, rest);
                 for (seen = 0; seen < rows_max && rows.next(); ++seen) {
                     rest.from = rows.key();
                     if (select(rows.value())) keys.push_back(rest.from);
@@ -88,7 +88,7 @@ private:
 
     Result<std::optional<std::string>> read(Bytes key) const {
         std::optional<std::string> value;
-        KVILT_TRY(backend_.view(key, std::nullopt, [&](Bytes bytes) { value = bytes; }));
+        KVILT_TRY(detail::view_value(backend_, key, {}, [&](Bytes bytes) { value = bytes; }));
         return value;
     }
 

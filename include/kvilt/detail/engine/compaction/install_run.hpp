@@ -23,7 +23,7 @@ template <class P>
 Result<void> check_absent(const Engine<P>& engine, std::span<const std::string> prefixes) {
     if constexpr (P::ordered)
         for (const std::string& one : prefixes) {
-            auto rows = engine.scan(prefix(one), std::nullopt);
+            auto rows = engine.cursor(prefix(one), {}, KeySpace::all);
             if (rows.next())
                 return failure(Errc::exists, "bulk load",
                                "a table with indexes has rows already: put the others, or load into a new table");

@@ -35,9 +35,6 @@ public:
 
     // Whether a reader finds a value in the newest cell of a key: now, or at a mark.
     [[gnu::always_inline]] static bool shows(const Cell& cell) noexcept { return cell.kind == Kind::put; }
-    [[gnu::always_inline]] static bool shows(const Cell& cell, const std::optional<Mark>&) noexcept {
-        return shows(cell);
-    }
     [[gnu::always_inline]] static bool shows(const Cell& cell, Mark) noexcept { return shows(cell); }
 
     // Whether the record hides older versions from all readers, and shows none a value.

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/backend/work_timer.hpp>
 
 #include <algorithm>
 #include <atomic>
@@ -13,28 +14,7 @@
 
 namespace kvilt::engine {
 
-using LeaseClock = std::chrono::steady_clock;
-
-// Measures the work from which a lease is computed. Leases that run out meanwhile are subtracted, because the work may
-// have waited for a thread behind such a gate, in any store. Otherwise each lease would be a multiple of the previous
-// one.
-class WorkTimer {
-public:
-    LeaseClock::duration elapsed() const noexcept { return std::max(now() - begin_, LeaseClock::duration::zero()); }
-
-    static void note_expired(LeaseClock::duration lease) noexcept {
-        expired_.fetch_add(lease.count(), std::memory_order_relaxed);
-    }
-
-private:
-    static LeaseClock::time_point now() noexcept {
-        return LeaseClock::now() - LeaseClock::duration(expired_.load(std::memory_order_relaxed));
-    }
-
-    static inline constinit std::atomic<LeaseClock::rep> expired_{0}; // the sum of all leases that have run out
-
-    LeaseClock::time_point begin_ = now();
-};
+using kvilt::detail::LeaseClock;
 
 // The gate only provides progress. Commits validate their reads whether or not it was closed.
 //
@@ -110,7 +90,7 @@ private:
         } else if (LeaseClock::now() < end) {
             changed_.wait_until(lock, end);
         } else {
-            WorkTimer::note_expired(lease_);
+            kvilt::detail::WorkTimer::note_expired(lease_);
             end_turn();
         }
     }

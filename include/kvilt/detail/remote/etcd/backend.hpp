@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/write_options.hpp>
-#include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/remote/etcd/key_space.hpp>
 #include <kvilt/detail/remote/etcd/scan.hpp>
 
@@ -17,14 +17,39 @@
 
 namespace kvilt::remote::etcd {
 
-// Any thread may make any call. It has the calls of an engine whose values may expire.
+class Committer;
+
+// A kvilt::Backend: see docs/backend.md. Thread-safe.
 class Backend {
 public:
-    using PutOptions = ExpiringWriteOptions;
-    using TimeLeft = std::chrono::microseconds;
     using ReadPoint = etcd::ReadPoint;
+    using PutOptions = ExpiringWriteOptions;
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
     using ScanCursor = Scan;
-    static constexpr bool expires = true;
+    using Transaction = TransactionBackend<Backend>;
+    using Committer = etcd::Committer;
+    static constexpr Capabilities provides{Capability::ordered_keys,
+                                           Capability::ordered_placement,
+                                           Capability::snapshots,
+                                           Capability::total_order,
+                                           Capability::threads_many,
+                                           Capability::linearizable,
+                                           Capability::reads_see_writes,
+                                           Capability::survives_process,
+                                           Capability::durable,
+                                           Capability::syncs,
+                                           Capability::expires,
+                                           Capability::deadlines,
+                                           Capability::conditional_writes,
+                                           Capability::fences,
+                                           Capability::batches,
+                                           Capability::conditional_batches,
+                                           Capability::range_erase,
+                                           Capability::multi_get,
+                                           Capability::consistency_levels,
+                                           Capability::transactions,
+                                           Capability::remote};
 
     static Result<std::unique_ptr<Backend>> open(const Options& options) {
         KVILT_TRY(check_prefix(options.prefix));
@@ -39,35 +64,30 @@ public:
 
     // ---- writing
 
-    Result<void> put(Bytes key, Bytes value, const PutOptions& options) {
-        KVILT_TRY(keys_.check_key(key));
-        if (!options.has_deadline()) [[likely]]
-            return put_with(key, value, 0);
-        const Deadline deadline = options.deadline(now());
-        for (;;) {
-            if (deadline <= now()) return erase(key, {});
-            KVILT_TRY_ASSIGN(lease, keys_.grant_lease(deadline));
-            auto written = put_with(key, value, lease);
-            if (written || written.error() != Errc::not_found) return written; // else the lease has ended
-        }
+    template <class Options = PutOptions>
+    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options) {
+        return value ? put(key, *value, kvilt::detail::as_put_options<PutOptions>(options)) : erase(key);
     }
-    Result<void> put(Bytes key, Bytes value, const WriteOptions&) { return put(key, value, PutOptions{}); }
-
-    Result<void> erase(Bytes key, const WriteOptions&) {
+    // The fence is a comparison in the same request.
+    template <class Options = PutOptions>
+    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options, const Fence& fence) {
         KVILT_TRY(keys_.check_key(key));
-        const auto write = [&](pbf_writer& to) { write_erase(to, keys_.stored(key)); };
-        KVILT_TRY(keys_.send(Method::erase, "erase", write, true));
-        return {};
+        KVILT_TRY_ASSIGN(deadline, deadline_of(kvilt::detail::as_put_options<PutOptions>(options)));
+        const DeadlineStamp stamp(deadline);
+        Batch batch;
+        batch.require(fence);
+        batch.add({.key = key,
+                   .cell = value ? Cell{.stamp = stamp.bytes(), .value = *value} : Cell{.kind = Kind::tombstone}});
+        return commit(batch, Always(), {});
     }
-
-    // Without a deadline in `options` the value keeps the one that it has.
-    template <std::same_as<Fence>... Fences>
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const PutOptions& options, const Fences&... fences) {
+    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& expected, const Options& given,
+                       const Fences&... fences) {
+        const PutOptions& options = kvilt::detail::as_put_options<PutOptions>(given);
         Batch fenced;
         (fenced.require(fences), ...);
         KVILT_TRY(keys_.check_key(key));
-        const std::array<std::pair<Bytes, std::optional<Bytes>>, 1> condition{{{key, expected}}};
+        const std::array<std::pair<Bytes, std::optional<Bytes>>, 1> condition{{{key, expected.value}}};
         const std::optional<Deadline> deadline =
             options.has_deadline() ? std::optional(options.deadline(now())) : std::nullopt;
         return repeat_without_lease([&]() -> Result<bool> {
@@ -84,50 +104,24 @@ public:
                                    });
         });
     }
-    template <std::same_as<Fence>... Fences>
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const WriteOptions&, const Fences&... fences) {
-        return compare_and_set(key, expected, desired, PutOptions{}, fences...);
-    }
 
-    // For maps and tables. Each is one request. Errc::conflict: the fence does not hold.
-    Result<void> put(Bytes key, Bytes value, const PutOptions& options, const Fence& fence) {
-        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
-        return write_fenced({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, fence);
-    }
-    Result<void> put(Bytes key, Bytes value, const WriteOptions&, const Fence& fence) {
-        return put(key, value, PutOptions{}, fence);
-    }
-    Result<void> erase(Bytes key, const WriteOptions&, const Fence& fence) {
-        return write_fenced({.key = key, .cell = {.kind = Kind::tombstone}}, fence);
-    }
-
-    Result<void> apply(const Batch& batch, const WriteOptions&) {
+    Result<void> commit(const Batch& batch, Always, const WriteOptions&) {
         KVILT_TRY_ASSIGN(committed, keys_.commit_batch(batch, [](TransactionRequest&) {}));
         return committed ? Result<void>() : Fence::stale(); // fences are its only comparisons
     }
 
-    // Erases all keys in the range tombstones of which `ranges` consists.
-    Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options) { return apply(ranges, options); }
-
-    // Adds a put to a batch that this backend will apply. Its time counts from now on.
-    Result<void> add_to(Batch& batch, Bytes key, Bytes value, const PutOptions& options) {
-        KVILT_TRY_ASSIGN(deadline, deadline_of(options));
-        batch.add_row({.key = key, .cell = {.stamp = DeadlineStamp(deadline).bytes(), .value = value}}, this);
-        return {};
-    }
-
-    // Applies the batch if these keys have the expected values, and the first one this deadline. Returns whether it
-    // did. An element of `expected` has a key, and a value or nothing.
-    template <class List>
-    Result<bool> apply_if(const List& expected, Deadline first, const Batch& batch, const WriteOptions&) {
-        if (first <= now()) return false; // it is absent by now
+    Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions&) {
+        if (condition.first_deadline <= now()) return false; // the first key is absent by now
         const BatchOperations operations(batch);
         return repeat_without_lease([&] {
-            return keys_.commit_if(expected, first, batch, [&](TransactionRequest& request, std::int64_t) {
-                return keys_.add_writes(request, operations);
-            });
+            return keys_.commit_if(
+                condition.values, condition.first_deadline, batch,
+                [&](TransactionRequest& request, std::int64_t) { return keys_.add_writes(request, operations); });
         });
+    }
+
+    Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options) {
+        return commit(ranges, Always(), options);
     }
 
     Result<Deadline> deadline_of(const PutOptions& options) const {
@@ -139,21 +133,7 @@ public:
     // ---- reading
 
     Deadline now() const { return keys_.now(); }
-    TimeLeft time_until(Deadline deadline) const { return conflict::Expiring::ttl(deadline, now()); }
-
-    template <class Use>
-    Result<bool> view(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
-        const kvilt::detail::RunningCallback running(this); // a Snapshot calls this directly
-        return keys_.find(key, {}, at, [&](const KeyValue& one) { use(one.value); });
-    }
-    // The same with the whole record, whose stamp is its deadline.
-    template <class Use>
-    Result<bool> view_record(Bytes key, const std::optional<ReadPoint>& at, Use&& use) const {
-        return keys_.find(key, {}, at, [&](const KeyValue& one) {
-            const DeadlineStamp stamp(etcd::deadline_of(one.lease));
-            use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = one.value}});
-        });
-    }
+    std::chrono::microseconds time_until(Deadline deadline) const { return conflict::Expiring::ttl(deadline, now()); }
 
     static constexpr bool offers(ConsistencyLevel level) noexcept {
         return level != ConsistencyLevel::two && level != ConsistencyLevel::all;
@@ -161,22 +141,22 @@ public:
 
     // ConsistencyLevel::one: one server answers alone, which is faster, and may return an older value.
     template <class Use>
-    Result<bool> view_at(ConsistencyLevel level, Bytes key, Use&& use) const {
-        if (!offers(level))
-            return failure(Errc::invalid_argument, "get",
-                           "etcd reads from one server, or from most of them: use ConsistencyLevel::one or "
-                           "ConsistencyLevel::quorum");
-        return keys_.find(key, {.serializable = level == ConsistencyLevel::one}, std::nullopt,
-                          [&](const KeyValue& one) { use(one.value); });
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        KVILT_TRY(check_level(at.level));
+        const kvilt::detail::RunningCallback running(this);
+        return keys_.find(key, {.serializable = at.level == ConsistencyLevel::one}, snapshot_of(at),
+                          [&](const KeyValue& one) {
+                              const DeadlineStamp stamp(etcd::deadline_of(one.lease));
+                              use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = one.value}});
+                          });
     }
 
-    // Calls use(n, Bytes) with the value of each key that is present. Asks for many keys with one request.
+    // Asks for many keys with one request, which is linearizable at every level.
     template <class Use>
-    Result<void> view_many(std::span<const Bytes> keys, Use&& use) const {
-        return view_many(keys, {}, std::forward<Use>(use));
-    }
-    template <class Use>
-    Result<void> view_many(std::span<const Bytes> keys, const std::optional<ReadPoint>& at, Use&& use) const {
+    Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> read_at, Use&& use) const {
+        KVILT_TRY(check_level(read_at.level));
+        const kvilt::detail::RunningCallback running(this);
+        const ReadPoint* const at = read_at.snapshot;
         constexpr std::size_t together_max = 128; // the servers take no more
         for (std::size_t done = 0; done < keys.size(); done += together_max) {
             const auto some = keys.subspan(done, std::min(together_max, keys.size() - done));
@@ -191,7 +171,10 @@ public:
             KVILT_TRY(parse(reply.bytes(), [&](pbf_reader message) {
                 return read_gets_reply(message, some.size(), [&](std::size_t n, pbf_reader got) {
                     read_get_reply(got, keys_.stored(some[n]), [&](const KeyValue& one) {
-                        if (etcd::deadline_of(one.lease) > (at ? at->now : now())) use(done + n, one.value);
+                        const Deadline deadline = etcd::deadline_of(one.lease);
+                        const DeadlineStamp stamp(deadline);
+                        if (deadline > (at ? at->now : now()))
+                            use(done + n, Record{.key = some[n], .cell = {.stamp = stamp.bytes(), .value = one.value}});
                     });
                 });
             }));
@@ -199,15 +182,17 @@ public:
         return {};
     }
 
-    ScanCursor scan(const Range& range, const std::optional<ReadPoint>& at, KeySpace rows = KeySpace::all) const {
-        return ScanCursor(keys_, range, at, rows);
+    // Its pages are linearizable at every level.
+    ScanCursor cursor(const Range& range, ReadAt<ReadPoint> at, KeySpace keys) const {
+        return ScanCursor(keys_, range, snapshot_of(at), keys);
     }
 
-    // Returns microseconds, or `forever`; or an empty optional if the key is absent.
-    Result<std::optional<TimeLeft>> ttl(Bytes key) const {
-        std::optional<TimeLeft> left;
-        KVILT_TRY(keys_.find(key, {}, std::nullopt,
-                             [&](const KeyValue& one) { left = time_until(etcd::deadline_of(one.lease)); }));
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const {
+        RemainingTtl left;
+        KVILT_TRY(read(key, at, [&](const Record& record) {
+            left = conflict::Expiring::ttl(DeadlineStamp::read(record.cell),
+                                           at.snapshot != nullptr ? at.snapshot->now : now());
+        }));
         return left;
     }
 
@@ -225,9 +210,9 @@ public:
     // ---- upkeep
 
     const PrefixedKeys& keys() const noexcept { return keys_; }
-    bool opened_read_only() const noexcept { return false; }
     std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
     Stats stats() const { return keys_.client().stats(); }
+    Result<void> sync() const { return {}; }  // an acknowledged write is on the disks of most servers
     Result<void> close() const { return {}; } // its destructor ends the connections
 
 private:
@@ -240,12 +225,35 @@ private:
         }
     }
 
-    Result<void> write_fenced(const Record& record, const Fence& fence) {
-        KVILT_TRY(keys_.check_key(record.key));
-        Batch batch;
-        batch.require(fence);
-        batch.add(record);
-        return apply(batch, {});
+    static std::optional<ReadPoint> snapshot_of(ReadAt<ReadPoint> at) {
+        return at.snapshot != nullptr ? std::optional(*at.snapshot) : std::nullopt;
+    }
+
+    static Result<void> check_level(ConsistencyLevel level) {
+        if (offers(level)) return {};
+        return failure(Errc::invalid_argument, "get",
+                       "etcd reads from one server, or from most of them: use ConsistencyLevel::one or "
+                       "ConsistencyLevel::quorum");
+    }
+
+    Result<void> put(Bytes key, Bytes value, const PutOptions& options) {
+        KVILT_TRY(keys_.check_key(key));
+        if (!options.has_deadline()) [[likely]]
+            return put_with(key, value, 0);
+        const Deadline deadline = options.deadline(now());
+        for (;;) {
+            if (deadline <= now()) return erase(key);
+            KVILT_TRY_ASSIGN(lease, keys_.grant_lease(deadline));
+            auto written = put_with(key, value, lease);
+            if (written || written.error() != Errc::not_found) return written; // else the lease has ended
+        }
+    }
+
+    Result<void> erase(Bytes key) {
+        KVILT_TRY(keys_.check_key(key));
+        const auto write = [&](pbf_writer& to) { write_erase(to, keys_.stored(key)); };
+        KVILT_TRY(keys_.send(Method::erase, "erase", write, true));
+        return {};
     }
 
     Result<void> put_with(Bytes key, Bytes value, std::int64_t lease) {
@@ -257,5 +265,7 @@ private:
     PrefixedKeys keys_;
     std::shared_ptr<void> collections_in_use_{};
 };
+
+static_assert(kvilt::Backend<Backend>);
 
 } // namespace kvilt::remote::etcd

@@ -25,8 +25,6 @@ struct ReadPoint {
     Deadline* first_deadline = nullptr; // for transactions: lowered to that of each value that is found
     TransactionReads* reads = nullptr;  // for transactions: has the revision
 
-    operator Sequence() const noexcept { return static_cast<Sequence>(revision); } // NOLINT: as those of an engine
-
     // Returns the revision to read from; 0 is the present one, which note() then fixes.
     Result<Revision> revision_to_read() const {
         if (!failure) return reads == nullptr ? revision : reads->revision;

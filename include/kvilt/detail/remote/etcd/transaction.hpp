@@ -3,24 +3,17 @@
 #pragma once
 
 #include <kvilt/detail/remote/etcd/backend.hpp>
+#include <kvilt/detail/txn/transaction_backend.hpp>
 
-namespace kvilt::cluster {
-
-template <class Backend>
-class OptimisticCommit;
+namespace kvilt::remote::etcd {
 
 // Reads everything at the revision of the first read. The commit is one transaction of etcd, which compares when the
 // keys that were read have changed. For one thread; destroy it before the backend.
-template <>
-class OptimisticCommit<remote::etcd::Backend> {
-    using Backend = remote::etcd::Backend;
-
+class Committer {
 public:
-    using ReadPoint = Backend::ReadPoint;
-
-    explicit OptimisticCommit(Backend& backend) : backend_(backend) {}
-    OptimisticCommit(const OptimisticCommit&) = delete;
-    OptimisticCommit& operator=(const OptimisticCommit&) = delete;
+    explicit Committer(Backend& backend) : backend_(backend) {}
+    Committer(const Committer&) = delete;
+    Committer& operator=(const Committer&) = delete;
 
     Backend& backend() const noexcept { return backend_; }
 
@@ -30,21 +23,18 @@ public:
     }
 
     // etcd cannot make other clients wait, so every attempt is optimistic.
-    void hold_back_writers(auto /*expected*/) const noexcept {}
+    void hold_back_writers(kvilt::detail::LeaseClock::duration) const noexcept {}
 
-    // Applies the batch unless `reads`, an engine::ReadSet, has changed since the snapshot. Returns whether it did. The
+    // Applies the batch unless `reads` has changed since the snapshot. Returns whether it did. The
     // first value that was read expires at `read_until`.
-    template <class ReadSet>
-    Result<bool> commit(const Batch& batch, ReadSet& reads, const WriteOptions&, Deadline read_until) {
-        using remote::etcd::Target;
+    Result<bool> commit(const Batch& batch, engine::ReadSet& reads, const WriteOptions&, Deadline read_until) {
         reads.sort();
         if (read_until <= backend_.now()) return false;
         const auto& keys = backend_.keys();
-        return keys.commit_batch(batch, [&](remote::etcd::TransactionRequest& request) {
-            const auto compare = [&](const std::string& key, remote::etcd::Revision changed_at) {
-                request.compare([&](remote::etcd::pbf_writer& to) {
-                    write_comparison(to, keys.stored(key), Target::changed_at, changed_at);
-                });
+        return keys.commit_batch(batch, [&](TransactionRequest& request) {
+            const auto compare = [&](const std::string& key, Revision changed_at) {
+                request.compare(
+                    [&](pbf_writer& to) { write_comparison(to, keys.stored(key), Target::changed_at, changed_at); });
             };
             for (const auto& [key, changed_at] : found_.keys) compare(key, changed_at);
             for (const std::string& key : reads.keys())
@@ -52,19 +42,17 @@ public:
             // Above, we find the pairs of a range that were changed or erased, and here those that were added.
             for (const auto& [place, ranges] : reads.ranges())
                 for (const Range& range : ranges)
-                    remote::etcd::visit_parts(keys.prefix(), range, place.rows,
-                                              [&](const remote::etcd::StoredRange& part) {
-                                                  request.compare([&](remote::etcd::pbf_writer& to) {
-                                                      write_bound(to, part, Target::changed_at, found_.revision + 1);
-                                                  });
-                                              });
+                    visit_parts(keys.prefix(), range, place.rows, [&](const StoredRange& part) {
+                        request.compare(
+                            [&](pbf_writer& to) { write_bound(to, part, Target::changed_at, found_.revision + 1); });
+                    });
         });
     }
 
 private:
     Backend& backend_;
     ReadPoint mark_{};
-    remote::etcd::TransactionReads found_{};
+    TransactionReads found_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::remote::etcd

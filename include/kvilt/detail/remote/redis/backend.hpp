@@ -3,6 +3,7 @@
 
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/core/deadline.hpp>
 #include <kvilt/detail/remote/forked.hpp>
 #include <kvilt/detail/remote/key_prefix.hpp>
@@ -20,11 +21,27 @@
 
 namespace kvilt::remote::redis {
 
-// Thread-safe.
+// A kvilt::Backend: see docs/backend.md. Thread-safe.
 class Backend {
 public:
     using PutOptions = ExpiringWriteOptions;
-    struct ReadPoint {}; // there are no snapshots
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
+    using ReadPoint = NoReadPoint;
+    static constexpr Capabilities provides{Capability::sharded,
+                                           Capability::total_order,
+                                           Capability::threads_many,
+                                           Capability::survives_process,
+                                           Capability::volatile_replicas,
+                                           Capability::expires,
+                                           Capability::conditional_writes,
+                                           Capability::multi_get,
+                                           Capability::consistency_levels,
+                                           Capability::remote,
+                                           Capability::lists_keys,
+                                           Capability::pipelining,
+                                           Capability::tagged_batches,
+                                           Capability::schema_guard};
 
     static Result<std::unique_ptr<Backend>> open(const Options& options) {
         if (options.prefix.find_first_of("{}") != std::string::npos)
@@ -43,50 +60,14 @@ public:
 
     // ---- writing
 
-    Result<void> put(Bytes key, Bytes value, const PutOptions& options = {}) {
-        KVILT_TRY(check_write("put", key, value, options.sync));
-        const Expiry expiry(options);
-        if (expiry.passed()) return erase(key, {.sync = options.sync});
-        Request request{.reply_type = ReplyType::ok, .kind = Request::Kind::write};
-        CommandWriter writer = begin(request, "SET", key, 1 + expiry.arguments(), value.size());
-        writer.add(value);
-        expiry.add_to(writer);
-        KVILT_TRY_ASSIGN(answer, client_->call("put", request));
-        return confirm("put", answer, options.sync);
+    template <class Options = PutOptions>
+    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options) {
+        if (!value) return erase(key, {.sync = options.sync});
+        return put(key, *value, kvilt::detail::as_put_options<PutOptions>(options));
     }
-
-    Result<void> erase(Bytes key, const WriteOptions& options = {}) {
-        KVILT_TRY(check_write("erase", key, {}, options.sync));
-        Request request{.reply_type = ReplyType::flag, .kind = Request::Kind::write};
-        begin(request, "DEL", key);
-        KVILT_TRY_ASSIGN(answer, client_->call("erase", request));
-        return confirm("erase", answer, options.sync);
-    }
-
-    // Without a deadline the value keeps the one that it has.
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const PutOptions& options = {}) {
-        constexpr const char* operation = "compare and set";
-        KVILT_TRY(check_write(operation, key, desired.value_or(Bytes()), options.sync));
-        const Expiry expiry(options);
-        if (expiry.passed()) desired.reset();
-        if (!expected && desired) return put_if_absent(key, *desired, expiry, options.sync);
-        std::vector<Bytes> arguments;
-        for (const std::optional<Bytes>& value : {expected, desired}) {
-            arguments.push_back(value ? "+" : "-");
-            arguments.push_back(value.value_or(Bytes()));
-        }
-        if (!expiry.given()) arguments.push_back("KEEPTTL");
-        if (expiry.arguments() != 0) arguments.insert(arguments.end(), {expiry.name(), expiry.count()});
-        KVILT_TRY_ASSIGN(answer,
-                         compare_and_set_script().run(*client_, operation, prefix_.bytes, {&key, 1}, arguments));
-        if (answer->reply().integer == 0) return false;
-        KVILT_TRY(confirm(operation, answer, options.sync));
-        return true;
-    }
-    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
-                                 const WriteOptions& options) {
-        return compare_and_set(key, expected, desired, PutOptions{.sync = options.sync});
+    template <class Options = PutOptions>
+    Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& condition, const Options& options) {
+        return write_if_equal(key, condition.value, desired, kvilt::detail::as_put_options<PutOptions>(options));
     }
 
     // For maps and tables: a put in one round trip, unless it would replace a row of another schema. Returns whether it
@@ -104,7 +85,7 @@ public:
     }
 
     // Writes everything or nothing.
-    Result<void> apply(const TaggedBatch& batch, const WriteOptions& options) {
+    Result<void> commit(const TaggedBatch& batch, Always, const WriteOptions& options) {
         constexpr const char* operation = "apply batch";
         if (batch.tag().empty() || batch.tag().find('}') != std::string::npos)
             return failure(Errc::invalid_argument, operation,
@@ -124,26 +105,27 @@ public:
 
     // ---- reading
 
-    template <class Use>
-    Result<bool> view(Bytes key, std::optional<ReadPoint>, Use&& use) const {
-        return view(key, Request::Kind::read, use);
-    }
-    template <class Use>
-    Result<bool> view_at(ConsistencyLevel level, Bytes key, Use&& use) const {
-        if (level == ConsistencyLevel::standard) return view(key, Request::Kind::read, use);
-        if (level == ConsistencyLevel::one) return view(key, Request::Kind::replica_read, use);
-        return failure(Errc::invalid_argument, "get",
-                       std::string("Redis does not offer the level ").append(name_of(level)) +
-                           ": use standard, which asks the primary, or one, which asks a replica");
+    static constexpr bool offers(ConsistencyLevel level) noexcept {
+        return level == ConsistencyLevel::standard || level == ConsistencyLevel::one;
     }
 
-    // Calls use(n, Bytes) for each key that is present, in order. Sends many commands before it waits for replies.
     template <class Use>
-    Result<void> view_many(std::span<const Bytes> keys, Use&& use) const {
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        KVILT_TRY(check_level(at.level));
+        const auto kind = at.level == ConsistencyLevel::one ? Request::Kind::replica_read : Request::Kind::read;
+        return view(key, kind, [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
+    }
+
+    // Sends many commands before it waits for replies. It asks the primaries at every level.
+    template <class Use>
+    Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
         constexpr std::size_t keys_at_once = 512;
+        KVILT_TRY(check_level(at.level));
         for (std::size_t begin = 0; begin < keys.size(); begin += keys_at_once) {
             const auto some = keys.subspan(begin, std::min(keys_at_once, keys.size() - begin));
-            KVILT_TRY(view_some(some, [&](std::size_t n, Bytes value) { use(begin + n, value); }));
+            KVILT_TRY(view_some(some, [&](std::size_t n, Bytes value) {
+                use(begin + n, Record{.key = some[n], .cell = {.value = value}});
+            }));
         }
         return {};
     }
@@ -172,11 +154,11 @@ public:
             if (!reply->is_error() && replicas_min_ == 0) return {};
             const LogRecord& record = *records[n]; // follows redirections, tries again, and waits for replicas
             return record.kind() == Kind::put ? put(record.key(), record.value(), options_of(record))
-                                              : erase(record.key());
+                                              : erase(record.key(), {});
         });
     }
     template <class Use>
-    Result<void> view_records(std::span<const Bytes> keys, Use&& use) const {
+    Result<void> read_each(std::span<const Bytes> keys, Use&& use) const {
         KVILT_TRY(check_connected_here(creator_));
         std::vector<Request> requests;
         for (const Bytes key : keys) {
@@ -201,9 +183,9 @@ public:
                 if (reply->type != Reply::Type::nil) use_value(reply->text);
                 return {};
             }
-            KVILT_TRY_ASSIGN(present, ttl(key));
+            KVILT_TRY_ASSIGN(present, ttl(key, {}));
             left = present;
-            KVILT_TRY(view(key, std::nullopt, use_value));
+            KVILT_TRY(view(key, Request::Kind::read, use_value));
             return {};
         });
     }
@@ -217,7 +199,9 @@ public:
         return KeyList(*client_, prefix_.bytes).for_each(visit_own);
     }
 
-    Result<std::optional<std::chrono::microseconds>> ttl(Bytes key) const {
+    // Asks the primary at every level.
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const {
+        KVILT_TRY(check_level(at.level));
         KVILT_TRY(check_connected_here(creator_));
         KVILT_TRY(prefix_.check_owns(key));
         Request request{.reply_type = ReplyType::ttl};
@@ -230,13 +214,19 @@ public:
 
     Stats stats() const { return client_->stats(); }
     std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
-    bool opened_read_only() const noexcept { return false; }
     Result<void> close() { return {}; } // the destructor ends the connections
 
 private:
     Backend(const Options& options, std::unique_ptr<Client> client)
         : prefix_{options.prefix}, replicas_min_(options.replicas_min), replicas_time_max_(options.replicas_time_max),
           value_bytes_max_(options.value_bytes_max), client_(std::move(client)) {}
+
+    static Result<void> check_level(ConsistencyLevel level) {
+        if (offers(level)) return {};
+        return failure(Errc::invalid_argument, "get",
+                       std::string("Redis does not offer the level ").append(name_of(level)) +
+                           ": use standard, which asks the primary, or one, which asks a replica");
+    }
 
     // What PTTL answers.
     static std::optional<std::chrono::microseconds> time_of(std::int64_t milliseconds) noexcept {
@@ -291,6 +281,48 @@ private:
                        "only Redis 7.2 and later with \"appendonly yes\" say when a write is on disk: leave out .sync");
     }
 
+    Result<void> put(Bytes key, Bytes value, const PutOptions& options) {
+        KVILT_TRY(check_write("put", key, value, options.sync));
+        const Expiry expiry(options);
+        if (expiry.passed()) return erase(key, {.sync = options.sync});
+        Request request{.reply_type = ReplyType::ok, .kind = Request::Kind::write};
+        CommandWriter writer = begin(request, "SET", key, 1 + expiry.arguments(), value.size());
+        writer.add(value);
+        expiry.add_to(writer);
+        KVILT_TRY_ASSIGN(answer, client_->call("put", request));
+        return confirm("put", answer, options.sync);
+    }
+
+    Result<void> erase(Bytes key, const WriteOptions& options) {
+        KVILT_TRY(check_write("erase", key, {}, options.sync));
+        Request request{.reply_type = ReplyType::flag, .kind = Request::Kind::write};
+        begin(request, "DEL", key);
+        KVILT_TRY_ASSIGN(answer, client_->call("erase", request));
+        return confirm("erase", answer, options.sync);
+    }
+
+    // Without a deadline the value keeps the one that it has.
+    Result<bool> write_if_equal(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
+                                const PutOptions& options) {
+        constexpr const char* operation = "compare and set";
+        KVILT_TRY(check_write(operation, key, desired.value_or(Bytes()), options.sync));
+        const Expiry expiry(options);
+        if (expiry.passed()) desired.reset();
+        if (!expected && desired) return put_if_absent(key, *desired, expiry, options.sync);
+        std::vector<Bytes> arguments;
+        for (const std::optional<Bytes>& value : {expected, desired}) {
+            arguments.push_back(value ? "+" : "-");
+            arguments.push_back(value.value_or(Bytes()));
+        }
+        if (!expiry.given()) arguments.push_back("KEEPTTL");
+        if (expiry.arguments() != 0) arguments.insert(arguments.end(), {expiry.name(), expiry.count()});
+        KVILT_TRY_ASSIGN(answer,
+                         compare_and_set_script().run(*client_, operation, prefix_.bytes, {&key, 1}, arguments));
+        if (answer->reply().integer == 0) return false;
+        KVILT_TRY(confirm(operation, answer, options.sync));
+        return true;
+    }
+
     Result<bool> put_if_absent(Bytes key, Bytes value, const Expiry& expiry, bool sync) {
         Request request{.reply_type = ReplyType::ok_or_nil, .kind = Request::Kind::write};
         CommandWriter writer = begin(request, "SET", key, 2 + expiry.arguments(), value.size());
@@ -337,7 +369,7 @@ private:
     }
 
     template <class Use>
-    Result<bool> view(Bytes key, Request::Kind kind, Use& use) const {
+    Result<bool> view(Bytes key, Request::Kind kind, const Use& use) const {
         KVILT_TRY(check_connected_here(creator_));
         KVILT_TRY(prefix_.check_owns(key));
         Request request{.reply_type = ReplyType::value, .kind = kind};
@@ -356,7 +388,7 @@ private:
         for (std::size_t n = 0; n < keys.size(); ++n) begin(requests[n], "GET", keys[n]);
         return client_->call_many(requests, [&](std::size_t n, const Reply* reply) -> Result<void> {
             if (reply == nullptr || reply->is_error()) { // follows redirections, and tries again
-                KVILT_TRY(view(keys[n], std::nullopt, [&](Bytes value) { use(n, value); }));
+                KVILT_TRY(view(keys[n], Request::Kind::read, [&](Bytes value) { use(n, value); }));
             } else if (reply->type != Reply::Type::nil) {
                 use(n, Bytes(reply->text));
             }
@@ -373,5 +405,7 @@ private:
     std::shared_ptr<void> collections_in_use_{};
     kvilt::detail::CreatorProcess creator_{};
 };
+
+static_assert(kvilt::Backend<Backend>);
 
 } // namespace kvilt::remote::redis

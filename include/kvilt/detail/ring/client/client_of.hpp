@@ -11,7 +11,7 @@ namespace kvilt::detail {
 
 // The client of a store that reaches every node, or `client` itself.
 template <class S>
-    requires requires(const S& store) { store.via(NodeId{}); }
+    requires Provides<S, Capability::replicated>
 auto client_of(const S& store) {
     BackendAccess::check(store).value();
     return store.via(BackendAccess::backend(store).front());

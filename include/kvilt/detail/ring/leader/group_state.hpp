@@ -74,7 +74,7 @@ private:
     // Calls use(Bytes) with the record, unless it is empty.
     template <class Use>
     Result<void> read(const std::string& name, Use use) const {
-        KVILT_TRY(replica_store_.engine().view(StoredKey::own(name), std::nullopt, [&](Bytes value) {
+        KVILT_TRY(kvilt::detail::view_value(replica_store_.engine(), StoredKey::own(name), {}, [&](Bytes value) {
             if (!value.empty()) use(value);
         }));
         return {};

@@ -56,8 +56,8 @@ Result<void> write_batch(engine::Engine<P>& engine, const EngineBatch& records) 
             engine::Writer<P>::copy_numbered(at, body, first);
         });
     };
-    auto written = engine.template commit_frame<engine::SyncBy::caller>(body.size(), records.grows(), engine::Always(),
-                                                                        append, {});
+    auto written =
+        engine.template commit_frame<engine::SyncBy::caller>(body.size(), records.grows(), Always(), append, {});
     if (!had_room && records.is_metadata()) [[unlikely]]
         written = engine.or_in_reserve(std::move(written), body.size(), append);
     return written;

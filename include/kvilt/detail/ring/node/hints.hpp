@@ -65,7 +65,7 @@ public:
     // Calls use(const Cell&) with the hint for `node`, if there is one.
     template <class Use>
     Result<bool> read(NodeId node, ShardId shard, Bytes key, Use use) const {
-        return engine_.view_record(StoredKey::hint(node, shard, key),
+        return engine_.read_newest(StoredKey::hint(node, shard, key),
                                    [&](const Record& record) { use(unpack(record.cell).cell); });
     }
 
@@ -220,7 +220,7 @@ private:
 
     template <class Visit>
     Result<void> walk(Range range, Visit visit) const {
-        auto scan = engine_.scan(std::move(range), std::nullopt);
+        auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
         for (typename engine::Scan<P>::Verified verified; scan.next();) {
             KVILT_TRY(scan.verify_current(verified)); // the receiver gives the hint a new checksum
             if (!visit(scan.key(), unpack(scan.cell()).cell)) return {};

@@ -62,13 +62,13 @@ public:
     Result<void> check_readable() const {
         std::vector<std::string> stored{std::string(Bytes(StoredKey::own("a name that no record has")))};
         for (const Range& range : {prefix(StoredKey::own({})), prefix(StoredKey::all_hints())}) {
-            auto scan = engine_.scan(range, std::nullopt);
+            auto scan = engine_.cursor(range, {}, KeySpace::all);
             while (scan.next())
                 if (scan.key().front() == stored.front().front()) stored.emplace_back(scan.key());
             KVILT_TRY(scan.status());
         }
         for (const std::string& key : stored) // a look-up also reads filters
-            KVILT_TRY(engine_.view(key, std::nullopt, [](Bytes) {}));
+            KVILT_TRY(kvilt::detail::view_value(engine_, key, {}, [](Bytes) {}));
         return {};
     }
 
@@ -159,7 +159,7 @@ public:
     // Reads another number of this node by its name; 0 if there is none.
     Result<std::uint64_t> read(Bytes name) const {
         std::uint64_t number = 0;
-        KVILT_TRY(engine_.view(StoredKey::own(name), std::nullopt, [&](Bytes value) {
+        KVILT_TRY(kvilt::detail::view_value(engine_, StoredKey::own(name), {}, [&](Bytes value) {
             if (value.size() == sizeof number) number = coding::load<std::uint64_t>(value.data());
         }));
         return number;
@@ -167,10 +167,10 @@ public:
 
     Result<std::string> read_text(Bytes name) const {
         std::string text;
-        KVILT_TRY(engine_.view(StoredKey::own(name), std::nullopt, [&](Bytes value) { text = value; }));
+        KVILT_TRY(kvilt::detail::view_value(engine_, StoredKey::own(name), {}, [&](Bytes value) { text = value; }));
         return text;
     }
-    Result<void> write_text(Bytes name, Bytes text) { return engine_.put(StoredKey::own(name), text, {}); }
+    Result<void> write_text(Bytes name, Bytes text) { return engine_.write(StoredKey::own(name), text, Always(), {}); }
     // The same for a text without which the node cannot go on: it may exceed the memory budget.
     Result<void> write_own(Bytes name, Bytes text) { return engine_.put_metadata(StoredKey::own(name), text); }
 

@@ -43,7 +43,7 @@ public:
     // Calls use(const Cell&) if the key has a cell. Its bytes are valid during the call.
     template <class Use>
     [[gnu::always_inline]] Result<bool> read(ShardId shard, Bytes key, Use use) const {
-        return engine_.view_record(stored(shard, key), [&](const Record& record) { use(record.cell); });
+        return engine_.read_newest(stored(shard, key), [&](const Record& record) { use(record.cell); });
     }
 
     // Joins `cell` with the stored cell. Returns true if that changes the stored cell. In either case the cell is as
@@ -182,7 +182,7 @@ public:
     Result<void> walk(ShardId shard, Bytes from, bool reverse, Visit visit, WalkFor purpose = WalkFor::copy) const {
         Range range = reverse ? range_below(shard, from) : range_from(shard, from);
         if (range.empty()) return {};
-        auto scan = engine_.scan(std::move(range), std::nullopt);
+        auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
         const auto direction = reverse ? kvilt::detail::Direction::backward : kvilt::detail::Direction::forward;
         for (typename engine::Scan<P>::Verified verified; kvilt::detail::step(scan, direction);) {
             if (purpose == WalkFor::copy) KVILT_TRY(scan.verify_current(verified));

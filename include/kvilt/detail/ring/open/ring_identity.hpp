@@ -81,7 +81,7 @@ public:
     template <class HasLeft>
     Result<bool> is_left_over(const Engine& engine, HasLeft has_left) const {
         bool left_over = false;
-        KVILT_TRY(engine.view(StoredKey::own(name), std::nullopt, [&](Bytes text) {
+        KVILT_TRY(kvilt::detail::view_value(engine, StoredKey::own(name), {}, [&](Bytes text) {
             const auto kept = RingRecord::read(text, first_nodes_);
             left_over = kept && kept->ring == present_.ring && has_left(NodeId{kept->node});
         }));
@@ -92,8 +92,9 @@ public:
     Result<void> load(NodeId node, const Engine& engine, const std::string& directory) {
         own_[node.number] = 0;
         std::optional<RingRecord> kept;
-        KVILT_TRY_ASSIGN(there, engine.view(StoredKey::own(name), std::nullopt,
-                                            [&](Bytes text) { kept = RingRecord::read(text, first_nodes_); }));
+        KVILT_TRY_ASSIGN(there, kvilt::detail::view_value(engine, StoredKey::own(name), {}, [&](Bytes text) {
+                             kept = RingRecord::read(text, first_nodes_);
+                         }));
         if (!there) return {};
         if (!kept) return failure(Errc::corruption, "open node", directory + ": its record of the ring is malformed");
         if (present_.ring == 0) {

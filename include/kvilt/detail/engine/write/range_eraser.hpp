@@ -2,26 +2,31 @@
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 #pragma once
 
+#include <kvilt/detail/backend/backend.hpp>
 #include <kvilt/detail/core/range_tombstones.hpp>
 #include <kvilt/detail/engine/read/commits_since.hpp>
-#include <kvilt/detail/shards/router.hpp>
 
 #include <algorithm>
 #include <optional>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::engine {
 
-// Erases the keys of some ranges one by one, if there are few, and nobody writes to the ranges meanwhile. `Backend` is
-// an engine or a router over shards, and `P` has the policies of its engines.
-template <class Backend, class P>
+template <class P>
+class Engine;
+
+// Erases the keys of some ranges one by one, if there are few, and nobody writes to the ranges meanwhile. `Local` is an
+// engine or a router over shards.
+template <class Local>
 class RangeEraser {
+    using P = typename Local::Policies;
     using Engine = engine::Engine<P>;
 
 public:
-    RangeEraser(Backend& backend, const std::vector<Engine*>& engines, const Batch& ranges) : backend_(backend) {
+    RangeEraser(Local& backend, const Batch& ranges) : backend_(backend) {
         ranges.for_each([this](const LogRecord& record) { ranges_.emplace_back(record); });
-        for (Engine* const one : engines) shards_.push_back({*one, begin(one->state())});
+        for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
+            shards_.push_back({backend.engine_at(shard), begin(backend.engine_at(shard).state())});
     }
 
     // Returns false if there are many keys, or if another thread has written to the ranges.
@@ -51,16 +56,16 @@ private:
 
     struct Shard {
         Engine& engine;
-        engine::CommitCursor changes;
+        CommitCursor changes;
     };
 
-    static engine::CommitCursor begin(const engine::State<P>& state) {
-        engine::CommitCursor now = engine::CommitCursor::at(state.log->end());
+    static CommitCursor begin(const State<P>& state) {
+        CommitCursor now = CommitCursor::at(state.log->end());
         now.seen = state.published.load();
         return now;
     }
 
-    static std::size_t live_tombstones(engine::State<P>& state) {
+    static std::size_t live_tombstones(State<P>& state) {
         const typename Engine::Pin pin(state.epochs);
         const RangeTombstonesPtr* live = nullptr;
         if constexpr (P::tables)
@@ -73,7 +78,8 @@ private:
     Result<bool> find_few(Engine& engine) {
         const std::size_t keys_max = std::max(keys_least, live_tombstones(engine.state()));
         for (const RangeTombstone& one : ranges_) {
-            auto scan = engine.scan({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}, std::nullopt);
+            auto scan =
+                engine.cursor({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}, {}, KeySpace::all);
             while (scan.next()) {
                 if (keys_.count() >= keys_max) return false;
                 keys_.add({.key = scan.key(), .cell = {.kind = Kind::tombstone}});
@@ -87,12 +93,12 @@ private:
         const auto unchanged = [this]() -> Result<bool> {
             return std::all_of(shards_.begin(), shards_.end(), [this](Shard& shard) { return is_unchanged(shard); });
         };
-        if constexpr (requires { backend_.shards(); }) {
+        if constexpr (Provides<Local, Capability::sharded>) {
             std::vector<std::size_t> all;
             while (all.size() < shards_.size()) all.push_back(all.size());
-            return backend_.commit(keys_, unchanged, options, std::move(all));
+            return backend_.commit_if(keys_, unchanged, options, std::move(all));
         } else {
-            return backend_.commit(keys_, unchanged, options);
+            return backend_.commit_if(keys_, unchanged, options);
         }
     }
 
@@ -104,47 +110,24 @@ private:
                        return one.contains(record.key());
                    });
         };
-        return commits_since(shard.engine.state(), shard.changes, commits_max, writes_to_ranges) ==
-               engine::Changes::none;
+        return commits_since(shard.engine.state(), shard.changes, commits_max, writes_to_ranges) == Changes::none;
     }
 
-    Backend& backend_;
+    Local& backend_;
     std::vector<RangeTombstone> ranges_{};
     std::vector<Shard> shards_{};
     Batch keys_{};
 };
 
-template <class P>
-std::vector<engine::Engine<P>*> engines_of(engine::Engine<P>& engine) {
-    return {&engine};
-}
-template <class Backend>
-    requires requires(const Backend& backend) { backend.shards(); }
-auto engines_of(const Backend& backend) {
-    std::vector<decltype(backend.shards().front().get())> engines;
-    for (const auto& shard : backend.shards()) engines.push_back(shard.get());
-    return engines;
-}
-
 // Erases all keys in the range tombstones of which `ranges` consists, at one moment.
-template <class Backend, class P>
-Result<void> erase_ranges(Backend& backend, const std::vector<engine::Engine<P>*>& engines, const Batch& ranges,
-                          const WriteOptions& options) {
+template <class Local>
+Result<void> erase_ranges(Local& backend, const Batch& ranges, const WriteOptions& options) {
     KVILT_TRY(ranges.check());
-    if constexpr (P::ordered) {
-        KVILT_TRY_ASSIGN(erased, (RangeEraser<Backend, P>(backend, engines, ranges).erase(options)));
+    if constexpr (Local::Policies::ordered) {
+        KVILT_TRY_ASSIGN(erased, RangeEraser<Local>(backend, ranges).erase(options));
         if (erased) return {};
     }
-    return backend.apply(ranges, options);
+    return backend.commit(ranges, Always(), options);
 }
 
-// The same for any backend. One on other machines erases them by itself.
-template <class Backend>
-Result<void> erase_ranges(Backend& backend, const Batch& ranges, const WriteOptions& options) {
-    if constexpr (requires { backend.erase_ranges(ranges, options); })
-        return backend.erase_ranges(ranges, options);
-    else
-        return erase_ranges(backend, engines_of(backend), ranges, options);
-}
-
-} // namespace kvilt::cluster
+} // namespace kvilt::engine

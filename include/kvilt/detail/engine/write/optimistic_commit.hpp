@@ -4,12 +4,11 @@
 #pragma once
 
 #include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/commits_since.hpp>
 #include <kvilt/detail/engine/read/read_set.hpp>
 #include <kvilt/detail/engine/write/write_gate.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
-#include <kvilt/detail/shards/erase_ranges.hpp>
-#include <kvilt/detail/shards/router.hpp>
 
 #include <algorithm>
 #include <mutex>
@@ -18,85 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
-
-using engine::Changes;
-using engine::CommitCursor;
-
-// ---- one engine
-
-template <class P>
-CommitCursor commit_cursor(engine::Engine<P>& engine) {
-    return CommitCursor::at(engine.state().log->end());
-}
-
-template <class P>
-std::vector<std::size_t> shards_of(const engine::Engine<P>&, const engine::ReadSet&) {
-    return {};
-}
-
-// Whether a commit since the snapshot `at` has written what is in `reads`. The caller holds the writer lock, so this
-// may return Changes::more instead of keeping other writers waiting for long.
-template <class P>
-Changes changes_since(engine::Engine<P>& engine, CommitCursor& cursor, Sequence at, const engine::ReadSet& reads,
-                      std::size_t steps_max) {
-    cursor.seen = std::max(cursor.seen, at);
-    return engine::commits_since(engine.state(), cursor, steps_max,
-                                 [&](const LogRecord& record) { return reads.affected_by(record); });
-}
-
-// The same without the lock, for all commits so far.
-template <class P>
-Changes changes_so_far(engine::Engine<P>& engine, CommitCursor& cursor, Sequence at, const engine::ReadSet& reads) {
-    const typename engine::State<P>::SegmentPin pin(engine.state());
-    return changes_since(engine, cursor, at, reads, ~std::size_t{0});
-}
-
-// Forgets the snapshot, so that the next commit need not keep the versions that it sees.
-template <class P>
-void forget_snapshot(engine::Engine<P>& engine, const typename engine::Engine<P>::ReadPoint& at) noexcept {
-    engine.state().snapshots.release(at);
-}
-
-// ---- the same for the engines of all shards
-
-template <class P, class Partition>
-std::vector<CommitCursor> commit_cursor(const Router<P, Partition>& router) {
-    std::vector<CommitCursor> cursors;
-    for (const auto& shard : router.shards()) cursors.push_back(commit_cursor(*shard));
-    return cursors;
-}
-
-// The shards of what was read, sorted.
-template <class P, class Partition>
-std::vector<std::size_t> shards_of(const Router<P, Partition>& router, const engine::ReadSet& reads) {
-    std::vector<bool> read(router.shard_count());
-    for (const std::string& key : reads.keys()) read[router.shard_index(key)] = true;
-    for (const auto& [place, ranges] : reads.ranges()) {
-        if (place.shard)
-            read[*place.shard] = true;
-        else
-            read.assign(read.size(), true);
-    }
-    std::vector<std::size_t> shards;
-    for (std::size_t shard = 0; shard < read.size(); ++shard)
-        if (read[shard]) shards.push_back(shard);
-    return shards;
-}
-
-template <class P>
-consteval bool is_ordered(const engine::Engine<P>*) {
-    return P::ordered;
-}
-template <class P, class Partition>
-consteval bool is_ordered(const Router<P, Partition>*) {
-    return P::ordered;
-}
-template <class Backend>
-inline constexpr bool ordered_keys = is_ordered(static_cast<const Backend*>(nullptr));
-
-template <class Backend>
-inline constexpr bool sharded = !std::convertible_to<typename Backend::ReadPoint, Sequence>;
+namespace kvilt::engine {
 
 // The snapshot that a transaction reads from, and its commit. For one thread; destroy it before the backend.
 //
@@ -105,12 +26,15 @@ inline constexpr bool sharded = !std::convertible_to<typename Backend::ReadPoint
 //    reads the rest under the locks.
 // 2. If the log no longer has all of them, it revalidates: it reads everything again at a new snapshot. If the log is
 //    lost again meanwhile, it revalidates once more while other writers wait. A third loss counts as a conflict.
-template <class Backend>
+template <class Local>
 class OptimisticCommit {
-public:
-    using ReadPoint = typename Backend::ReadPoint;
+    using P = typename Local::Policies;
+    static constexpr bool sharded = Provides<Local, Capability::sharded>;
 
-    explicit OptimisticCommit(Backend& backend) : backend_(backend) {}
+public:
+    using ReadPoint = typename Local::ReadPoint;
+
+    explicit OptimisticCommit(Local& backend) : backend_(backend) {}
     OptimisticCommit(const OptimisticCommit&) = delete;
     OptimisticCommit& operator=(const OptimisticCommit&) = delete;
     ~OptimisticCommit() {
@@ -119,12 +43,12 @@ public:
         if (start_) backend_.release_snapshot(start_->at);
     }
 
-    Backend& backend() const noexcept { return backend_; }
+    Local& backend() const noexcept { return backend_; }
 
     // Takes the snapshot at the first call.
     const ReadPoint& snapshot() {
         if (!start_) {
-            auto cursor = commit_cursor(backend_); // before the snapshot
+            auto cursor = log_ends(); // before the snapshot
             start_.emplace(Start{std::move(cursor), backend_.take_snapshot()});
         }
         return start_->at;
@@ -132,32 +56,31 @@ public:
 
     // Makes the writes of other threads wait until the commit or the destruction of this object. `expected` is how long
     // the work until then should take. If it takes much longer, the writers continue.
-    void hold_back_writers([[maybe_unused]] engine::LeaseClock::duration expected) {
+    void hold_back_writers([[maybe_unused]] LeaseClock::duration expected) {
         held_since_snapshot_ = !start_;
-        if constexpr (has_threads) {
+        if constexpr (P::Threads::many) {
             admit_writers();
-            engines_ = engines_of(backend_);
-            turns_.reserve(engines_.size());
-            for (auto* const shard : engines_) {
-                turns_.push_back(shard->state().gate.close(lease_factor * expected + lease_min));
-                const std::lock_guard passed(shard->state().writer); // waits for a writer that is past the gate
+            turns_.reserve(backend_.engine_count());
+            for (std::size_t shard = 0; shard < backend_.engine_count(); ++shard) {
+                turns_.push_back(state_of(shard).gate.close(lease_factor * expected + lease_min));
+                const std::lock_guard passed(state_of(shard).writer); // waits for a writer that is past the gate
             }
         }
     }
 
     // Applies the batch unless `reads` has changed since the snapshot. Returns whether it did. If values may expire,
     // the first one that was read does so at `read_until`.
-    Result<bool> commit(const Batch& batch, engine::ReadSet& reads, const WriteOptions& options,
+    Result<bool> commit(const Batch& batch, ReadSet& reads, const WriteOptions& options,
                         Deadline read_until = no_deadline) {
         if (!start_) {
-            KVILT_TRY(backend_.apply(batch, options));
+            KVILT_TRY(backend_.commit(batch, Always(), options));
             return true;
         }
         reads.sort();
-        const std::vector<std::size_t> shards = shards_of(backend_, reads);
+        const std::vector<std::size_t> shards = shards_of(reads);
         std::size_t catch_ups = 0;
         std::size_t revalidations = 0;
-        engine::LeaseClock::duration revalidation_took{};
+        LeaseClock::duration revalidation_took{};
         for (;;) {
             const std::size_t steps_max = catch_ups < catch_ups_max ? steps_under_lock : ~std::size_t{0};
             Changes changes = Changes::none;
@@ -171,10 +94,10 @@ public:
             };
             // Shards that were only read are locked too. Otherwise two transactions could each change what the other
             // has read.
-            if constexpr (sharded<Backend>)
-                KVILT_TRY(backend_.commit(batch, unchanged, options, shards));
+            if constexpr (sharded)
+                KVILT_TRY(backend_.commit_if(batch, unchanged, options, shards));
             else
-                KVILT_TRY(backend_.commit(batch, unchanged, options));
+                KVILT_TRY(backend_.commit_if(batch, unchanged, options));
             if (changes == Changes::none) return true;
             if (changes == Changes::more) {
                 ++catch_ups;
@@ -184,7 +107,7 @@ public:
             if (changes != Changes::unknown) continue;
             if (++revalidations > 2) return false;
             if (revalidations == 2) hold_back_writers(revalidation_took);
-            const engine::WorkTimer timer;
+            const kvilt::detail::WorkTimer timer;
             KVILT_TRY_ASSIGN(same, move_snapshot(reads));
             if (!same) return false;
             revalidation_took = timer.elapsed();
@@ -192,32 +115,71 @@ public:
     }
 
 private:
-    using Engines = decltype(engines_of(std::declval<Backend&>()));
-
-    template <class P>
-    static consteval bool is_threaded(const std::vector<engine::Engine<P>*>*) {
-        return P::Threads::many;
-    }
-    static constexpr bool has_threads = is_threaded(static_cast<const Engines*>(nullptr));
-
     static constexpr std::size_t steps_under_lock = 1'000; // log records: some tens of microseconds
     static constexpr std::size_t catch_ups_max = 3;
     // The lease is generous, because it only ends early for a function that waits for another writer.
     static constexpr int lease_factor = 4;
     static constexpr std::chrono::milliseconds lease_min{100};
 
+    using Cursors = std::conditional_t<sharded, std::vector<CommitCursor>, CommitCursor>;
     struct Start {
-        decltype(commit_cursor(std::declval<Backend&>())) cursor;
+        Cursors cursor;
         ReadPoint at;
     };
+
+    State<P>& state_of(std::size_t shard) const noexcept { return backend_.engine_at(shard).state(); }
+
+    Cursors log_ends() const {
+        if constexpr (sharded) {
+            Cursors ends;
+            for (std::size_t shard = 0; shard < backend_.engine_count(); ++shard)
+                ends.push_back(CommitCursor::at(state_of(shard).log->end()));
+            return ends;
+        } else {
+            return CommitCursor::at(state_of(0).log->end());
+        }
+    }
+
+    // The shards of what was read, sorted. Empty for one engine.
+    std::vector<std::size_t> shards_of([[maybe_unused]] const ReadSet& reads) const {
+        std::vector<std::size_t> shards;
+        if constexpr (sharded) {
+            std::vector<bool> read(backend_.shard_count());
+            for (const std::string& key : reads.keys()) read[backend_.shard_index(key)] = true;
+            for (const auto& [place, ranges] : reads.ranges()) {
+                if (place.shard)
+                    read[*place.shard] = true;
+                else
+                    read.assign(read.size(), true);
+            }
+            for (std::size_t shard = 0; shard < read.size(); ++shard)
+                if (read[shard]) shards.push_back(shard);
+        }
+        return shards;
+    }
+
+    // Whether a commit since the snapshot `at` has written what is in `reads`. The caller holds the writer lock, so
+    // this may return Changes::more instead of keeping other writers waiting for long.
+    static Changes changes_since(State<P>& state, CommitCursor& cursor, Sequence at, const ReadSet& reads,
+                                 std::size_t steps_max) {
+        cursor.seen = std::max(cursor.seen, at);
+        return commits_since(state, cursor, steps_max,
+                             [&](const LogRecord& record) { return reads.affected_by(record); });
+    }
+
+    // Like changes_since(), but without the lock, and for all commits so far.
+    static Changes changes_so_far(State<P>& state, CommitCursor& cursor, Sequence at, const ReadSet& reads) {
+        const typename State<P>::SegmentPin pin(state);
+        return changes_since(state, cursor, at, reads, ~std::size_t{0});
+    }
 
     // Whether the expiry of a value that was read is a conflict. It is not if all other writers have waited since the
     // snapshot: no write can depend on the expiry then, so the transaction takes effect at the time of its snapshot.
     bool conflicts_by_expiry([[maybe_unused]] Deadline read_until) const {
-        if constexpr (Backend::expires) {
+        if constexpr (P::expires) {
             if (read_until > backend_.now()) return false;
             for (std::size_t shard = 0; shard < turns_.size(); ++shard)
-                if (!engines_[shard]->state().gate.is_closed_for(turns_[shard])) return true;
+                if (!state_of(shard).gate.is_closed_for(turns_[shard])) return true;
             return !held_since_snapshot_;
         } else {
             return false;
@@ -225,44 +187,45 @@ private:
     }
 
     void admit_writers() noexcept {
-        if constexpr (has_threads)
-            for (; !turns_.empty(); turns_.pop_back()) engines_[turns_.size() - 1]->state().gate.open(turns_.back());
+        if constexpr (P::Threads::many)
+            for (; !turns_.empty(); turns_.pop_back()) state_of(turns_.size() - 1).gate.open(turns_.back());
     }
 
-    // Calls look(engine, cursor, at) for the engine, or for each of these shards until one has changes.
+    // Calls look_at(state, cursor, at) for the engine, or for each of these shards until one has changes.
     template <class Look>
     Changes look(const std::vector<std::size_t>& shards, Look look_at) {
-        if constexpr (!sharded<Backend>) {
-            return look_at(backend_, start_->cursor, start_->at);
+        if constexpr (!sharded) {
+            return look_at(state_of(0), start_->cursor, start_->at);
         } else {
             Changes changes = Changes::none;
             for (const std::size_t shard : shards) {
-                changes = look_at(*backend_.shards()[shard], start_->cursor[shard], start_->at[shard]);
+                changes = look_at(state_of(shard), start_->cursor[shard], start_->at[shard]);
                 if (changes != Changes::none) break;
             }
             return changes;
         }
     }
 
+    // Releases the snapshot, so that the commit need not keep the versions that it sees.
     void forget_snapshots() noexcept {
-        if constexpr (!sharded<Backend>)
-            forget_snapshot(backend_, start_->at);
+        if constexpr (!sharded)
+            state_of(0).snapshots.release(start_->at);
         else
             for (std::size_t shard = 0; shard < start_->at.size(); ++shard)
-                forget_snapshot(*backend_.shards()[shard], start_->at[shard]);
+                state_of(shard).snapshots.release(start_->at[shard]);
         start_.reset();
     }
 
     // For a transaction that took so long that the log no longer has all commits since its snapshot. Takes a new
     // snapshot and reads everything again. Returns whether it is the same; then the new snapshot replaces the old one.
-    Result<bool> move_snapshot(const engine::ReadSet& reads) {
+    Result<bool> move_snapshot(const ReadSet& reads) {
         OptimisticCommit later(backend_);
         later.snapshot();
         for (const std::string& key : reads.keys()) {
             KVILT_TRY_ASSIGN(same, same_value(key, later.start_->at));
             if (!same) return false;
         }
-        if constexpr (ordered_keys<Backend>)
+        if constexpr (P::ordered)
             for (const auto& [place, ranges] : reads.ranges())
                 for (const Range& range : ranges) {
                     KVILT_TRY_ASSIGN(same, same_range(place, range, later.start_->at));
@@ -281,24 +244,20 @@ private:
     // Returns a value with its deadline, which the transaction keeps if it only changes the value.
     Result<std::optional<std::pair<std::string, Deadline>>> stored_at(Bytes key, const ReadPoint& at) const {
         std::optional<std::pair<std::string, Deadline>> stored;
-        if constexpr (Backend::expires)
-            KVILT_TRY(backend_.view_record(key, at, [&](const Record& record) {
-                stored.emplace(record.cell.value, DeadlineStamp::read(record.cell));
-            }));
-        else
-            KVILT_TRY(backend_.view(key, at, [&](Bytes value) { stored.emplace(value, no_deadline); }));
+        KVILT_TRY(backend_.read(key, {&at}, [&](const Record& record) {
+            stored.emplace(record.cell.value, P::expires ? DeadlineStamp::read(record.cell) : no_deadline);
+        }));
         return stored;
     }
 
-    Result<bool> same_range(const engine::ReadSet::Place& place, const Range& range, const ReadPoint& later) const {
-        if constexpr (sharded<Backend>)
-            if (place.shard) {
-                const auto& shard = *backend_.shards()[*place.shard];
-                return same_pairs(shard.scan(range, start_->at[*place.shard], place.rows),
-                                  shard.scan(range, later[*place.shard], place.rows));
-            }
-        if constexpr (requires { backend_.scan(range, later, place.rows); })
-            return same_pairs(backend_.scan(range, start_->at, place.rows), backend_.scan(range, later, place.rows));
+    Result<bool> same_range(const ReadSet::Place& place, const Range& range, const ReadPoint& later) const {
+        if constexpr (sharded)
+            if (place.shard)
+                return same_pairs(backend_.shard_cursor(*place.shard, range, {&start_->at}),
+                                  backend_.shard_cursor(*place.shard, range, {&later}));
+        if constexpr (Provides<Local, Capability::ordered_placement>)
+            return same_pairs(backend_.cursor(range, {&start_->at}, place.rows),
+                              backend_.cursor(range, {&later}, place.rows));
         else
             return true; // nothing has scanned all of these shards
     }
@@ -315,12 +274,11 @@ private:
         return same;
     }
 
-    Backend& backend_;
+    Local& backend_;
     std::optional<Start> start_{};
-    Engines engines_{};
-    std::vector<std::uint64_t> turns_{}; // at the gates of engines_, while writers are held back
+    std::vector<std::uint64_t> turns_{}; // at the gate of each engine, while writers are held back
     bool held_since_snapshot_ = false;
     kvilt::detail::CreatorProcess creator_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::engine
