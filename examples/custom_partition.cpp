@@ -1,5 +1,6 @@
 // A partition policy of your own. It keeps all keys of a tenant, "tenant/...", in one shard. The library's laws check
 // it, and a store uses it.
+#include <kvilt/compose/describe.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/memtable/hash.hpp>

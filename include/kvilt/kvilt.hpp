@@ -5,6 +5,7 @@
 
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/codec/value_codec.hpp>
+#include <kvilt/compose/describe.hpp>
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>

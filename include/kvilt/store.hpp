@@ -3,7 +3,6 @@
 
 #include <kvilt/compose/assemble.hpp>
 #include <kvilt/compose/composition.hpp>
-#include <kvilt/compose/describe.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/detail/engine/engine.hpp>
@@ -419,12 +418,6 @@ struct Assembled<Ps...> {
         Ps...>>;
 };
 } // namespace compose
-
-// Returns one line for each slot with its policy and what the policy provides.
-template <class S>
-std::string describe() {
-    return compose::describe<S>();
-}
 
 using compose::explain;
 

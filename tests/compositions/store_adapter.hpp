@@ -1,6 +1,7 @@
 // One interface for stores of all compositions, so that the compiler sees the history runner only once.
 #pragma once
 
+#include <kvilt/compose/describe.hpp>
 #include <kvilt/env/environment.hpp>
 #include <kvilt/store.hpp>
 

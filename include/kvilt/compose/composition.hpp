@@ -12,26 +12,18 @@
 #include <kvilt/replication/concept.hpp>
 #include <kvilt/table/concept.hpp>
 
-#include <boost/hana/integral_constant.hpp>
-#include <boost/hana/pair.hpp>
-#include <boost/hana/tuple.hpp>
-#include <boost/hana/type.hpp>
+#include <boost/hana/basic_tuple.hpp>
+#include <boost/hana/unpack.hpp>
 
 namespace kvilt::compose {
 
-/// A slot as a Boost.Hana constant, for comparison with the keys of Composition::policies.
-template <Slot S>
-inline constexpr auto slot_c = boost::hana::integral_c<Slot, S>;
-
-namespace detail {
-
-// Spelling out the type lets the compiler skip the tuple in programs that never use it. Clang instantiates the
-// initializer of an `auto` member together with its class.
-template <class... Ps>
-using PoliciesBySlot =
-    boost::hana::tuple<boost::hana::pair<boost::hana::integral_constant<Slot, Ps::slot>, boost::hana::type<Ps>>...>;
-
-} // namespace detail
+/// An element of Composition::policies: the policy `P` and its member of the store's options.
+template <class P, auto member>
+struct ChosenPolicy {
+    using type = P;
+    /// Selects the options of `P`: `store_options.*chosen.options`.
+    static constexpr auto options = member;
+};
 
 /// One policy for each slot. A Store exposes its composition as `Store::Composition`.
 ///
@@ -56,9 +48,6 @@ struct Composition {
     /// Whether the composition provides the capability `one`.
     template <Capability one>
     static constexpr bool has = provides.has(one);
-
-    /// The policies in slot order, as a Boost.Hana tuple of pairs of a `slot_c` and a `hana::type_c`.
-    static constexpr detail::PoliciesBySlot<M, L, T, P, R, C> policies{};
 
     /// Whether every write must be synced. A linearizable replica must not lose an acknowledged write, even in a power
     /// failure, unless the user has opted out with `unsafe::volatile_replicas`.
@@ -96,18 +85,24 @@ struct Composition {
         Duration lock_timeout{};
     };
 
+    /// The policies in slot order, as a Boost.Hana sequence of ChosenPolicy. validate() and describe() fold over it.
+    static constexpr boost::hana::basic_tuple<ChosenPolicy<M, &Options::memtable>, ChosenPolicy<L, &Options::log>,
+                                              ChosenPolicy<T, &Options::table>, ChosenPolicy<P, &Options::partition>,
+                                              ChosenPolicy<R, &Options::replication>,
+                                              ChosenPolicy<C, &Options::conflict>>
+        policies{};
+
     /// Validates the options of each policy in slot order, then the constraints that span several policies.
     ///
     /// Every store calls this function when it is opened.
     ///
     /// @retval Errc::invalid_option The message describes the first invalid option.
     static Result<void> validate(const Options& options) {
-        KVILT_TRY(M::validate(options.memtable));
-        KVILT_TRY(L::validate(options.log));
-        KVILT_TRY(T::validate(options.table));
-        KVILT_TRY(P::validate(options.partition));
-        KVILT_TRY(R::validate(options.replication));
-        KVILT_TRY(C::validate(options.conflict));
+        KVILT_TRY(boost::hana::unpack(policies, [&]<class... Chosen>(Chosen...) {
+            Result<void> valid;
+            static_cast<void>(((valid = Chosen::type::validate(options.*Chosen::options)) && ...));
+            return valid;
+        }));
         KVILT_TRY(check_nodes<P>(options.partition, R::replication_factor));
         if constexpr (sites_of<R> > 1)
             KVILT_TRY(

@@ -1,13 +1,11 @@
-// Formats a composition as a table of slots, policies and capabilities.
+// Describes a composition and its options as text, for logs and bug reports. <kvilt/kvilt.hpp> includes this header.
+// docs/compose.md
 #pragma once
 
-#include <kvilt/core/policy.hpp>
+#include <kvilt/compose/composition.hpp>
+#include <kvilt/detail/compose/option_text.hpp>
 
-#include <boost/hana/first.hpp>
 #include <boost/hana/for_each.hpp>
-#include <boost/hana/pair.hpp>
-#include <boost/hana/second.hpp>
-#include <boost/hana/tuple.hpp>
 
 #include <string>
 
@@ -43,12 +41,49 @@ std::string describe() {
         text += to_string(provides);
         text += '\n';
     };
-    boost::hana::for_each(S::policies, [&line](auto entry) {
-        using P = typename decltype(+boost::hana::second(entry))::type;
+    boost::hana::for_each(S::policies, [&line](auto chosen) {
+        using P = typename decltype(chosen)::type;
         line(name_of(P::slot), P::name, P::provides);
     });
     line("together", "", S::provides);
     return text;
 }
 
+/// Lists the options of `S`, a Composition or a Store, one per line, including those left at their defaults.
+///
+///     log.sync = every_write
+///     log.sync_interval = 10ms
+///     log.segment_bytes_max = 64 MiB
+///
+/// The options of a custom policy are listed too, if they are a plain struct or a Boost.Hana Struct. A value of a type
+/// that cannot be printed appears as `?`. The event hook is omitted. The text is for people; its format may change.
+template <class S>
+std::string describe(const typename S::Options& options) {
+    std::string text;
+    const auto line = [&text](std::string_view name, const auto& value) {
+        text.append(name).append(" = ").append(detail::option_text(name, value)).append("\n");
+    };
+    boost::hana::for_each(S::policies, [&](auto chosen) {
+        using P = typename decltype(chosen)::type;
+        const std::string slot(name_of(P::slot));
+        if constexpr (typed::StructWithMembers<typename P::Options>)
+            detail::for_each_field(options.*chosen.options, [&](std::string_view name, const auto& value) {
+                line(slot + "." + std::string(name), value);
+            });
+        else
+            line(slot, options.*chosen.options);
+    });
+    line("memory_bytes_max", options.memory_bytes_max);
+    line("read_only", options.read_only);
+    line("create", options.create);
+    line("lock_timeout", options.lock_timeout);
+    return text;
+}
+
 } // namespace kvilt::compose
+
+namespace kvilt {
+
+using compose::describe;
+
+} // namespace kvilt

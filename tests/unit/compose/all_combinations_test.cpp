@@ -194,7 +194,7 @@ TEST_CASE("every combination of policies is valid or names the broken rule") {
                 const auto rules = compose::explain(memtable | log | table | partition | scenario.facts);
                 (rules.empty() ? valid : invalid) += weight;
                 disputed += rules.empty() != valid_by_hand(memtable, log, table, partition, scenario);
-                for (const auto& rule : rules) REQUIRE(rule.sentence.size() > 40);
+                for (const auto& rule : rules) REQUIRE(rule.diagnostic.size() > 40);
             }
     };
     for (const Facts& memtable : memtables)

@@ -73,7 +73,7 @@ TEST_CASE("explain names the broken rules of any policies in any order") {
 
     constexpr auto evicting = explain<minimal::DurableLog, minimal::Evicting>();
     static_assert(evicting.size() == 1 && evicting[0].name == "evicting_memtable_stands_alone");
-    CHECK(evicting[0].sentence.find("Use log::None and table::None") != std::string_view::npos);
+    CHECK(evicting[0].diagnostic.find("Use log::None and table::None") != std::string_view::npos);
     static_assert(explain<minimal::Evicting, minimal::Tables>().has("evicting_memtable_stands_alone"));
 
     static_assert(explain<minimal::CompressedMapped>().has("compression_needs_cached_reads"));
@@ -94,7 +94,7 @@ TEST_CASE("explain names the broken rules of any policies in any order") {
 
     constexpr auto two = explain<minimal::Evicting, minimal::DurableLog, minimal::CompressedMapped>();
     static_assert(two.size() == 2);
-    for (const auto& rule : two) CHECK(rule.sentence.starts_with("kvilt: "));
+    for (const auto& rule : two) CHECK(rule.diagnostic.starts_with("kvilt: "));
 }
 
 TEST_CASE("assemble puts policies into their slots in any order, with defaults for the others") {
@@ -106,17 +106,62 @@ TEST_CASE("assemble puts policies into their slots in any order, with defaults f
     static_assert(std::is_same_v<compose::Slots<Standard>::Conflict, conflict::Overwrite>);
 }
 
-TEST_CASE("policies is a Hana tuple that pairs each slot with its policy") {
-    namespace hana = boost::hana;
-    using compose::slot_c;
-    constexpr auto expected =
-        hana::make_tuple(hana::make_pair(slot_c<Slot::memtable>, hana::type_c<minimal::Ordered>),
-                         hana::make_pair(slot_c<Slot::log>, hana::type_c<minimal::DurableLog>),
-                         hana::make_pair(slot_c<Slot::table>, hana::type_c<table::None>),
-                         hana::make_pair(slot_c<Slot::partition>, hana::type_c<partition::Single>),
-                         hana::make_pair(slot_c<Slot::replication>, hana::type_c<replication::None>),
-                         hana::make_pair(slot_c<Slot::conflict>, hana::type_c<conflict::Overwrite>));
-    static_assert(std::is_same_v<decltype(Plain::policies), decltype(expected)>);
+TEST_CASE("policies is a Hana sequence of the policies and their options, in slot order") {
+    std::string names;
+    boost::hana::for_each(Plain::policies, [&](auto chosen) {
+        using P = typename decltype(chosen)::type;
+        static_assert(std::is_same_v<decltype(Plain::Options().*chosen.options), typename P::Options&&>);
+        names.append(name_of(P::slot)).append(" ");
+    });
+    CHECK(names == "memtable log table partition replication conflict ");
+}
+
+namespace {
+
+enum class Eviction : std::uint8_t { lru, fifo };
+
+struct Tuned : conflict::Overwrite {
+    struct Options {
+        Eviction eviction = Eviction::fifo;
+        Eviction unnamed = Eviction{7};
+        std::size_t odd_bytes = 1025;
+        int offset = -3;
+        std::chrono::minutes idle = 90min;
+        std::vector<std::string> keys{"a\xff\"", ""};
+        const int* shared = nullptr;
+        std::optional<int> opaque{};
+    };
+    static Result<void> validate(const Options&) { return {}; }
+};
+
+} // namespace
+
+TEST_CASE("describe lists every option of every slot, also of a custom policy") {
+    using C = compose::Composition<minimal::Ordered, minimal::DurableLog, table::None, partition::HashMod,
+                                   replication::None, Tuned>;
+    static_assert(typed::count_members<C::Options>() == 11, "describe() must list each new store-wide option");
+    const C::Options options{.log = {.sync = Sync::every_write},
+                             .partition = {.shards = 1024, .nodes = {{.directory = "/a", .capacity = 1.5}}},
+                             .memory_bytes_max = 3_GiB,
+                             .lock_timeout = 1500ms};
+    CHECK(describe<C>(options) == R"(memtable.bytes_max = 0
+log.sync = every_write
+log.interval_us = 100000
+partition.shards = 1024
+partition.nodes = [{directory = "/a", capacity = 1.5, rack = "", site = ""}]
+conflict.eviction = fifo
+conflict.unnamed = 7
+conflict.odd_bytes = 1025
+conflict.offset = -3
+conflict.idle = 90min
+conflict.keys = ["a\xff\x22", ""]
+conflict.shared = null
+conflict.opaque = ?
+memory_bytes_max = 3 GiB
+read_only = false
+create = true
+lock_timeout = 1500ms
+)");
 }
 
 TEST_CASE("describe lists slots, policies and capabilities") {

@@ -19,17 +19,17 @@ private:
     static constexpr const Facts& c = Composition::facts;
 
 public:
-#define KVILT_RULE(name, applies, requirement, sentence)                                                               \
+#define KVILT_RULE(name, applies, requirement, diagnostic)                                                             \
     static constexpr bool name = !(applies) || (requirement);                                                          \
-    static_assert(name, sentence);
+    static_assert(name, diagnostic);
 #include <kvilt/detail/compose/rules.def>
 #undef KVILT_RULE
 };
 
 /// A composition rule. Both strings have static storage duration.
 struct Rule {
-    std::string_view name{};     ///< The identifier in rules.def, such as "evicting_memtable_stands_alone".
-    std::string_view sentence{}; ///< The diagnostic, which states the problem and how to fix it.
+    std::string_view name{};       ///< The identifier in rules.def, such as "evicting_memtable_stands_alone".
+    std::string_view diagnostic{}; ///< States the problem and how to fix it.
 };
 
 #define KVILT_RULE(...) +1
@@ -66,8 +66,8 @@ private:
 constexpr BrokenRules explain(const Facts& c) noexcept {
     using enum Capability;
     BrokenRules broken;
-#define KVILT_RULE(name, applies, requirement, sentence)                                                               \
-    if ((applies) && !(requirement)) broken.add({#name, sentence});
+#define KVILT_RULE(name, applies, requirement, diagnostic)                                                             \
+    if ((applies) && !(requirement)) broken.add({#name, diagnostic});
 #include <kvilt/detail/compose/rules.def>
 #undef KVILT_RULE
     return broken;
@@ -77,7 +77,7 @@ constexpr BrokenRules explain(const Facts& c) noexcept {
 ///
 /// The policies may be listed in any order. An omitted slot contributes nothing; it does not get the default of Store.
 ///
-///     explain<memtable::Cache<>, log::Mapped>()[0].sentence
+///     explain<memtable::Cache<>, log::Mapped>()[0].diagnostic
 template <Policy... Policies>
 constexpr BrokenRules explain() noexcept {
     return explain((Facts{} | ... | facts_of<Policies>()));
