@@ -1,7 +1,6 @@
 // Loads many pairs at once. Nobody ever sees a part of them.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/kvilt.hpp>
-#include <kvilt/map.hpp>
 
 #include "expect.hpp"
 #include <filesystem>

@@ -1,7 +1,6 @@
 // Four versions of a program share a map of links, with a rollback and two migrations.
 // docs/migrations.md
 #include <kvilt/kvilt.hpp>
-#include <kvilt/map.hpp>
 
 #include "expect.hpp"
 #include <filesystem>

@@ -1,7 +1,5 @@
 // The first program of README.md, which quotes this file.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/map.hpp>
-#include <kvilt/transaction.hpp>
 
 #include <iostream>
 

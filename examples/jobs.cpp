@@ -1,7 +1,6 @@
 // A job queue: several threads take the job that is due first, and try a failed one again later. An index finds the
 // jobs that wait, and another one recognises a request that was sent twice.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/table.hpp>
 
 #include "run_until_killed.hpp"
 #include <atomic>

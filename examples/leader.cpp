@@ -1,9 +1,6 @@
 // Several processes can do the same work, and one of them leads. If it fails, another one takes over. The program is
 // the same with threads on one disk and with machines on etcd.
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
-#include <kvilt/map.hpp>
-#include <kvilt/transaction.hpp>
 
 #include "expect.hpp"
 #include <thread>

@@ -1,8 +1,6 @@
 // The ledger of a bank: threads move money between accounts and number their transfers without gaps, while another one
 // adds up all accounts. Each of these steps is a transaction.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/map.hpp>
-#include <kvilt/transaction.hpp>
 
 #include "expect.hpp"
 #include <filesystem>

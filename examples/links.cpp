@@ -2,7 +2,6 @@
 // owners of removed links. Both are maps, each with a name and with types of its own. The process is killed, and the
 // next one goes on.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/map.hpp>
 
 #include "run_until_killed.hpp"
 #include <filesystem>

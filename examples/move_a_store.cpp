@@ -1,7 +1,6 @@
 // A shop moves to another store while it sells. The old store keeps a history of changes, so the copy can follow it.
 #include <kvilt/copy.hpp>
 #include <kvilt/kvilt.hpp>
-#include <kvilt/map.hpp>
 
 #include "expect.hpp"
 #include <atomic>

@@ -1,5 +1,4 @@
 // Sessions that end by themselves, on three nodes of which one may be down.
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

@@ -1,8 +1,6 @@
 // The sessions of a web server: each ends half an hour after its last request, without code that removes it. Several
 // threads serve requests. The process is killed, and the next one goes on with the same sessions.
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
-#include <kvilt/map.hpp>
 
 #include "run_until_killed.hpp"
 #include <filesystem>

@@ -1,7 +1,6 @@
 // Settings and feature flags of services: many programs read them, and a few people change them. The program is the
 // same on one disk, on three disks, and on etcd for a whole data centre: only the type of the store changes.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/table.hpp>
 
 #include "expect.hpp"
 #include <iostream>

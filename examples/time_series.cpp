@@ -1,10 +1,7 @@
 // A time-series store: several threads write what sensors measure, the process is killed, and the next one answers
 // questions about one sensor and a range of time. Each question asks one shard of four. Old readings are erased at
 // once, and a sensor that is silent for ten minutes counts as lost.
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
-#include <kvilt/map.hpp>
-#include <kvilt/table.hpp>
 
 #include "run_until_killed.hpp"
 #include <filesystem>

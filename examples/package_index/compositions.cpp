@@ -1,6 +1,5 @@
 // Step 4: change one alias, and the same code uses another kind of store.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/map.hpp>
 
 #include "../expect.hpp"
 #include "package.hpp"

@@ -1,8 +1,6 @@
 // Puts the Debian package index into a store with two tables, asks questions, and kills a process that writes. Then the
 // packages go into stores of other kinds.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/table.hpp>
-#include <kvilt/transaction.hpp>
 
 #include "../expect.hpp"
 #include "package.hpp"

@@ -1,6 +1,5 @@
-// Values that expire: include this header in addition to <kvilt/kvilt.hpp> or <kvilt/store.hpp>, and choose the policy
-// conflict::Expiring, or on a ring conflict::ExpiringLastWriteWins. Writes then have the options .expires_in and
-// .expires_at.
+// Time to live (TTL). Choose the policy conflict::Expiring, or on a ring conflict::ExpiringLastWriteWins; writes then
+// have the options .expires_in and .expires_at. <kvilt/kvilt.hpp> includes this header.
 // docs/recipes.md, docs/policies/conflict.md
 #pragma once
 
@@ -9,8 +8,6 @@
 #include <kvilt/detail/expiry/expiry.hpp>
 #include <kvilt/detail/table/expiring_retention.hpp>
 #include <kvilt/store.hpp>
-
-#include <chrono>
 
 namespace kvilt::engine {
 

@@ -1,18 +1,21 @@
-// All stores of one process without replicas. These parts have headers of their own: <kvilt/map.hpp>,
-// <kvilt/table.hpp>, <kvilt/transaction.hpp>, <kvilt/expiry.hpp>, <kvilt/ring.hpp> for stores with replicas, and
-// <kvilt/table/compression_lz4.hpp> and compression_zstd.hpp.
+// Everything that a program with an embedded store usually needs: Store and its policies, maps, tables, transactions
+// and TTL. To compile less, include <kvilt/store.hpp> and the headers of the policies and features that you use.
+//
+// Features that are expensive to compile or need another library have headers of their own, such as <kvilt/ring.hpp>
+// for replication, <kvilt/monitoring.hpp>, <kvilt/backup.hpp> and <kvilt/table/compression_lz4.hpp>.
 #pragma once
 
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/compose/describe.hpp>
-#include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
+#include <kvilt/expiry.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>
+#include <kvilt/map.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/memtable/skip_list.hpp>
@@ -28,8 +31,10 @@
 #include <kvilt/replication/leader_follower.hpp>
 #include <kvilt/replication/quorum.hpp>
 #include <kvilt/store.hpp>
+#include <kvilt/table.hpp>
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/filter_none.hpp>
 #include <kvilt/table/lsm.hpp>
 #include <kvilt/table/reads_cached.hpp>
+#include <kvilt/transaction.hpp>
 #include <kvilt/version.hpp>

@@ -1,4 +1,4 @@
-// Maps: named collections in a store, each with types of its own. <kvilt/kvilt.hpp> does not include them.
+// Maps: named collections in a store, each with types of its own.
 // docs/recipes.md
 #pragma once
 

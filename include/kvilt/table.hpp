@@ -1,5 +1,5 @@
 // Tables: named collections of structs in a store, with a key of several members, and queries for ranges of it.
-// <kvilt/kvilt.hpp> does not include them. The folder table/ has something else: the table slot of a store.
+// The folder table/ has something else: the table slot of a store.
 // docs/recipes.md
 #pragma once
 

@@ -1,5 +1,4 @@
-// Transactions: several reads and writes that take effect at one moment, or not at all. <kvilt/kvilt.hpp> does not
-// include them.
+// Transactions: several reads and writes that take effect at one moment, or not at all.
 // docs/decisions/0029-the-log-tells-of-conflicts.md
 #pragma once
 

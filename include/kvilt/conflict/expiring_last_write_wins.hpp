@@ -8,7 +8,6 @@
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/detail/core/duration.hpp>
 
-#include <chrono>
 #include <optional>
 #include <string>
 

@@ -1,5 +1,6 @@
 // expect: kvilt: a store with values that expire needs one more header
-#include <kvilt/kvilt.hpp>
+#include <kvilt/conflict/expiring.hpp>
+#include <kvilt/store.hpp>
 
 using namespace kvilt;
 

@@ -1,5 +1,5 @@
 // expect: is ambiguous
-// Documented in README.md: if a file uses the names of both kvilt and std without a prefix, it must write
+// Documented in docs/errors.md: if a file uses the names of both kvilt and std without a prefix, it must write
 // std::partition.
 #include <kvilt/partition/single.hpp>
 
