@@ -142,7 +142,7 @@ public:
             for (std::uint32_t a = 0; a < nodes; ++a)
                 for (std::uint32_t b = a + 1; b < nodes; ++b) KVILT_TRY(exchange(NodeId{a}, NodeId{b}, report));
         dirty.settle();
-        report.purged_keys = cluster::purge(*cluster_, report.bytes).value_or(0); // if it fails, the tombstones stay
+        report.purged_keys = cluster_->purge(report.bytes).value_or(0); // if it fails, the tombstones stay
         return report;
     }
 

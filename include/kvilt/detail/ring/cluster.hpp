@@ -3,15 +3,22 @@
 // docs/policies/replication.md
 #pragma once
 
+#include <kvilt/core/stats.hpp>
 #include <kvilt/detail/ring/cluster_scan.hpp>
+#include <kvilt/detail/ring/in_parallel.hpp>
 #include <kvilt/detail/ring/load_meter.hpp>
-#include <kvilt/detail/ring/maintenance/engine_maintenance.hpp>
-#include <kvilt/detail/ring/maintenance/ring_maintenance.hpp>
-#include <kvilt/detail/ring/open/all_nodes.hpp>
+#include <kvilt/detail/ring/node/long_stamps.hpp>
+#include <kvilt/detail/ring/node/node_members.hpp>
 #include <kvilt/detail/ring/open/node_opener.hpp>
+#include <kvilt/detail/ring/open/ring_identity.hpp>
+#include <kvilt/detail/ring/placement/member_plan.hpp>
+#include <kvilt/detail/ring/repair/hint_delivery.hpp>
 #include <kvilt/detail/ring/ring_nodes.hpp>
+#include <kvilt/ring/reports.hpp>
 #include <kvilt/ring/request_options.hpp>
 
+#include <algorithm>
+#include <cstdint>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -25,11 +32,18 @@ namespace kvilt::cluster {
 template <class Ring>
 class MemberChanges;
 
+// The next table of members, and what it contains.
+struct ChangedMembers {
+    MemberTable table{};
+    bool applied = false; // the change
+    bool settled = false; // no shard has to move any more
+};
+
 // A Backend: see docs/backend.md.
 //
 // Thread-safe under threads::Many: each thread coordinates its own requests, and nodes serve requests in parallel.
 template <class Ring_>
-class Cluster final : public EngineMaintenance<Cluster<Ring_>, typename Ring_::P> {
+class Cluster final {
 public:
     using Ring = Ring_;
     using P = typename Ring::P;
@@ -56,22 +70,29 @@ public:
         KVILT_TRY(opening.create_manifest());
         cluster->opening_ = std::make_unique<NodeOpener<Ring>>(std::move(opening));
         (void)cluster->share_generations(); // a node that misses them learns them later
-        deliver_hints_after_opening(*cluster);
+        cluster->deliver_hints_after_opening();
         if constexpr (members_can_change<Ring>) // if a source is down, they receive them when the change goes on
-            (void)complete_moves(*cluster, [](const auto&, std::size_t) {});
+            (void)cluster->complete_moves([](const auto&, std::size_t) {});
         if constexpr (copies_can_change<Ring>) KVILT_TRY(MemberChanges<Ring>(*cluster).change_copies());
         if constexpr (!Ring::has_leader)
             if (cluster->opening_->reads_may_miss()) {
-                KVILT_TRY(repair_all_pairs(*cluster));
+                KVILT_TRY(cluster->repair_all_pairs());
                 cluster->opening_->set_all_written();
                 KVILT_TRY(cluster->begin_generation());
             }
         return cluster;
     }
 
+    // Without close(), this takes no longer than one write to each node. A node that cannot record its end is compared
+    // with the others after the next start.
     ~Cluster() {
         upkeep_.end();
-        end_nodes(nodes_, *environment_.clock);
+        for (const auto& slot : nodes_.slots()) {
+            const std::unique_ptr<Node> member = slot->detach();
+            if (member == nullptr) continue;
+            KVILT_TRY_BLOCK { (void)member->metadata().mark_ended(*environment_.clock); }
+            KVILT_CATCH(...) {}
+        }
     }
 
     // ---- the Backend, whose requests the store's front coordinates
@@ -222,11 +243,73 @@ public:
         });
     }
 
+    // ---- calls on the engines of all running nodes. Each continues after an error and returns the first one.
+
+    Result<void> sync() {
+        return each_engine([](auto& engine) -> Result<void> {
+            if constexpr (P::durable)
+                return engine.sync();
+            else
+                return {};
+        });
+    }
+    Result<void> flush() {
+        return each_engine([](auto& engine) -> Result<void> {
+            if constexpr (P::tables)
+                return engine.flush();
+            else
+                return {};
+        });
+    }
+    Result<void> compact() {
+        return each_engine([](auto& engine) { return engine.compact(); });
+    }
+    // Also lets nodes that have failed during a change of the members take part again.
+    Result<void> resume() {
+        KVILT_TRY(each_engine([](auto& engine) -> Result<void> {
+            if constexpr (P::on_disk)
+                return engine.resume();
+            else
+                return {};
+        }));
+        if constexpr (members_can_change<Ring>) return catch_up_if_behind();
+        return {};
+    }
+    Result<std::uint64_t> verify() const {
+        std::uint64_t bytes = 0;
+        KVILT_TRY(each_engine([&](auto& engine) -> Result<void> {
+            if constexpr (P::on_disk) {
+                KVILT_TRY_ASSIGN(checked, engine.verify());
+                bytes += checked;
+            }
+            return {};
+        }));
+        return bytes;
+    }
+    Stats stats() const {
+        Stats sum;
+        bool any = false;
+        (void)each_engine([&](auto& engine) -> Result<void> {
+            if (std::exchange(any, true))
+                sum.add(engine.stats());
+            else
+                sum = engine.stats();
+            return {};
+        });
+        return sum;
+    }
+
     Result<void> close() {
         upkeep_.end();
         const auto reserve = opening_->use_reserve();
         (void)begin_generation(); // if it fails on a node, closing that node reports the error
-        return close_nodes(nodes_, environment_.executor);
+        std::vector<std::unique_ptr<Node>> members;
+        for (const auto& slot : nodes_.slots())
+            if (auto member = slot->detach()) members.push_back(std::move(member));
+        const auto close_one = [&](std::size_t number) { return members[number]->close(); };
+        for (Result<void>& closed : in_parallel(environment_.executor, members.size(), close_one))
+            KVILT_TRY(std::move(closed));
+        return {};
     }
 
     // ---- for the operator: see ClusterAdmin
@@ -264,7 +347,7 @@ public:
             KVILT_TRY(opening_->admit(node, *engine));
             KVILT_TRY(opening_->ring_identity().advance_generation(node, *engine));
         }
-        if constexpr (members_can_change<Ring>) KVILT_TRY(follow_members_of(*this, *engine));
+        if constexpr (members_can_change<Ring>) KVILT_TRY(follow_members_of(*engine));
         return open_member(node, std::move(engine));
     }
     // Opens a node with a new, empty engine, where there must be no old one.
@@ -277,14 +360,38 @@ public:
         return member.metadata().set_complete();
     }
 
-    // Begins a generation of every running node, or of `one`, and tells all nodes: see RingIdentity.
+    // Begins a generation of every running node, or of `one`, and tells all nodes: see RingIdentity. Continues after an
+    // error and returns the first one.
     Result<void> begin_generation(NodeId one = no_node) {
-        if constexpr (P::on_disk)
-            return cluster::begin_generation(nodes_, opening_->ring_identity(), environment_.executor, one);
-        return {};
+        if constexpr (P::on_disk) {
+            RingIdentity<P>& identity = opening_->ring_identity();
+            std::vector<NodeId> begun;
+            Result<void> first = nodes_.each([&](NodeId node, Node& member) -> Result<void> {
+                if (one != no_node && one != node) return {};
+                KVILT_TRY(identity.write_generation(node, member.engine()));
+                begun.push_back(node);
+                return {};
+            });
+            const auto make_durable = [&](std::size_t number) {
+                Result<void> done = failure(Errc::unavailable, "begin generation", "the node is down");
+                node_slot(begun[number]).with([&](Node& member) { done = member.metadata().make_durable(); });
+                return done;
+            };
+            std::vector<Result<void>> durable = in_parallel(environment_.executor, begun.size(), make_durable);
+            for (std::size_t number = 0; number < begun.size(); ++number)
+                if (durable[number])
+                    identity.publish_generation(begun[number]);
+                else if (first)
+                    first = std::move(durable[number]);
+            KVILT_TRY(first);
+        }
+        return share_generations();
     }
+    // Tells every running node the current generations.
     Result<void> share_generations() {
-        if constexpr (P::on_disk) return cluster::share_generations(nodes_, opening_->ring_identity());
+        if constexpr (P::on_disk)
+            return nodes_.each(
+                [&](NodeId node, Node& member) { return opening_->ring_identity().save(node, member.engine()); });
         return {};
     }
 
@@ -292,9 +399,137 @@ public:
     // Removes all files of a node, which must be down.
     Result<void> remove_files(NodeId node) { return opening_->remove_files(node); }
 
-private:
-    friend class EngineMaintenance<Cluster, P>;
+    // ---- repair
 
+    // Removes tombstones and prunes stamps that are the same on all replicas, and returns for how many keys. Adds the
+    // size of all messages to `bytes`. Errc::unavailable if a node is down or stores hints. The caller must hold
+    // operator_mutex().
+    Result<std::uint64_t> purge(std::uint64_t& bytes, ShardId begin = 0, ShardId end = ~ShardId{0}) {
+        std::uint64_t entered = front_->fence_epoch(); // the least fence epoch of all nodes
+        for (std::uint32_t node = 0; node < placement().nodes(); ++node) {
+            bool ready = !known(NodeId{node});
+            node_slot(NodeId{node}).with([&](auto& member) {
+                ready = member.hints().count() == 0;
+                entered = std::min(entered, member.metadata().fence_epoch());
+                front_->learn_fence_epoch(member.metadata().fence_epoch()); // the next one is new
+            });
+            if (!ready) return failure(Errc::unavailable, "purge", "a node is down, or stores hints");
+        }
+        KVILT_TRY(begin_generation()); // so that an older backup of a node is recognised: it has the purged keys
+        std::optional<typename Gate::Closed> closed; // no request may run into the fence
+        const auto hold_requests = [&](bool hold) {
+            if (hold)
+                closed.emplace(nodes_.gate());
+            else
+                closed.reset();
+        };
+        typename Ring::Purge operation(*front_, begin, end, hold_requests, entered);
+        upkeep_.has_tombstones.store(false);
+        const Result<void> purged = operation.run();
+        closed.reset();
+        bytes += operation.bytes();
+        if (!purged) upkeep_.has_tombstones.store(true);
+        KVILT_TRY(purged);
+        return operation.purged_keys();
+    }
+
+    // Repairs every two nodes, so that each write is on all its replicas. All nodes must be running.
+    Result<void> exchange_all_pairs() {
+        Result<void> repaired;
+        const auto nodes = static_cast<std::uint32_t>(placement().nodes());
+        for (std::uint32_t a = 0; a < nodes && repaired; ++a)
+            for (std::uint32_t b = a + 1; b < nodes && repaired; ++b)
+                if (known(NodeId{a}) && known(NodeId{b}) &&
+                    !node_slot(NodeId{a}).with([&](auto& node) { repaired = node.repair_with(NodeId{b}).run(); }))
+                    repaired = failure(Errc::unavailable, "repair", "node " + std::to_string(a) + " is down");
+        return repaired;
+    }
+
+    // ---- membership changes
+
+    // Whether a change of the members has yet to end. In a ring with leaders no shard moves between two batches.
+    bool members_are_changing() const {
+        if constexpr (Ring::has_leader && Ring::has_member_table)
+            if (placement().members_version() != 0 && !placement().is_moving())
+                return remaining_moves(placement()) != 0;
+        return placement().is_moving();
+    }
+
+    // Replaces the table of members: see MemberTableOperation. Tries twice, because the store's coordinator may learn
+    // of a fence only by a refusal.
+    Result<ChangedMembers> change_members(const MemberChange& change, std::size_t moves_max,
+                                          const std::vector<NodeId>& lost = {}) {
+        ChangedMembers changed;
+        {
+            const typename Gate::Closed closed(nodes_.gate());
+            for (int attempt = 0;; ++attempt) {
+                typename Ring::ChangeMembers operation(*front_, change, moves_max, lost);
+                const Result<void>& done = operation.run();
+                if (done) {
+                    changed = {operation.table(), operation.applied(), operation.settled()};
+                    break;
+                }
+                if (attempt == 0 && done.error() == Errc::unavailable) continue;
+                (void)catch_up_with_members(); // the other nodes go on without the one that has failed
+                return std::unexpected(done.error());
+            }
+        }
+        if (changed.table.version != 0) KVILT_TRY(opening_->save_members(changed.table));
+        return changed;
+    }
+
+    // Lets nodes receive the shards that are moving to them, one after the other. Calls see(const Operation&, moves)
+    // after each.
+    template <class See>
+    Result<void> receive_shards(See see) {
+        return nodes_.each([&](NodeId, auto& member) -> Result<void> {
+            if (!member.receives_shards()) return {};
+            const std::size_t moves = member.received_moves();
+            auto operation = member.receive_shards();
+            const Result<void>& done = operation.run();
+            see(operation, done ? moves : 0);
+            KVILT_TRY(done);
+            return member.finish_receiving(operation);
+        });
+    }
+
+    // Like receive_shards(), but in a ring with leaders it also commits the moves. Until then the receivers do not
+    // vote.
+    template <class See>
+    Result<void> complete_moves(See see) {
+        KVILT_TRY(receive_shards(see));
+        if constexpr (Ring::has_leader)
+            if (placement().is_moving()) KVILT_TRY(change_members({}, 0));
+        return {};
+    }
+
+    // After a change of the members that has reached only some nodes, the others refuse all requests, because these
+    // name the new table. This lets all running nodes but `except` record it. The gate must be closed.
+    Result<void> catch_up_with_members(NodeId except = no_node) {
+        Result<void> first;
+        for (std::uint32_t node = 0; node < placement().nodes(); ++node)
+            if (NodeId{node} != except && known(NodeId{node}))
+                node_slot(NodeId{node}).with([&](auto& member) {
+                    if (auto done = member.catch_up_with_members(); !done && first) first = std::move(done);
+                });
+        return first;
+    }
+
+    // Like catch_up_with_members(), for a ring in use, where a node may have missed a change because it accepted no
+    // writes.
+    Result<void> catch_up_if_behind() {
+        const std::lock_guard lock(operator_mutex_);
+        bool behind = false;
+        (void)nodes_.each([&](NodeId, auto& member) -> Result<void> {
+            behind = behind || !member.knows_members();
+            return {};
+        });
+        if (!behind) return {};
+        const typename Gate::Closed closed(nodes_.gate());
+        return catch_up_with_members();
+    }
+
+private:
     Cluster(Options options, const Environment& environment)
         : options_(std::move(options)), environment_(environment), nodes_(options_.partition, *environment_.clock) {}
 
@@ -383,13 +618,55 @@ private:
         return member;
     }
 
+    // Runs on opening if the previous program wrote to fewer replicas than reads now rely on.
+    Result<void> repair_all_pairs() {
+        const Result<void> repaired = exchange_all_pairs();
+        if (repaired) return {};
+        return failure(
+            Errc::unavailable, "open store",
+            "earlier writes have fewer replicas than reads rely on now, and all nodes must be running to repair "
+            "that (" +
+                repaired.error().message() +
+                "): open the store with its former policies, and repair or rebuild the nodes first");
+    }
+
+    // Delivers hints that were stored before the ring was opened, and prunes long stamps. repair() does later what
+    // fails here.
+    void deliver_hints_after_opening() {
+        bool must_prune = false;
+        for (std::uint32_t from = 0; from < placement().nodes(); ++from) {
+            node_slot(NodeId{from}).with([&](auto& member) {
+                must_prune = must_prune || member.hints().has_long_stamps();
+                for (std::uint32_t to = 0; member.hints().count() != 0 && to < placement().nodes(); ++to)
+                    if (from != to && node_slot(NodeId{to}).is_running())
+                        (void)deliver_hints(member, NodeId{to}, [](const auto&) {});
+            });
+        }
+        std::uint64_t bytes = 0;
+        if (must_prune && placement().copies() == Ring::Replication::replication_factor) (void)purge(bytes);
+    }
+
+    // Call it before a node starts with this engine. A change may have reached only that node: then the others follow
+    // it, except those that cannot write now. If the table is that of another ring, the node refuses to start.
+    Result<void> follow_members_of(Engine& engine) {
+        using Members = NodeMembers<P, typename Ring::Placement>;
+        KVILT_TRY_ASSIGN(table, Members::read_own(NodeMetadata<P>(engine)));
+        if (!table || table->version <= placement().members_version() || !placement().accepts(*table)) return {};
+        const typename Gate::Closed closed(nodes_.gate());
+        nodes_.grow(table->members.size());
+        nodes_.placement().adopt(*table);
+        front_->learn_fence_epoch(table->version);
+        (void)catch_up_with_members();
+        return {};
+    }
+
     // For writes that have met a long stamp. Only one in 1,024 prunes, because the stamp may have to stay long.
     [[gnu::noinline]] bool prune() {
         if (prunings_.fetch_add(1) % 1'024 != 0) return false;
         const std::unique_lock lock(operator_mutex_, std::try_to_lock);
         if (!lock) return false; // the operator may wait until this thread has left a node
         std::uint64_t bytes = 0;
-        return purge(*this, bytes).has_value();
+        return purge(bytes).has_value();
     }
     [[gnu::noinline]] bool must_prune_at(Bytes key) const {
         bool must_prune = false;
@@ -423,14 +700,10 @@ private:
         }
     }
 
-    // Calls act(NodeId, Engine&) -> Result<void> for each running node, and returns the first error.
+    // Calls act(Engine&) -> Result<void> for each running node, and returns the first error.
     template <class Act>
-    Result<void> each_node(Act act) const {
-        return nodes_.each([&](NodeId node, Node& member) { return act(node, member.engine()); });
-    }
-    template <class Act>
-    Result<void> each(Act act) const {
-        return each_node([&](NodeId, Engine& engine) { return act(engine); });
+    Result<void> each_engine(Act act) const {
+        return nodes_.each([&](NodeId, Node& member) { return act(member.engine()); });
     }
 
     Options options_;

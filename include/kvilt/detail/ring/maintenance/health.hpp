@@ -4,7 +4,7 @@
 
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/ring/maintenance/ring_maintenance.hpp>
+#include <kvilt/detail/ring/cluster.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/detail/ring/open/node_record.hpp>
 #include <kvilt/detail/ring/ring_nodes.hpp>
@@ -27,7 +27,7 @@ public:
         for (std::uint32_t node = 0; node < nodes(); ++node)
             if (cluster_.known(NodeId{node}) && !check_running(NodeId{node})) check_down(NodeId{node});
         if (cluster_.network().any_cut()) check_links();
-        if (members_are_changing(cluster_)) check_moves();
+        if (cluster_.members_are_changing()) check_moves();
         return std::move(problems_);
     }
 

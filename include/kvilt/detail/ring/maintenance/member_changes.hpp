@@ -246,7 +246,7 @@ private:
         MemberTable table = placement().members();
         KVILT_TRY(apply(change, table)); // whether there are enough nodes
         KVILT_TRY(check_running(no_node));
-        KVILT_TRY(exchange_all_pairs(cluster_));
+        KVILT_TRY(cluster_.exchange_all_pairs());
         auto& identity = cluster_.opener().ring_identity();
         identity.set_written(std::max(copies, placement().copies())); // until the change is complete, nobody writes
         KVILT_TRY(cluster_.begin_generation()); // which makes durable what the nodes have exchanged
@@ -331,7 +331,7 @@ private:
         const std::size_t moves_max = lost.empty() ? shards_at_once() : 0;
         if constexpr (Ring::P::durable) // what is durable already need not become so while requests wait
             (void)cluster_.nodes().each([](NodeId, Node& member) { return member.engine().sync(); });
-        KVILT_TRY_ASSIGN(changed, change_members(cluster_, change, moves_max, lost));
+        KVILT_TRY_ASSIGN(changed, cluster_.change_members(change, moves_max, lost));
         if (changed.applied) change.kind = MemberChange::Kind::none;
         settled = changed.settled;
         return {};
@@ -346,8 +346,8 @@ private:
         return std::clamp<std::uint64_t>(bytes_at_once / bytes_per_replica, 1, placement().shards());
     }
 
-    Result<void> receive_all(MoveReport& report) { return receive_shards(cluster_, counting_in(report)); }
-    Result<void> complete_all(MoveReport& report) { return complete_moves(cluster_, counting_in(report)); }
+    Result<void> receive_all(MoveReport& report) { return cluster_.receive_shards(counting_in(report)); }
+    Result<void> complete_all(MoveReport& report) { return cluster_.complete_moves(counting_in(report)); }
     static auto counting_in(MoveReport& report) {
         return [&report](const auto& operation, std::size_t moves) {
             report.shards += moves;

@@ -63,7 +63,7 @@ public:
         throttle_.begin(sleeps ? cluster_.upkeep().environment.clock : nullptr, cluster_.upkeep().closing);
         if constexpr (Ring::has_member_table) {
             const typename Cluster<Ring>::Gate::Closed closed(cluster_.nodes().gate());
-            KVILT_TRY(catch_up_with_members(cluster_, node));
+            KVILT_TRY(cluster_.catch_up_with_members(node));
         }
         KVILT_TRY_ASSIGN(unsaved, retire_old_node(node, change_directory, report));
         auto filled = change_directory ? Result<void>() : cluster_.remove_files(node);
@@ -230,7 +230,7 @@ private:
             const auto& placement = cluster_.placement();
             if (!placement.is_moving()) return {};
             const NodeSpec spec = placement.members().members[node.number].spec;
-            KVILT_TRY(change_members(cluster_, {MemberChange::Kind::replace, node, spec}, 0, lost_));
+            KVILT_TRY(cluster_.change_members({MemberChange::Kind::replace, node, spec}, 0, lost_));
         }
         return {};
     }

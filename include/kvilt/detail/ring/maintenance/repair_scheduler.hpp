@@ -119,7 +119,7 @@ private:
         if constexpr (P::on_disk)
             cluster_.node_slot(node).with([&](Node& member) { resumed = member.engine().resume(); });
         if constexpr (members_can_change<Ring>)
-            if (resumed) resumed = catch_up_if_behind(cluster_);
+            if (resumed) resumed = cluster_.catch_up_if_behind();
         report_.started += resumed.has_value();
         if (!resumed && resumed.error() == Errc::corruption && !has_lost_files(node)) return rebuild(node);
         if (resumed || !has_lost_files(node)) return resumed;
@@ -214,7 +214,7 @@ private:
 
     bool move_shards() {
         if constexpr (members_can_change<Ring>) {
-            const bool is_due = cluster_.upkeep().changes.load() == 0 && members_are_changing(cluster_);
+            const bool is_due = cluster_.upkeep().changes.load() == 0 && cluster_.members_are_changing();
             if (!is_due || now_us() < next_move_us_) return false;
             MoveReport moved;
             const Result<void> done = MemberChanges<Ring>(cluster_).move_next(moved);
@@ -291,7 +291,7 @@ private:
         if (purge_from_ >= shards) return false;
         const ShardId end = std::min(shards, purge_from_ + std::max<ShardId>(shards / 16, 1));
         const std::lock_guard lock(cluster_.operator_mutex());
-        const auto purged = cluster::purge(cluster_, report_.bytes, purge_from_, end);
+        const auto purged = cluster_.purge(report_.bytes, purge_from_, end);
         report_.purged_keys += purged.value_or(0);
         purge_from_ = purged ? end : shards;
         return true;

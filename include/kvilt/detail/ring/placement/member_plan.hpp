@@ -126,6 +126,21 @@ KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table
 // Enters a change in the table. Errc::invalid_argument. A change that the table has already succeeds.
 KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table);
 
+// How many replicas have yet to move until each node has its share.
+template <class Placement>
+std::uint64_t remaining_moves(const Placement& placement) {
+    const MemberTable table = placement.members();
+    if constexpr (requires { placement.by_group(table); }) {
+        const MemberTable groups = placement.by_group(table);
+        std::uint64_t remaining = 0;
+        const MovePlan plan(groups);
+        for (const ShardMove& move : plan.moves()) remaining += placement.shards_in_unit(move.shard);
+        return remaining;
+    } else {
+        return MovePlan(table).moves().size();
+    }
+}
+
 } // namespace kvilt::cluster
 
 #ifndef KVILT_SEPARATE_COMPILATION
