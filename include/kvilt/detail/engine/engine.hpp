@@ -2,13 +2,13 @@
 // docs/life_of_a_write.md, docs/life_of_a_read.md
 #pragma once
 
+#include <kvilt/core/stats.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/engine/checkpoint.hpp>
 #include <kvilt/detail/engine/compaction/maintenance_scheduler.hpp>
 #include <kvilt/detail/engine/read/reader.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
 #include <kvilt/detail/engine/recovery.hpp>
-#include <kvilt/detail/engine/stats.hpp>
 #include <kvilt/detail/engine/write/range_eraser.hpp>
 
 #include <algorithm>
@@ -363,7 +363,49 @@ public:
         return bytes;
     }
 
-    Stats stats() const { return stats_of(*state_, maintenance_.last_error()); }
+    Stats stats() const {
+        const std::optional<Error> last_error = maintenance_.last_error();
+        Stats result;
+        const Pin pin(state_->epochs);
+        {
+            const std::lock_guard lock(state_->writer);
+            const SuperVersion<P>& view = state_->current_view();
+            for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable)) {
+                result.memtable_keys += memtable->index.count();
+                result.memtable_bytes += memtable->index.bytes_used();
+            }
+            result.frozen_memtables = view.frozen;
+            result.log_bytes = state_->log->memory_bytes();
+            if constexpr (P::durable)
+                result.log_disk_bytes = state_->log->disk_bytes() + state_->reserved_space.bytes();
+            result.live_bytes = state_->live_bytes;
+            result.snapshot_bytes = state_->copies.bytes();
+        }
+        if constexpr (P::tables) {
+            const auto& version = *state_->current_view().tables;
+            const TableStats tables = state_->tables->stats(version);
+            result.tables = tables.files;
+            result.runs = tables.runs;
+            result.table_bytes = tables.bytes;
+            result.table_entries = tables.entries;
+            result.table_tombstones = tables.tombstones;
+            result.cache_bytes = tables.cache_bytes;
+            result.cache_hits = tables.cache_hits;
+            result.cache_misses = tables.cache_misses;
+            result.compaction_debt_bytes = state_->tables->debt_bytes(version);
+        }
+        result.snapshots = state_->snapshots.count();
+        result.sequence = state_->published.load();
+        result.flushes = state_->counters.flushes.load();
+        result.compactions = state_->counters.compactions.load();
+        result.cleaned_segments = state_->counters.cleaned_segments.load();
+        result.stalls = state_->counters.stalls.load();
+        result.recovery_bytes_cut = state_->counters.bytes_cut.load();
+        result.writable = state_->health.healthy();
+        if (last_error) result.last_error = last_error->message();
+        if (const auto damage = state_->health.check_no_damage(); !damage) result.last_error = damage.error().message();
+        return result;
+    }
     bool opened_read_only() const noexcept { return state_->options.read_only; }
     std::shared_ptr<void>& collections_in_use() noexcept { return state_->collections_in_use; }
 

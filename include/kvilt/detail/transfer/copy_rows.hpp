@@ -5,10 +5,11 @@
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/core/batch.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/core/deadline.hpp>
 #include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/core/row_key.hpp>
-#include <kvilt/detail/transfer/copy_tables.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/transfer/copy_options.hpp>
 
@@ -22,6 +23,30 @@
 #include <vector>
 
 namespace kvilt::collections {
+
+// Checks that a collection may be copied to a ring: see docs/moving.md.
+inline Result<void> check_fits_ring(const CatalogueEntry& entry) {
+    if (entry.kind != "map" && entry.indexes.empty()) return {};
+    return failure(Errc::incompatible, "copy store",
+                   "a ring cannot have the " + entry.kind + " " + entry.name +
+                       (entry.kind == "table" ? ", because it has indexes: remove them with drop_index()" : ""));
+}
+
+// Errc::incompatible: this pair is a part of the catalogue, and describes a map or an index.
+inline Result<void> check_fits_ring(Bytes key, Bytes value) {
+    if (key.starts_with(entry_key_prefix)) {
+        KVILT_TRY_ASSIGN(entry, decode_entry(value));
+        return check_fits_ring(entry);
+    }
+    if (key != map_catalogue_key) return {};
+    KVILT_TRY_ASSIGN(root, decode_root(value));
+    KVILT_TRY_ASSIGN(list, decode_legacy_list(root));
+    for (const LegacyEntry& legacy : list.entries) {
+        KVILT_TRY_ASSIGN(entry, import_entry(legacy));
+        KVILT_TRY(check_fits_ring(entry));
+    }
+    return {};
+}
 
 // Where a copy has come to. The target keeps it under this key. No map has rows there, because a number below 248 has
 // no byte F8 before it. The names of the members are part of the format. docs/formats/maps.md

@@ -1,14 +1,135 @@
 // What one node knows about all nodes, and the rules by which it believes what others say.
 #pragma once
 
-#include <kvilt/detail/ring/gossip/peer_order.hpp>
-#include <kvilt/detail/ring/gossip/suspicion.hpp>
-#include <kvilt/detail/ring/gossip/update_queue.hpp>
+#include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/detail/ring/gossip/gossip_packet.hpp>
+#include <kvilt/detail/ring/gossip/swim_options.hpp>
 
+#include <algorithm>
 #include <limits>
+#include <utility>
 #include <vector>
 
 namespace kvilt::cluster {
+
+// A random number generator whose nth number depends only on the seed and n.
+class GossipRandom {
+public:
+    explicit GossipRandom(std::uint64_t seed) noexcept : seed_(seed) {}
+    // Returns 0 to `bound` - 1; `bound` must not be 0.
+    std::size_t below(std::size_t bound) noexcept { return static_cast<std::size_t>(mix(seed_, count_++) % bound); }
+
+private:
+    std::uint64_t seed_;
+    std::uint64_t count_ = 0;
+};
+
+// next() goes through all nodes in random order and then begins again in another order. So a node is chosen again after
+// less than twice as many calls as there are nodes, while with independent choices some node would wait for very long.
+class PeerOrder {
+public:
+    // The new node gets its turn in the present round.
+    void add(NodeId node, GossipRandom& random) {
+        turns_.push_back(node);
+        std::swap(turns_.back(), turns_[next_ + random.below(turns_.size() - next_)]);
+        draws_.push_back(node);
+    }
+
+    // Returns the next node that is wanted, or no_node if there is none.
+    template <class Wanted>
+    NodeId next(GossipRandom& random, Wanted wanted) {
+        for (std::size_t left = 2 * turns_.size(); left != 0; --left) {
+            if (next_ == turns_.size()) {
+                next_ = 0;
+                for (std::size_t n = turns_.size(); n > 1; --n) std::swap(turns_[n - 1], turns_[random.below(n)]);
+            }
+            if (const NodeId node = turns_[next_++]; wanted(node)) return node;
+        }
+        return no_node;
+    }
+
+    // Returns `count` different wanted nodes, or fewer if there are not so many.
+    template <class Wanted>
+    std::vector<NodeId> draw(std::size_t count, GossipRandom& random, Wanted wanted) {
+        std::vector<NodeId> drawn;
+        for (std::size_t n = 0; n < draws_.size() && drawn.size() < count; ++n) {
+            std::swap(draws_[n], draws_[n + random.below(draws_.size() - n)]);
+            if (wanted(draws_[n])) drawn.push_back(draws_[n]);
+        }
+        return drawn;
+    }
+
+private:
+    std::vector<NodeId> turns_{};
+    std::size_t next_ = 0;
+    std::vector<NodeId> draws_{};
+};
+
+// A node that did not answer, and those that say so. The more there are, the earlier it is declared dead.
+// A. Dadgar, J. Phillips, J. Currey: Lifeguard: SWIM-ing with situational awareness, 2017.
+class Suspicion {
+public:
+    Suspicion(NodeId node, NodeId by, std::uint64_t now_us) : node_(node), began_us_(now_us), by_{by} {}
+
+    NodeId node() const noexcept { return node_; }
+
+    // Returns false if `by` is already known to suspect the node, or if there are enough who do.
+    bool confirm(NodeId by, const SwimOptions& options) {
+        if (by_.size() > options.confirmations || std::find(by_.begin(), by_.end(), by) != by_.end()) return false;
+        by_.push_back(by);
+        return true;
+    }
+
+    std::uint64_t end_us(const SwimOptions& options, std::size_t nodes) const noexcept {
+        return began_us_ + options.suspicion_us(nodes, by_.size() - 1);
+    }
+
+    // Time in which this node could not have heard a refutation does not count.
+    void prolong(std::uint64_t us, std::uint64_t now_us) noexcept { began_us_ = std::min(began_us_ + us, now_us); }
+
+private:
+    NodeId node_;
+    std::uint64_t began_us_;
+    std::vector<NodeId> by_;
+};
+
+// The updates that a node still has to tell others. They travel in packets that it sends anyway.
+class UpdateQueue {
+public:
+    bool empty() const noexcept { return updates_.empty(); }
+    std::size_t size() const noexcept { return updates_.size(); }
+
+    // Older states of the node are not told any more.
+    void add(const PeerUpdate& update) {
+        std::erase_if(updates_, [&](const Entry& entry) {
+            return entry.update.node == update.node && entry.update.state < update.state;
+        });
+        updates_.insert(updates_.begin(), {update, 0, ++added_});
+    }
+
+    // Adds what has room in the packet: the least often told first, and of those the newest. An update that was sent
+    // `transmissions` times is forgotten.
+    void write_to(GossipWriter& packet, std::size_t transmissions) {
+        std::size_t written = 0;
+        while (written < updates_.size() && packet.add(updates_[written].update)) ++updates_[written++].sent;
+        if (written == 0) return;
+        std::erase_if(updates_, [&](const Entry& entry) { return entry.sent >= transmissions; });
+        std::sort(updates_.begin(), updates_.end(), [](const Entry& a, const Entry& b) {
+            return a.sent != b.sent ? a.sent < b.sent : a.number > b.number;
+        });
+    }
+
+private:
+    struct Entry {
+        PeerUpdate update{};
+        std::size_t sent = 0;
+        std::uint64_t number = 0; // in the order in which they were added
+    };
+
+    std::vector<Entry> updates_{}; // in the order in which they are told
+    std::uint64_t added_ = 0;
+};
 
 struct PeerChange {
     NodeId node{};

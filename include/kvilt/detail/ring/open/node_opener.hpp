@@ -2,9 +2,9 @@
 #pragma once
 
 #include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/engine/store_directory.hpp>
 #include <kvilt/detail/ring/in_parallel.hpp>
 #include <kvilt/detail/ring/member.hpp>
-#include <kvilt/detail/ring/open/former_ring.hpp>
 #include <kvilt/detail/ring/open/members_file.hpp>
 #include <kvilt/detail/ring/open/node_directories.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
@@ -20,6 +20,44 @@
 #include <vector>
 
 namespace kvilt::cluster {
+
+// Like engine::open_store_directory(), but accepts a ring that was created with other nodes or another replication
+// factor. If the user names no nodes, `partition` and the formats in `options` get those
+// that the ring was made with: the default depends on the number of replicas.
+template <class Ring>
+Result<bool> open_ring_directory(engine::StoreDirectory& disk, engine::EngineOptions<typename Ring::P>& options,
+                                 typename Ring::Partition::Options& partition) {
+    Result<bool> known = engine::open_store_directory(disk, options);
+    if constexpr (copies_can_change<Ring>) {
+        if (known || !disk.manifest) return known;
+        constexpr const char* layout = "partition layout";
+        for (auto& [slot, format] : options.formats)
+            for (const auto& [stored_slot, stored] : disk.manifest->state().formats)
+                if (slot == layout && stored_slot == layout)
+                    if (auto nodes = Ring::Partition::Map::nodes_of(stored)) {
+                        if (nodes->size() != partition.nodes.size() && !partition.nodes.empty())
+                            return failure(Errc::incompatible, "open store",
+                                           disk.directory + " was made with " + std::to_string(nodes->size()) +
+                                               " nodes, and this program names " +
+                                               std::to_string(partition.nodes.size()) +
+                                               ": leave .nodes out. More nodes join() while the store is open");
+                        if (!partition.nodes.empty()) return known;
+                        partition.nodes = std::move(*nodes);
+                        format = stored;
+                    }
+        KVILT_TRY(engine::compare_formats(disk, options.formats));
+        return true;
+    }
+    return known;
+}
+
+// As the partition policy has placed the shards when the ring was made, with so many replicas.
+template <class Ring>
+typename Ring::Placement first_placement(const NodeList& nodes, std::size_t copies) {
+    typename Ring::Partition::Options partition;
+    partition.nodes = nodes;
+    return {typename Ring::Partition::Map(partition, copies), copies};
+}
 
 // The store's directory contains a lock, and a manifest with the file formats and the partition's layout. The manifest
 // is written when all nodes exist. So a node that is missing later is down, and is never replaced by an empty one. If
