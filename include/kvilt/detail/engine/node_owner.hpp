@@ -23,12 +23,12 @@ namespace kvilt::engine {
 // 3. If the owner is no longer at its path, it is recognised by its inode. Any other directory may be a copy of an
 //    owner that was renamed or is not mounted, so the operator must confirm it by removing the record.
 // 4. A record does not bind a copy of the node's directory.
-class BackendOwner {
+class NodeOwner {
 public:
     static constexpr const char* file_name = "OWNER";
 
     // `identity` is from the manifest of the directory `store`, or 0 if that has no manifest.
-    BackendOwner(FileSystem& files, std::string store, std::uint64_t identity, std::string node)
+    NodeOwner(FileSystem& files, std::string store, std::uint64_t identity, std::string node)
         : files_(files), store_(std::move(store)), identity_(identity), node_(std::move(node)) {}
 
     // Changes nothing. Errc::incompatible: the node belongs to another directory.

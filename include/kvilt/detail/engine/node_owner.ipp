@@ -5,7 +5,7 @@
 
 namespace kvilt::engine {
 
-KVILT_DECL Result<void> BackendOwner::check() const {
+KVILT_DECL Result<void> NodeOwner::check() const {
     KVILT_TRY_ASSIGN(external, is_external());
     if (!external) return {};
     KVILT_TRY_ASSIGN(recorded, read());
@@ -24,7 +24,7 @@ KVILT_DECL Result<void> BackendOwner::check() const {
                        "Only if this is the newest copy and the original is gone, remove " + path());
 }
 
-KVILT_DECL Result<void> BackendOwner::claim() const {
+KVILT_DECL Result<void> NodeOwner::claim() const {
     KVILT_TRY_ASSIGN(external, is_external());
     if (!external) return {};
     KVILT_TRY_ASSIGN(store, files_.identify(store_));
@@ -41,7 +41,7 @@ KVILT_DECL Result<void> BackendOwner::claim() const {
     return files_.sync_directory(node_);
 }
 
-KVILT_DECL std::string BackendOwner::Ownership::encode() const {
+KVILT_DECL std::string NodeOwner::Ownership::encode() const {
     std::string bytes;
     coding::append(bytes, store_inode);
     coding::append(bytes, node_inode);
@@ -51,11 +51,11 @@ KVILT_DECL std::string BackendOwner::Ownership::encode() const {
     return bytes;
 }
 
-KVILT_DECL bool BackendOwner::has_manifest(const std::string& directory) const {
+KVILT_DECL bool NodeOwner::has_manifest(const std::string& directory) const {
     return Manifest::exists(files_, directory).value_or(false);
 }
 
-KVILT_DECL Result<bool> BackendOwner::is_external() const {
+KVILT_DECL Result<bool> NodeOwner::is_external() const {
     constexpr int depth_max = 64;
     KVILT_TRY_ASSIGN(store, files_.identify(store_));
     auto below = files_.identify(node_);
@@ -74,13 +74,13 @@ KVILT_DECL Result<bool> BackendOwner::is_external() const {
     return true;
 }
 
-KVILT_DECL bool BackendOwner::owner_is_elsewhere(const Ownership& recorded, FileId store) const {
+KVILT_DECL bool NodeOwner::owner_is_elsewhere(const Ownership& recorded, FileId store) const {
     const auto owner = files_.identify(recorded.store);
     if (!owner || *owner == store || !has_manifest(recorded.store)) return false;
     return owner->inode == recorded.store_inode || store.inode != recorded.store_inode;
 }
 
-KVILT_DECL Result<std::optional<BackendOwner::Ownership>> BackendOwner::read() const {
+KVILT_DECL Result<std::optional<NodeOwner::Ownership>> NodeOwner::read() const {
     const auto file = files_.open(path(), OpenMode::read);
     if (!file && file.error() == Errc::not_found) return std::optional<Ownership>();
     if (!file) return std::unexpected(file.error());
@@ -93,7 +93,7 @@ KVILT_DECL Result<std::optional<BackendOwner::Ownership>> BackendOwner::read() c
     return found.encode() == bytes ? std::optional(std::move(found)) : std::nullopt;
 }
 
-KVILT_DECL std::unexpected<Error> BackendOwner::refuse_copy(const std::string& owner) const {
+KVILT_DECL std::unexpected<Error> NodeOwner::refuse_copy(const std::string& owner) const {
     return failure(Errc::incompatible, "open node",
                    node_ + " belongs to " + owner + ", so " + store_ +
                        " must not use it: open that store instead, and use Backups to make an independent copy");

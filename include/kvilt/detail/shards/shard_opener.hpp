@@ -73,7 +73,7 @@ private:
         LogPosition cut;
     };
 
-    engine::BackendOwner owner_of(const NodeList& nodes, std::size_t shard) const {
+    engine::NodeOwner owner_of(const NodeList& nodes, std::size_t shard) const {
         FileSystem& files = *disk_.environment.files;
         const std::string& chosen = nodes[NodeId{static_cast<std::uint32_t>(shard)}].directory;
         return {files, disk_.directory, disk_.manifest ? disk_.manifest->identity() : 0,

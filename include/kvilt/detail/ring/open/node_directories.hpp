@@ -25,7 +25,7 @@ public:
         : files_(&files), store_(std::move(store)), ring_(ring) {}
 
     const std::string& of(NodeId node) const noexcept { return paths_[node.number]; }
-    engine::BackendOwner owner(NodeId node) const { return {*files_, store_, ring_, of(node)}; }
+    engine::NodeOwner owner(NodeId node) const { return {*files_, store_, ring_, of(node)}; }
     const std::vector<std::string>& all() const noexcept { return paths_; }
     // In the table of members, "./" is the store's directory.
     KVILT_DECL std::string path_of(NodeId node, const NodeSpec& spec) const;

@@ -44,7 +44,7 @@ KVILT_DECL Result<bool> NodeDirectories::is_free(NodeId node) const {
     if (!there) return true;
     KVILT_TRY_ASSIGN(names, files_->list(of(node)));
     return std::all_of(names.begin(), names.end(), [](const std::string& name) {
-        return MembersFile::is_its_name(name) || name.starts_with(engine::BackendOwner::file_name) ||
+        return MembersFile::is_its_name(name) || name.starts_with(engine::NodeOwner::file_name) ||
                name == "LOCK" ||     // which opening leaves in an empty directory
                name == "lost+found"; // at the root of a disk
     });
@@ -81,7 +81,7 @@ KVILT_DECL bool NodeDirectories::is_file_of_node(const std::string& name) noexce
     for (const char* begin :
          {"log-", "table-", "manifest-", "history-", "HISTORY", "CURRENT", "LOCK", "CLOCK", "LINEAGE", "ballast"})
         if (name.starts_with(begin)) return true;
-    return MembersFile::is_its_name(name) || name.starts_with(engine::BackendOwner::file_name);
+    return MembersFile::is_its_name(name) || name.starts_with(engine::NodeOwner::file_name);
 }
 
 } // namespace kvilt::cluster
