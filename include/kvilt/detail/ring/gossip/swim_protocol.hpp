@@ -1,6 +1,6 @@
 // The membership protocol of one node: nodes learn from one another which nodes join, leave, fail and return.
 // A. Das, I. Gupta, A. Motivala: SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol,
-// 2002; with the additions of Lifeguard (suspicion.hpp).
+// 2002; with the additions of Lifeguard (membership.hpp).
 // docs/scale.md
 #pragma once
 
