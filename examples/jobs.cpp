@@ -20,7 +20,7 @@ struct Job {
 };
 
 using Jobs = kvilt::Table<Job, kvilt::PrimaryKey<&Job::id>, kvilt::Index<&Job::state, &Job::due>,
-                          kvilt::UniqueIndex<&Job::request>>;
+                          kvilt::UniqueIndex<&Job::request>, Office>;
 
 class Queue {
 public:
@@ -62,7 +62,7 @@ public:
     bool is_sound() const { return jobs_.verify().has_value(); }
 
 private:
-    Jobs::In<Office> jobs_;
+    Jobs jobs_;
 };
 
 constexpr std::uint64_t jobs = 300;

@@ -49,7 +49,7 @@ public:
     // Writes only if it still leads: a slow leader does not notice at once that another one has taken over.
     bool publish(const std::string& report) {
         const auto write = [&](auto& t) {
-            if (t.get(leaders_, "reports").value() != name_) return false;
+            if (t.in(leaders_).get("reports").value() != name_) return false;
             t.put("newest report", report);
             return true;
         };

@@ -26,19 +26,19 @@ public:
     // Returns the number of the transfer. After an error nothing has changed.
     kvilt::Result<std::int64_t> transfer(const Transfer& order) {
         return kvilt::transact(bank_, [&](auto& t) -> kvilt::Result<std::int64_t> {
-            const std::int64_t from = t.get(accounts_, order.from).value().value_or(0);
+            const std::int64_t from = t.in(accounts_).get(order.from).value().value_or(0);
             if (from < order.cents)
                 return kvilt::failure(kvilt::Errc::invalid_argument, "transfer", order.from + " has too little money");
-            t.put(accounts_, order.from, from - order.cents);
-            const std::int64_t to = t.get(accounts_, order.to).value().value_or(0); // sees the line above
-            t.put(accounts_, order.to, to + order.cents);
+            t.in(accounts_).put(order.from, from - order.cents);
+            const std::int64_t to = t.in(accounts_).get(order.to).value().value_or(0); // sees the line above
+            t.in(accounts_).put(order.to, to + order.cents);
 
             std::int64_t number = 1;
-            for (const auto& [last, transfer] : t.scan(transfers_).reverse()) {
+            for (const auto& [last, transfer] : t.in(transfers_).scan().reverse()) {
                 number = last + 1;
                 break;
             }
-            t.put(transfers_, number, order);
+            t.in(transfers_).put(number, order);
             return number;
         });
     }
@@ -47,7 +47,7 @@ public:
     std::int64_t total() {
         const auto add_up = [&](auto& t) {
             std::int64_t sum = 0;
-            for (const auto& [name, cents] : t.scan(accounts_)) sum += cents;
+            for (const auto& [name, cents] : t.in(accounts_).scan()) sum += cents;
             return sum;
         };
         return kvilt::transact(bank_, add_up).value();

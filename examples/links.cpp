@@ -39,8 +39,8 @@ public:
         const std::optional<Link> link = links_.get(name).value();
         if (!link) return;
         kvilt::Batch batch;
-        links_.erase_in(batch, name);
-        messages_.put_in(batch, name, "dear " + link->owner + ", your link " + name + " is gone").value();
+        batch.in(links_).erase(name);
+        batch.in(messages_).put(name, "dear " + link->owner + ", your link " + name + " is gone").value();
         shop_.apply(batch).value();
     }
 
@@ -49,7 +49,7 @@ public:
     }
 
     void print_beginning_with(const std::string& text) const {
-        for (const auto& [name, link] : links_.scan_starting_with(text))
+        for (const auto& [name, link] : links_.query().prefix(text))
             std::cout << name << " leads to " << link.url << '\n';
     }
 

@@ -37,7 +37,7 @@ struct Change {
     Value value;
 };
 using Changes =
-    kvilt::Table<Change, kvilt::PrimaryKey<&Change::service, &Change::name, &Change::version, &Change::author>>;
+    kvilt::Table<Change, kvilt::PrimaryKey<&Change::service, &Change::name, &Change::version, &Change::author>, Store>;
 
 class Settings {
 public:
@@ -75,7 +75,7 @@ private:
         return changes_.query(service, name).reverse().first().value();
     }
 
-    Changes::In<Store> changes_;
+    Changes changes_;
 };
 
 int main(int count, char** arguments) {

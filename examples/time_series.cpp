@@ -20,7 +20,7 @@ struct Reading {
 };
 
 // The rows of one sensor are together, sorted by time.
-using Readings = kvilt::Table<Reading, kvilt::PrimaryKey<&Reading::sensor, &Reading::second>>;
+using Readings = kvilt::Table<Reading, kvilt::PrimaryKey<&Reading::sensor, &Reading::second>, Archive>;
 
 constexpr std::int64_t minute = 60;
 constexpr std::int64_t day = 24 * 60 * minute;
@@ -64,7 +64,7 @@ public:
     }
 
 private:
-    Readings::In<Archive> readings_;
+    Readings readings_;
     kvilt::Map<std::string, std::int64_t, Archive> active_; // the last second of each sensor that is not lost
 };
 

@@ -122,7 +122,7 @@ Program program_of(int version, S& store, Table table) {
         if (kind == Write::update) return table.update(id, [&](Row& old) { old = row; });
         if (kind == Write::erase) return changed(table.erase(id));
         if (kind == Write::clear) return changed(table.clear());
-        return changed(kvilt::transact(store, [&](kvilt::Transaction<S>& t) { t.put(table, row); }));
+        return changed(kvilt::transact(store, [&](kvilt::Transaction<S>& t) { t.in(table).put(row); }));
     };
     program.result = [](const Fields& written, const Fields& stored) {
         return overlay(row_of<Row>(0, written), stored);

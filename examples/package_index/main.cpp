@@ -16,22 +16,22 @@
 namespace {
 
 using Store = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
-using Packages =
-    kvilt::Table<Package, kvilt::PrimaryKey<&Package::name>, kvilt::Index<&Package::section, &Package::installed_kib>>;
+using Packages = kvilt::Table<Package, kvilt::PrimaryKey<&Package::name>,
+                              kvilt::Index<&Package::section, &Package::installed_kib>, Store>;
 using Dependencies = kvilt::Table<Dependency, kvilt::PrimaryKey<&Dependency::package, &Dependency::needs>,
-                                  kvilt::Index<&Dependency::needs>>;
+                                  kvilt::Index<&Dependency::needs>, Store>;
 
 struct PackageIndex {
     // A small index in memory, so that opening after a crash is quick.
     Store store = Store::open("stores/index", {.memtable = {.bytes_max = 8 << 20}}).value();
-    Packages::In<Store> packages = Packages::open(store, "packages").value();
-    Dependencies::In<Store> dependencies = Dependencies::open(store, "dependencies").value();
+    Packages packages = Packages::open(store, "packages").value();
+    Dependencies dependencies = Dependencies::open(store, "dependencies").value();
 
     // No package is ever there without its dependencies.
     void put(const Entry& entry) {
         const auto put_all = [&](auto& t) {
-            t.put(packages, entry.package);
-            for (const Dependency& each : entry.dependencies) t.put(dependencies, each);
+            t.in(packages).put(entry.package);
+            for (const Dependency& each : entry.dependencies) t.in(dependencies).put(each);
         };
         kvilt::transact(store, put_all).value();
     }

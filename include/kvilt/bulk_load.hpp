@@ -3,9 +3,11 @@
 #pragma once
 
 #include <kvilt/core/batch.hpp>
+#include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/engine/compaction/install_run.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
+#include <kvilt/detail/front/collection_access.hpp>
 #include <kvilt/detail/table/bulk_run.hpp>
 #include <kvilt/detail/table/sort_records.hpp>
 #include <kvilt/env/executor.hpp>
@@ -21,9 +23,6 @@
 #include <vector>
 
 namespace kvilt {
-
-template <class S, class Row, class Key, class... Indexes>
-class TableIn;
 
 struct BulkLoadOptions {
     // For the pairs that are not written yet. Half of them are sorted at a time, and become a file.
@@ -104,31 +103,51 @@ public:
         for (auto& run : runs_) static_cast<void>(run.release());
     }
 
-    // These three add a pair of the store, a pair of a map, and a row of a table. After an error, which commit()
-    // returns, they do nothing. If values may expire, the first two also take the options .expires_in and .expires_at.
-    // A table with indexes must have no rows before, and no row may come twice. Otherwise the error is Errc::exists.
-    template <class Key, class Value>
-        requires(!requires { typename Key::RowType; })
-    void put(const Key& key, const Value& value) {
-        add_one([&] { pairs_.put(key, value); });
-    }
-    template <class Map, class Key = typename Map::KeyType>
-    void put(const Map& map, const Key& key, typename Map::ValueArgument value) {
-        add_one([&] { keep_error(map.put_in(pairs_, key, value)); });
-    }
-    template <class Row, class Key, class... Indexes>
-    void put(const TableIn<S, Row, Key, Indexes...>& table, const std::type_identity_t<Row>& row) {
-        if constexpr (sizeof...(Indexes) == 0) {
-            add_one([&] { table.put_in(pairs_, row); });
-        } else {
-            static_assert(!S::template has<Capability::sharded>,
+    /// The result of in(): adds the entries of a map or the rows of a table. The load and the collection must outlive
+    /// it.
+    template <class Collection>
+    class Writer {
+    public:
+        Writer(BulkLoad& load, const Collection& collection) noexcept : load_(load), collection_(collection) {}
+
+        /// Adds an entry of a map. With TTLs, `options` may set one.
+        template <class Map = Collection, class Key = typed::BracedKey<typename Map::KeyType>>
+        void put(const Key& key, typename Map::ValueArgument value, const typename Map::PutOptions& options = {}) {
+            load_.add_one([&] { load_.keep_error(load_.pairs_.in(collection_).put(key, value, options)); });
+        }
+
+        /// Adds a row of a table. A table with indexes must have no rows before, and no row may come twice; otherwise
+        /// commit() returns Errc::exists.
+        template <class Table = Collection>
+        void put(const typename Table::RowType& row) {
+            using Access = detail::CollectionAccess;
+            static_assert(!Access::has_indexes<Table> || !S::template has<Capability::sharded>,
                           "kvilt: over shards a bulk load is not atomic, and rows could miss index entries. Load the "
                           "rows into a table without indexes, then open it with them, which builds them.");
-            add_one([&] {
-                use_indexed(table.row_prefix());
-                if (!error_) table.load_in(pairs_, row);
+            load_.add_one([&] {
+                if constexpr (Access::has_indexes<Table>) load_.use_indexed(Access::row_prefix(collection_));
+                if (!load_.error_) load_.keep_error(Access::load_row(collection_, load_.pairs_, row));
             });
         }
+
+    private:
+        BulkLoad& load_;
+        const Collection& collection_;
+    };
+
+    /// Returns an object that adds to a map or table: `load.in(links).put("k3x", link)`.
+    template <class Collection>
+    [[nodiscard]] auto in(Collection&& collection) {
+        static_assert(detail::IsCollection<std::remove_cvref_t<Collection>> && std::is_lvalue_reference_v<Collection>,
+                      "kvilt: the argument of in() must be a variable that holds a kvilt::Map or a kvilt::Table.");
+        return Writer<std::remove_cvref_t<Collection>>(*this, collection);
+    }
+
+    /// Adds one of the store's own keys. With TTLs, `options` may set one. After an error, which commit() returns, all
+    /// puts do nothing.
+    template <class Key, class Value>
+    void put(const Key& key, const Value& value) {
+        add_one([&] { pairs_.put(key, value); });
     }
     template <class Key, class Value, class S_ = S>
         requires(S::template has<Capability::expires>)
@@ -138,12 +157,6 @@ public:
             keep_error(check_no_row_key(bytes));
             if (!error_) keep_error(detail::add_put(*backend_, pairs_, bytes, ValueBytes<Value>(value), options));
         });
-    }
-    template <class Map, class Key = typename Map::KeyType, class S_ = S>
-        requires(S::template has<Capability::expires>)
-    void put(const Map& map, const Key& key, typename Map::ValueArgument value,
-             const typename S_::PutOptions& options) {
-        add_one([&] { keep_error(map.put_in(pairs_, key, value, options)); });
     }
 
     // Adds the puts of a batch. Errc::invalid_argument: it also erases something.
@@ -309,9 +322,9 @@ private:
     }
 
     // Remembers that this table must have no rows. Looks early, so that the user learns of it soon.
-    void use_indexed(const std::string& row_prefix) {
+    void use_indexed(Bytes row_prefix) {
         if (error_ || std::find(absent_.begin(), absent_.end(), row_prefix) != absent_.end()) return;
-        absent_.push_back(row_prefix);
+        absent_.emplace_back(row_prefix);
         runs_[0]->refuse_two_values();
         keep_error(engine::check_absent(backend_->engine_at(0), std::span<const std::string>(absent_)));
     }

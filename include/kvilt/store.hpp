@@ -9,6 +9,7 @@
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/front/composed_backend.hpp>
 #include <kvilt/detail/front/erase_range.hpp>
+#include <kvilt/front/batch_writer.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/log/none.hpp>
 #include <kvilt/memtable/art.hpp>
@@ -115,19 +116,6 @@ public:
         KVILT_TRY(check_not_forked());
         KVILT_TRY(batch.check_rows(backend_.get()));
         return backend_->commit(batch, Always(), options);
-    }
-
-    /// Adds a put with a TTL to a batch that this store will apply. The TTL counts from this call, not from apply().
-    ///
-    /// The first TTL changes the format of a store on disk, so the call can fail as a write does. It needs
-    /// <kvilt/expiry.hpp>.
-    template <class Key, class Value>
-    [[nodiscard]] Result<void> put_in(Batch& batch, const Key& key, const Value& value, const PutOptions& options)
-        requires(has<Capability::expires>) && (!replicated)
-    {
-        const KeyView bytes(key);
-        KVILT_TRY(check_writable(bytes));
-        return detail::add_put(*backend_, batch, bytes, ValueBytes<Value>(value), options);
     }
 
     // Writes `value` if `key` is absent. Returns whether it wrote.

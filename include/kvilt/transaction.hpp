@@ -6,6 +6,7 @@
 #include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/front/collection_access.hpp>
 #include <kvilt/detail/txn/transaction_outcome.hpp>
 #include <kvilt/front/scan_range.hpp>
 #include <kvilt/front/snapshot.hpp>
@@ -43,14 +44,6 @@ struct CanHoldTransactions {
                   "belongs together into one value, and change it with compare_and_set(), or use remote::Etcd.");
 };
 
-namespace detail {
-
-// A kvilt::Map, for example.
-template <class C, class T>
-concept CollectionOf = requires(const C& collection, T& transaction) { collection.in(transaction); };
-
-} // namespace detail
-
 // What the function of transact() gets. Reads show the store as of the first of them, changed by the function's own
 // writes. For one thread. Its scans and collections fail with Errc::closed once the attempt has ended.
 template <class S>
@@ -71,33 +64,13 @@ public:
 
     // ---- collections of this store
 
-    // The collection within this transaction, with all its calls: t.in(links).update("k3x", ...). Throws
-    // kvilt::Exception if it belongs to another store.
-    template <detail::CollectionOf<Transaction> Collection>
+    /// Returns the map or table within this transaction, with all its operations: `t.in(links).put("k3x", link)`.
+    ///
+    /// After a failed write through it, nothing is committed and transact() returns that error, unless the function
+    /// returns an error of its own. Throws kvilt::Exception if the collection belongs to another store.
+    template <class Collection>
     [[nodiscard]] auto in(const Collection& collection) {
-        return collection.in(*this);
-    }
-
-    // These are short for in(collection).get(key) and so on. If a put or an erase fails, transact() returns its error.
-    template <detail::CollectionOf<Transaction> Collection, class... Key>
-    [[nodiscard]] auto get(const Collection& collection, const Key&... key) {
-        return in(collection).get(key...);
-    }
-    template <detail::CollectionOf<Transaction> Map, class Key = typename Map::KeyType>
-    void put(const Map& map, const Key& key, typename Map::ValueArgument value, const PutOptions& options = {}) {
-        keep_error(in(map).put(key, value, options));
-    }
-    template <detail::CollectionOf<Transaction> Table>
-    void put(const Table& table, const typename Table::RowType& row, const PutOptions& options = {}) {
-        keep_error(in(table).put(row, options));
-    }
-    template <detail::CollectionOf<Transaction> Collection, class... Key>
-    void erase(const Collection& collection, const Key&... key) {
-        keep_error(in(collection).erase(key...));
-    }
-    template <detail::CollectionOf<Transaction> Collection>
-    [[nodiscard]] auto scan(const Collection& collection) {
-        return in(collection).scan();
+        return detail::CollectionAccess::in_transaction(collection, *this, kept_.store(), error_);
     }
 
     // ---- the store's own keys: see Store. To call t.get<long>("count"), let the function take a
@@ -110,14 +83,13 @@ public:
         return read_value<Value>(kept_, bytes, {});
     }
     template <class Key, class Value>
-        requires(!detail::CollectionOf<Key, Transaction>)
     void put(const Key& key, const Value& value) {
         const KeyView bytes(key);
         keep_error(check_no_row_key(bytes));
         keep_error(kept_.write(bytes, Bytes(ValueBytes<Value>(value)), Always(), WriteOptions()));
     }
     template <class Key, class Value>
-        requires(!detail::CollectionOf<Key, Transaction> && has<Capability::expires>)
+        requires(has<Capability::expires>)
     void put(const Key& key, const Value& value, const PutOptions& options) { // see <kvilt/expiry.hpp>
         const KeyView bytes(key);
         keep_error(check_no_row_key(bytes));
@@ -136,12 +108,6 @@ public:
                       "memtable::Art, and for hashed shards partition::ScatterGather.");
         return detail::make_scan_range<Key, Value>(backend_.lifetime(),
                                                    [&] { return kept_.cursor(std::move(range), {}, KeySpace::user); });
-    }
-
-    // For collections: whether `backend` is that of this transaction's store.
-    Result<void> check_store(const void* backend) const {
-        if (backend == kept_.store()) return {};
-        return failure(Errc::invalid_argument, "use map", "it belongs to another store than the transaction");
     }
 
     // For transact(): whether everything was written. If not, another commit has changed what was read here.
@@ -177,7 +143,7 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
     return failure(Errc::conflict, "transact",
                    "other writes have changed what the function had read, " + std::to_string(attempts) +
                        " times: make it shorter, let it read less, or raise .attempts_max; and write only through its "
-                       "argument, as in t.put(map, key, value)");
+                       "argument, as in t.in(map).put(key, value)");
 }
 
 } // namespace detail

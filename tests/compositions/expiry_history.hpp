@@ -141,7 +141,7 @@ private:
         case 4: {
             Batch batch;
             const std::string other = std::to_string(draw.below(60));
-            store_->put_in(batch, key, value, options).value();
+            batch.in(*store_).put(key, value, options).value();
             batch.put(other, "batched");
             store_->apply(batch).value();
             pairs_[key] = {value, deadline};

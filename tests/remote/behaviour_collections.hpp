@@ -67,10 +67,10 @@ void test_maps(Suite& suite) {
         };
         CHECK(keys(map.scan()) == std::vector{-4, 0, 3, 500});
         CHECK(keys(map.scan().reverse()) == std::vector{500, 3, 0, -4});
-        CHECK(keys(map.scan_range(-3, 500)) == std::vector{0, 3});
+        CHECK(keys(map.query().range(-3, 500)) == std::vector{0, 3});
         CHECK(keys_of(store.scan(kvilt::all())).empty()); // shows no rows of maps
         CHECK(map.pop_first().value() == std::pair(-4, -8));
-        map.erase_range(1, 100).value();
+        map.erase(map.query().range(1, 100)).value();
         CHECK(keys(map.scan()) == std::vector{0, 500});
         map.clear().value();
         CHECK(keys(map.scan()).empty());
@@ -92,8 +92,8 @@ void test_maps(Suite& suite) {
         auto map = Map<int, std::string>::open(store, "map").value();
         map.put(1, "one").value();
         kvilt::Batch batch;
-        map.erase_in(batch, 1);
-        map.put_in(batch, 2, "two").value();
+        batch.in(map).erase(1);
+        batch.in(map).put(2, "two").value();
         batch.put("count", 1);
         store.apply(batch).value();
         CHECK(!map.get(1).value());
@@ -145,12 +145,12 @@ void test_transactions(Suite& suite) {
                 const int from = static_cast<int>(thread) % 5;
                 const int to = (from + 1 + n % 4) % 5;
                 kvilt::transact(store, [&](auto& t) {
-                    t.put(accounts, from, *t.get(accounts, from).value() - 7);
-                    t.put(accounts, to, *t.get(accounts, to).value() + 7);
+                    t.in(accounts).put(from, *t.in(accounts).get(from).value() - 7);
+                    t.in(accounts).put(to, *t.in(accounts).get(to).value() + 7);
                 }).value();
                 const int sum = kvilt::transact(store, [&](auto& t) {
                                     int cents = 0;
-                                    for (const auto& [key, value] : t.scan(accounts)) cents += value;
+                                    for (const auto& [key, value] : t.in(accounts).scan()) cents += value;
                                     return cents;
                                 }).value();
                 CHECK(sum == 500);

@@ -101,8 +101,8 @@ private:
         const int to = 1 + (from + step % 3) % 4;
         return transact(store, [&](auto& t) -> Result<void> {
             for (const auto& [account, cents] : {std::pair(from, -7), std::pair(to, 7), std::pair(0, 1)}) {
-                KVILT_TRY_ASSIGN(present, t.get(accounts, account));
-                t.put(accounts, account, *present + cents);
+                KVILT_TRY_ASSIGN(present, t.in(accounts).get(account));
+                t.in(accounts).put(account, *present + cents);
             }
             return {};
         });
@@ -111,7 +111,7 @@ private:
     static int sum_of(const Accounts& accounts) {
         try {
             int sum = 0;
-            for (const auto& [account, cents] : accounts.scan_from(1)) sum += cents;
+            for (const auto& [account, cents] : accounts.query().from(1)) sum += cents;
             return sum;
         } catch (const Exception&) {
             return -1;

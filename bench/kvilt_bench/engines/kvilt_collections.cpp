@@ -14,7 +14,8 @@ namespace bench {
 namespace {
 
 using Shop = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
-using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::customer, &Order::number>, kvilt::Index<&Order::invoice>>;
+using Orders =
+    kvilt::Table<Order, kvilt::PrimaryKey<&Order::customer, &Order::number>, kvilt::Index<&Order::invoice>, Shop>;
 
 class KviltTransactions final : public TransactionSession {
 public:
@@ -50,7 +51,7 @@ public:
     void insert(const Order& row) override { must(orders_.put(row)); }
     void insert_many(std::span<const Order> rows) override {
         must(kvilt::transact(shop_, [&](auto& t) {
-            for (const Order& row : rows) t.put(orders_, row);
+            for (const Order& row : rows) t.in(orders_).put(row);
         }));
     }
 
@@ -73,7 +74,7 @@ private:
     }
 
     Shop& shop_;
-    Orders::In<Shop> orders_;
+    Orders orders_;
 };
 
 class KviltCollections final : public KviltEngine<Shop> {

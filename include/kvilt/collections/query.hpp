@@ -1,7 +1,7 @@
-// A query: a range of the rows of a table that have the same partition key.
+// A query: a range of the entries of a map or of the rows of a table.
 #pragma once
 
-#include <kvilt/collections/primary_key.hpp>
+#include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/page_token.hpp>
 #include <kvilt/front/scan_range.hpp>
@@ -19,7 +19,7 @@ namespace kvilt {
 
 namespace collections {
 
-template <class S, class Row, class... Indexes>
+template <class S>
 class QueryEraser;
 
 // A detail::Cursor that ends for good after `pairs_max` steps in either direction. It is empty without a cursor.
@@ -45,15 +45,37 @@ private:
     std::size_t left_;
 };
 
-// Where a query of a table reads its rows: in one shard, or in all of them if it names no partition.
-template <class Backend, bool all>
-struct RowSource {
-    static constexpr bool in_all_shards = all;
-    detail::BackendRef<Backend> backend;
-    ReadAtOf<Backend> at{};
+// Encodes the members of the keys of a query. `Keys` is a std::tuple of the members, or the key of a map. Members end
+// by themselves, so the bytes of some first members are a prefix of exactly the keys that have them.
+template <class Keys, bool is_map>
+struct KeyLayout {
+    using Members = typename typed::MembersOf<Keys>::type;
 
-    // `placed` is the key of one of the rows, or its beginning and append_placed_bytes().
-    auto scan(Bytes placed, Range rows) const { return scan_placed<all>(*backend, placed, std::move(rows), at); }
+    template <std::size_t position, class Argument>
+    static typed::Fit append(std::string& to, const Argument& argument) {
+        return typed::fit_part<std::tuple_element_t<position, Members>>(to, argument);
+    }
+    static void append_beginning(std::string& to, std::string_view text) {
+        constexpr std::size_t end_bytes = 2; // what append_escaped() adds to show where the string ends
+        typed::append_escaped(to, text);
+        to.resize(to.size() - end_bytes);
+    }
+    static Range keys_with(const std::string& members) { return prefix(members); }
+};
+
+// The key of a map that is not composite is its only member. A string is then stored as it is, so it may be a prefix of
+// other keys.
+template <class Key>
+    requires(!typed::CompositeKey<Key>)
+struct KeyLayout<Key, true> {
+    using Members = std::tuple<Key>;
+
+    template <std::size_t, class Argument>
+    static typed::Fit append(std::string& to, const Argument& argument) {
+        return typed::fit_key<Key>(to, argument);
+    }
+    static void append_beginning(std::string& to, std::string_view text) { to.append(text); }
+    static Range keys_with(const std::string& key) { return {key, key + '\0'}; }
 };
 
 // The member that the conditions of a query concern.
@@ -64,105 +86,144 @@ struct NextMember {
     using type = std::tuple_element_t<named, Members>;
 };
 
+// The type of a bound in braces: all members after the first `named` ones.
+template <class Members, std::size_t named, class = std::make_index_sequence<std::tuple_size_v<Members> - named>>
+struct BracedBound;
+template <class Members, std::size_t named, std::size_t... n>
+struct BracedBound<Members, named, std::index_sequence<n...>> {
+    using type = std::tuple<typed::BracedKey<std::tuple_element_t<named + n, Members>>...>;
+};
+template <class Members, std::size_t named>
+struct BracedBound<Members, named, std::index_sequence<0>> {
+    using type = typed::BracedKey<std::tuple_element_t<named, Members>>;
+};
+
+// The range that a query reads: pairs for a map, rows for a table.
+template <class Cursor, class Entry, bool is_map>
+struct QueryRange {
+    using type = ScanRange<Cursor, void, Entry>;
+};
+template <class Cursor, class Key, class Value>
+struct QueryRange<Cursor, std::pair<Key, Value>, true> {
+    using type = ScanRange<Cursor, Key, Value>;
+};
+
 } // namespace collections
 
-// The rows of a table that have the same partition key, or only some of them. A query asks one shard, and returns the
-// rows in the order of their keys, as of the moment when begin(), page(), first(), count() or for_each() is called.
-//
-//     for (const Order& order : orders.query("ann").between(20240101, 20240131).reverse()) ...
-//
-// You can also keep a query in a variable, and add conditions one after the other: if (newest) query.reverse();
-// Each condition concerns the first member of the key that query() did not name, and applies beside those before it. An
-// integer that is out of the range of the member's type is less or greater than all keys.
-// A query holds no cursor, so it can be copied, and may outlive its store: reading then fails with Errc::closed.
-// `Members` has the types of the key's members, of which query() has named `named`.
-template <class Source, class Row, class Members, std::size_t named>
+/// A range of the entries of a map or of the rows of a table, as query() and Table::by() return it.
+///
+///     for (const Order& order : orders.query("ann").between(20240101, 20240131).reverse()) ...
+///     for (const auto& [name, link] : links.query().prefix("k3").limit(10)) ...
+///
+/// It returns them in key order, as of the moment when begin(), page(), first(), count() or for_each() is called. An
+/// `Entry` is a std::pair of key and value for a map, and a row for a table. A query of a table that names the
+/// partition key asks one shard.
+///
+/// The conditions have the names and bounds of the ranges of a store: from(), below(), range(), between() and prefix().
+/// They concern the first member of the key that query() did not name; a key that is not composite is its own only
+/// member. A bound may also be a tuple of that member and following ones, which compares as in `(a, b) >= (1, 2)`. An
+/// integer that is out of the range of its member is less or greater than all keys. Conditions narrow each other, and
+/// can be added to a variable one by one: `if (newest) query.reverse();`
+///
+/// A query holds no cursor, so it can be copied, and may outlive its store: reading then fails with Errc::closed.
+template <class Source, class Entry, class Keys, std::size_t named>
 class Query {
-    using Limited = collections::LimitedCursor<decltype(std::declval<const Source&>().scan({}, {}))>;
-    using Cursor = detail::LeasedCursor<Limited>;
-    using Rows = ScanRange<Cursor, void, Row>;
-    using Iterator = typename Rows::template BasicIterator<std::shared_ptr<Rows>>;
+    using Layout = collections::KeyLayout<Keys, Source::is_map>;
+    using Members = typename Layout::Members;
+    using Bound = typename collections::BracedBound<Members, named>::type;
+    // Templates, because a store that cannot scan a map can still erase a range of it.
+    template <class From = Source>
+    using Limited = collections::LimitedCursor<decltype(std::declval<const From&>().scan({}, {}))>;
+    template <class From = Source>
+    using Cursor = detail::LeasedCursor<Limited<From>>;
+    template <class From = Source>
+    using Entries = typename collections::QueryRange<Cursor<From>, Entry, Source::is_map>::type;
 
 public:
-    // Some rows of a query, and where the next ones are.
+    /// Some entries of a query, and where the next ones are.
     struct Page {
-        std::vector<Row> rows{};
-        std::string next{}; // a token for after(), or empty: there are no more rows
+        std::vector<Entry> rows{};
+        std::string next{}; ///< A token for after(), or empty if there are no more entries.
     };
 
-    // For Table: the keys that begin with `first`, of which `placed` bytes decide about the shard. None if `first` is
-    // empty.
+    // For Map and Table: the keys that begin with `first`, of which `placed` bytes decide about the shard. None if
+    // `first` is empty.
     Query(Source source, const std::optional<std::string>& first, std::size_t placed)
         : source_(std::move(source)), first_(first.value_or(std::string())), placed_(placed),
-          rows_(first ? prefix(first_) : Range{{}, std::string()}) {}
+          rows_(!first       ? Range{{}, std::string()}
+                : named == 0 ? kvilt::prefix(first_)
+                             : Layout::keys_with(first_)) {}
 
     // ---- conditions
 
-    // The rows whose next member is `first` or greater.
-    template <class First>
+    /// Keeps the entries whose next member is `first` or greater.
+    template <class First = Bound>
     Query& from(const First& first) & {
-        cut_front(first);
-        return *this;
+        return narrow({keys_with(first).from, std::nullopt});
     }
-    // The rows whose next member is less than `end`.
-    template <class End>
+    /// Keeps the entries whose next member is less than `end`.
+    template <class End = Bound>
     Query& below(const End& end) & {
-        cut_back(end, false);
-        return *this;
+        return narrow({{}, keys_with(end).from});
     }
-    // The rows whose next member is `first`, `last`, or between them.
-    template <class First, class Last>
+    /// Keeps the entries whose next member is `first` or greater, and less than `end`.
+    template <class First = Bound, class End = Bound>
+    Query& range(const First& first, const End& end) & {
+        return from(first).below(end);
+    }
+    /// Keeps the entries whose next member is `first`, `last`, or between them.
+    template <class First = Bound, class Last = Bound>
     Query& between(const First& first, const Last& last) & {
-        cut_front(first);
-        cut_back(last, true);
-        return *this;
+        return from(first).narrow({{}, keys_with(last).to});
     }
-    // The rows whose next member, a string, begins with `text`.
-    Query& begins_with(std::string_view text) & {
+    /// Keeps the entries whose next member, a string, begins with `text`.
+    Query& prefix(std::string_view text) & {
         static_assert(std::same_as<typename collections::NextMember<Members, named>::type, std::string>,
-                      "kvilt: only a string has a beginning, and the next member of the key is none.");
-        constexpr std::size_t end_bytes = 2; // what append_escaped() adds to show where the string ends
+                      "kvilt: prefix() needs a string as the next member of the key: to select the keys with some "
+                      "first members, pass those to query().");
         std::string key = first_;
-        typed::append_escaped(key, text);
-        key.resize(key.size() - end_bytes);
-        narrow(prefix(key));
-        return *this;
+        Layout::append_beginning(key, text);
+        return narrow(kvilt::prefix(key));
     }
 
     // ---- which rows, and in which order
 
-    // Greater keys first.
+    /// Returns greater keys first.
     Query& reverse() & {
         reverse_ = !reverse_;
         return *this;
     }
-    // At most so many rows; none if the number is negative.
+    /// Returns at most `rows_max` entries, and none if it is negative.
     template <std::integral Count = std::size_t>
     Query& limit(Count rows_max) & {
         rows_max_ = std::min(rows_max_, static_cast<std::size_t>(std::max(rows_max, Count{0})));
         return *this;
     }
-    // Only the rows after a page that another process may have read. `token` is the page's `next`; an empty one means
-    // all rows. The conditions and the order must be the same, the limit need not.
+    /// Keeps the entries after a page, which another process may have read. `token` is the page's `next`; an empty
+    /// token keeps all entries. The conditions and the order must be those of the page; the limit may differ.
     Query& after(std::string_view token) & {
         token_ = token;
         return *this;
     }
 
     // The same for a query without a name. By value: a range-for loop of C++20 keeps only what its range returns.
-    template <class First>
+    template <class First = Bound>
     Query from(const First& first) && {
         return std::move(from(first));
     }
-    template <class End>
+    template <class End = Bound>
     Query below(const End& end) && {
         return std::move(below(end));
     }
-    template <class First, class Last>
+    template <class First = Bound, class End = Bound>
+    Query range(const First& first, const End& end) && {
+        return std::move(range(first, end));
+    }
+    template <class First = Bound, class Last = Bound>
     Query between(const First& first, const Last& last) && {
         return std::move(between(first, last));
     }
-    Query begins_with(std::string_view text) && { return std::move(begins_with(text)); }
+    Query prefix(std::string_view text) && { return std::move(prefix(text)); }
     Query reverse() && { return std::move(reverse()); }
     template <std::integral Count = std::size_t>
     Query limit(Count rows_max) && {
@@ -174,28 +235,33 @@ public:
 
     /// Runs the query, for range-for loops. Each call has a cursor of its own, so loops over one query may be nested.
     /// The iterator and its copies own that cursor. Throws kvilt::Exception where for_each() would return an error.
-    Iterator begin() const { return Iterator(std::make_shared<Rows>(cursor(rows_max_).value(), direction())); }
+    auto begin() const {
+        using Iterator = typename Entries<>::template BasicIterator<std::shared_ptr<Entries<>>>;
+        return Iterator(std::make_shared<Entries<>>(cursor(rows_max_).value(), direction()));
+    }
     std::default_sentinel_t end() const noexcept { return {}; }
 
-    // Calls visit(row) for each row, until it returns Visit::stop; it may also return nothing. Returns errors. Errc:
-    // invalid_argument: the token is of another query.
+    /// Calls `visit(key, value)` for each entry of a map, or `visit(row)` for each row of a table, until it returns
+    /// Visit::stop. It may also return nothing.
+    ///
+    /// @retval Errc::invalid_argument The token of after() is from another query.
     template <class Visitor>
     [[nodiscard]] Result<void> for_each(Visitor&& visit) const {
         KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
-        return Rows(std::move(rows), direction()).for_each(std::forward<Visitor>(visit));
+        return Entries<>(std::move(rows), direction()).for_each(std::forward<Visitor>(visit));
     }
 
-    // Returns the first row, or an empty optional if there is none. With reverse() this is the last one.
-    [[nodiscard]] Answer<std::optional<Row>> first() const {
-        std::optional<Row> found;
-        KVILT_TRY(for_each([&](Row row) {
-            found.emplace(std::move(row));
+    /// Returns the first entry, or an empty optional if there is none. With reverse() this is the last one.
+    [[nodiscard]] Answer<std::optional<Entry>> first() const {
+        std::optional<Entry> found;
+        KVILT_TRY(for_each([&](auto... parts) {
+            found.emplace(std::move(parts)...);
             return Visit::stop;
         }));
         return found;
     }
 
-    // Returns the number of rows, which it reads to count them.
+    /// Returns the number of entries, which it reads to count them.
     [[nodiscard]] Result<std::uint64_t> count() const {
         KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
         std::uint64_t count = 0;
@@ -217,18 +283,18 @@ public:
         Page page;
         for (std::string last; detail::step(rows, direction()); last = rows.key()) {
             if (page.rows.size() == rows_max_) {
-                page.next = collections::make_page_token(last, identity());
+                page.next = collections::make_page_token(source_.stored_key(last), identity());
                 return page;
             }
-            KVILT_TRY_ASSIGN(row, decode_value<Row>(rows.value()));
-            page.rows.push_back(std::move(row));
+            KVILT_TRY_ASSIGN(entry, decode(rows.key(), rows.value()));
+            page.rows.push_back(std::move(entry));
         }
         KVILT_TRY(rows.status());
         return page;
     }
 
 private:
-    template <class, class, class...>
+    template <class>
     friend class collections::QueryEraser;
     static constexpr std::size_t no_limit = ~std::size_t{0};
 
@@ -236,30 +302,51 @@ private:
         return reverse_ ? detail::Direction::backward : detail::Direction::forward;
     }
 
-    void narrow(Range to) {
-        rows_.from = std::max(rows_.from, std::move(to.from));
-        if (to.to) rows_.to = std::min(*rows_.to, std::move(*to.to));
+    static Result<Entry> decode([[maybe_unused]] Bytes key, Bytes value) {
+        if constexpr (Source::is_map) {
+            KVILT_TRY_ASSIGN(first, decode_key<typename Entry::first_type>(key));
+            KVILT_TRY_ASSIGN(second, decode_value<typename Entry::second_type>(value));
+            return Entry(std::move(first), std::move(second));
+        } else {
+            return decode_value<Entry>(value);
+        }
     }
 
-    // Returns all keys whose next member is `argument`; an empty range at their place if no key can have it.
+    Query& narrow(Range to) {
+        rows_.from = std::max(rows_.from, std::move(to.from));
+        if (to.to) rows_.to = std::min(*rows_.to, std::move(*to.to));
+        return *this;
+    }
+
+    // A tuple stands for several members, unless the next member itself is made of several.
     template <class Argument>
-    Range keys_with(const Argument& argument) {
+    typed::Fit append_bound(std::string& key, const Argument& bound) const {
         using Next = typename collections::NextMember<Members, named>::type;
+        constexpr std::size_t left = std::tuple_size_v<Members> - named;
+        constexpr bool is_simple = !typed::CompositeKey<Next> && !typed::is_optional<Next> && !typed::UserKey<Next>;
+        if constexpr (named == 0 && typed::CompositeKey<Keys> && std::same_as<Argument, Keys>) {
+            return typed::fit_part<Keys>(key, bound);
+        } else if constexpr (typed::is_tuple<Argument> && (is_simple || (left > 1 && std::same_as<Argument, Bound>))) {
+            static_assert(std::tuple_size_v<Argument> <= left, "kvilt: the key has fewer members than this bound.");
+            typed::Fit fit = typed::Fit::exact;
+            [&]<std::size_t... n>(std::index_sequence<n...>) {
+                static_cast<void>((
+                    ((fit = Layout::template append<named + n>(key, std::get<n>(bound))) == typed::Fit::exact) && ...));
+            }(std::make_index_sequence<std::tuple_size_v<Argument>>());
+            return fit;
+        } else {
+            return Layout::template append<named>(key, bound);
+        }
+    }
+
+    // Returns all keys that equal `bound` in its members; an empty range at their place if no key can.
+    template <class Argument>
+    Range keys_with(const Argument& bound) const {
         std::string key = first_;
-        const typed::Fit fit = typed::fit_part<Next>(key, argument);
-        Range keys = prefix(key);
-        if (fit == typed::Fit::below_all) keys.to = keys.from;
-        if (fit == typed::Fit::above_all) keys.from = *keys.to;
-        return keys;
-    }
-    template <class First>
-    void cut_front(const First& first) {
-        narrow({keys_with(first).from, std::nullopt});
-    }
-    template <class End>
-    void cut_back(const End& end, bool included) {
-        Range keys = keys_with(end);
-        narrow({{}, included ? std::move(keys.to) : std::move(keys.from)});
+        const typed::Fit fit = append_bound(key, bound);
+        if (fit == typed::Fit::exact) return Layout::keys_with(key);
+        if (fit == typed::Fit::above_all) key = kvilt::prefix(key).to.value_or(*rows_.to);
+        return {key, key};
     }
 
     // A hash of the rows that the query selects and of their order.
@@ -267,7 +354,7 @@ private:
 
     // The keys of all rows that the query selects, whatever its limit.
     Result<Range> selected() const {
-        KVILT_TRY(source_.source.backend.check());
+        KVILT_TRY(source_.check());
         Range rows = rows_;
         if (!token_.empty()) {
             const auto last = collections::read_page_token(token_, identity());
@@ -290,14 +377,16 @@ private:
         return placed;
     }
 
-    Result<Cursor> cursor(std::size_t rows_max) const {
+    template <class From = Source>
+    Result<Cursor<From>> cursor(std::size_t rows_max) const {
         KVILT_TRY_ASSIGN(rows, selected());
         return cursor(std::move(rows), rows_max);
     }
-    Cursor cursor(Range rows, std::size_t rows_max) const {
-        return Cursor(source_.source.backend.lifetime(), [&] {
-            if (rows.empty()) return Limited(std::nullopt, 0);
-            return Limited(source_.scan(placed_key(), std::move(rows)), rows_max);
+    template <class From = Source>
+    Cursor<From> cursor(Range rows, std::size_t rows_max) const {
+        return Cursor<From>(source_.backend.lifetime(), [&] {
+            if (rows.empty()) return Limited<From>(std::nullopt, 0);
+            return Limited<From>(source_.scan(placed_key(), std::move(rows)), rows_max);
         });
     }
 
@@ -312,23 +401,23 @@ private:
 
 namespace collections {
 
-// A query of the keys that begin with `prefix` and these first ones of the members `Members`.
-template <class Row, class Members, class Source, class... Named>
-auto make_query(Source source, const std::string& prefix, const Named&... named) {
-    static_assert(sizeof...(Named) <= std::tuple_size_v<Members>,
+// A query of the keys that begin with `prefix` and these first members.
+template <class Entry, class Keys, class Source, class... Named>
+auto make_query(Source source, Bytes prefix, const Named&... named) {
+    using Layout = KeyLayout<Keys, Source::is_map>;
+    static_assert(sizeof...(Named) <= std::tuple_size_v<typename Layout::Members>,
                   "kvilt: the key has fewer members than this query names.");
     std::optional<std::string> key(prefix);
     std::size_t placed = 0;
-    const auto append = [&]<class Member>(std::type_identity<Member>, const auto& argument) {
-        const bool possible = typed::append_part_as<Member>(*key, argument);
+    const auto appended = [&](typed::Fit fit) {
         if (placed == 0) placed = key->size();
-        return possible;
+        return fit == typed::Fit::exact;
     };
     const bool possible = [&]<std::size_t... n>(std::index_sequence<n...>) {
-        return (append(std::type_identity<std::tuple_element_t<n, Members>>(), named) && ...);
+        return (appended(Layout::template append<n>(*key, named)) && ...);
     }(std::index_sequence_for<Named...>());
     if (!possible) key.reset();
-    return Query<Source, Row, Members, sizeof...(Named)>(std::move(source), key, placed);
+    return Query<Source, Entry, Keys, sizeof...(Named)>(std::move(source), key, placed);
 }
 
 } // namespace collections

@@ -5,8 +5,6 @@
 #include <kvilt/collections/primary_key.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
 
-#include <algorithm>
-#include <array>
 #include <optional>
 #include <string>
 #include <tuple>
@@ -92,16 +90,6 @@ struct IndexOn {
             to.append(key.substr(from, key.size() - 2 - from)).append(value.substr(2));
         }
         return true;
-    }
-};
-
-template <class... Indexes>
-struct IndexList {
-    // Returns the number of the first index that begins with these members, or how many indexes there are.
-    template <auto... members>
-    static consteval std::size_t find() {
-        constexpr std::array<bool, sizeof...(Indexes) + 1> fits{Indexes::template begins_with<members...>()..., true};
-        return static_cast<std::size_t>(std::find(fits.begin(), fits.end(), true) - fits.begin());
     }
 };
 

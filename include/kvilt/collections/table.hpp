@@ -1,16 +1,16 @@
-// A table: a collection of structs in a store, with a name and a key that is made of members of the struct.
+// A table: a named collection of structs in a store, with a key that is made of members of the struct.
 // docs/formats/maps.md
 #pragma once
 
 #include <kvilt/collections/conversion.hpp>
 #include <kvilt/collections/query.hpp>
 #include <kvilt/detail/collections/erase_query.hpp>
-#include <kvilt/detail/collections/index_set.hpp>
-#include <kvilt/detail/collections/present_cursor.hpp>
 #include <kvilt/detail/collections/row_changes.hpp>
+#include <kvilt/detail/collections/rows.hpp>
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
+#include <kvilt/detail/collections/table_arguments.hpp>
+#include <kvilt/detail/collections/table_source.hpp>
 
-#include <chrono>
 #include <concepts>
 #include <initializer_list>
 #include <optional>
@@ -21,27 +21,62 @@
 
 namespace kvilt {
 
-// A table in a store of type S. Table<...>::In<S> is this type.
-template <class S, class Row, class Key, class... Indexes>
-class TableIn;
+template <class Row, class Key, class... Rest>
+class Table {
+    static_assert(sizeof(Row) == 0, "kvilt: the second argument of a table is its key, as in "
+                                    "kvilt::Table<Order, kvilt::PrimaryKey<&Order::id>>.");
+};
 
-// Describes a named collection of structs, its rows, and opens it in a store:
-//
-//     using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>, kvilt::Index<&Order::status>>;
-//     auto orders = Orders::open(store, "orders").value();
-//
-// This returns an Orders::In<S>, whose calls are below; S is the type of the store. `Indexes` are Index and
-// UniqueIndex. Not the table slot of a Store (table/), whose policies keep sorted files.
-template <class Row, class Key, class... Indexes>
-class Table : Key::template Of<Row> {
+/// A named collection of structs, its rows, in a store.
+///
+///     using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>, kvilt::Index<&Order::status>>;
+///     auto orders = Orders::open(store, "orders").value();
+///
+/// After the key come any number of Index and UniqueIndex, and then the type of the store, which open() deduces.
+/// Without a store type, the table belongs to a Database. `t.in(orders)`, `snapshot.in(orders)` and `batch.in(orders)`
+/// bind a table to a transaction, a snapshot and a batch. This is not the table slot of a Store, which keeps SSTables.
+///
+/// Keys: calls take the members of the key in their order. An argument stands for the member with the same value,
+/// whatever its type. No row has an integer that is out of the range of its member.
+///
+/// Limits are those of the store, but a key is at most 20 bytes shorter. Threads and errors are as in the store. Every
+/// change is atomic, together with its index entries. Copies of a table are cheap and share all rows. The store may be
+/// moved; once it is closed or destroyed, tables and their queries fail with Errc::closed.
+template <class Row, auto partition, auto... sort, class... Rest>
+class Table<Row, PrimaryKey<partition, sort...>, Rest...>
+    : PrimaryKey<partition, sort...>::template Of<Row>,
+      NeedsValueCodec<Row>,
+      public collections::Rows<Row, typename collections::TableArguments<Rest...>::Store> {
+    using Key = PrimaryKey<partition, sort...>;
+    using S = typename collections::TableArguments<Rest...>::Store;
+    using Indexes = typename collections::TableArguments<Rest...>::Indexes;
+    using IndexSet = typename Indexes::template SetOf<Row>;
+    using Rows = collections::Rows<Row, S>;
+    using Backend = collections::BackendOf<S>;
+    using Definition = collections::Definition;
+    using Members = std::tuple<collections::TypeOf<partition>, collections::TypeOf<sort>...>;
+    template <auto member>
+    using Argument = collections::KeyArgument<collections::TypeOf<member>>;
+    template <class Store>
+    using TableOf = typename Indexes::template TableOf<Row, Key, Store>;
+    static constexpr bool indexed = Indexes::size != 0;
+    using Rows::at_, Rows::backend_, Rows::collection_;
+
 public:
-    template <class S>
-    using In = TableIn<S, Row, Key, Indexes...>;
+    using RowType = Row;
+    /// As in the store: `sync`; `expires_in` and `expires_at` with TTLs; `level` and `context` on a ring.
+    using PutOptions = typename collections::StoreTraits<S>::PutOptions;
+    /// The options of a put, without a TTL.
+    using EraseOptions = typename collections::StoreTraits<S>::EraseOptions;
+    /// `Result<void>`, or `Result<WriteSummary>` on a ring.
+    using WriteResult = typename collections::StoreTraits<S>::WriteResult;
+
+    // ---- opening
 
     /// Opens the table `name` of the store, or creates it. Never removes anything, except through a migration.
     ///
     /// Map::open() describes how rows of other types are read, and `functions`. A new index is built before the call
-    /// returns, without changing a row; other processes may write meanwhile. An index that `Indexes` lacks stays, and
+    /// returns, without changing a row; other processes may write meanwhile. An index that this type lacks stays, and
     /// is maintained by every write until drop_index(). A migration rebuilds the declared indexes and drops all others.
     ///
     /// @retval Errc::incompatible The table has another key; some rows cannot be read as `Row`; or a newer program has
@@ -51,216 +86,126 @@ public:
     /// @retval Errc::invalid_argument A function has changed the primary key of a row.
     /// @retval Errc::read_only An index is due, and the store is read-only or a replica.
     /// After any of these, and after the error of a migration, the table is as it was.
-    template <class S, class... Functions>
-    [[nodiscard]] static Result<In<S>> open(S& store, std::string_view name, const Functions&... functions) {
+    template <class Store, class... Functions>
+    [[nodiscard]] static Result<TableOf<Store>> open(Store& store, std::string_view name,
+                                                     const Functions&... functions) {
         return open_or_create(store, name, true, functions...);
     }
 
     /// Like open(), but does not create the table.
     ///
     /// @retval Errc::not_found The store has no table with this name.
-    template <class S, class... Functions>
-    [[nodiscard]] static Result<In<S>> open_existing(S& store, std::string_view name, const Functions&... functions) {
+    template <class Store, class... Functions>
+    [[nodiscard]] static Result<TableOf<Store>> open_existing(Store& store, std::string_view name,
+                                                              const Functions&... functions) {
         return open_or_create(store, name, false, functions...);
     }
 
-private:
-    template <class S, class... Functions>
-    static Result<In<S>> open_or_create(S& store, std::string_view name, bool creates, const Functions&... functions) {
-        static_assert(sizeof...(Indexes) == 0 || S::template has<Capability::ordered_keys>,
-                      "kvilt: this store keeps its keys in no order, so its tables have no indexes. Use memtable::Art "
-                      "or remote::Etcd.");
-        static_assert(sizeof...(Indexes) == 0 || !S::template has<Capability::replicated>,
-                      "kvilt: the tables of a ring have no indexes, because a ring has no commit over several keys.");
-        static_cast<void>(collections::CanHoldTables<S>());
-        static_assert(sizeof...(Indexes) == 0 || S::template has<Capability::replicated> ||
-                          collections::CommitsRows<collections::BackendOf<S>>,
-                      "kvilt: this store cannot commit a row together with its index entries. Open the table without "
-                      "indexes, or in another store.");
-        using IndexSet = collections::IndexSet<Row, Indexes...>;
-        using Entries = std::conditional_t<sizeof...(Indexes) == 0, collections::NoIndexes, IndexSet>;
-        KVILT_TRY_ASSIGN(program, describe(name));
-        KVILT_TRY_ASSIGN(opened,
-                         collections::open_collection<Row, Entries>(store, std::move(program), creates, functions...));
-        return In<S>(detail::BackendAccess::ref(store), IndexSet(std::move(opened)));
+    /// Converts a table that leaves out its store type to one that names Database, and back. Does not compile for
+    /// other indexes or another type of store.
+    template <class... Other>
+    Table(const Table<Row, Key, Other...>& other) // NOLINT: both types mean the same
+        : Table(std::in_place, Rows::from_same_store(other)) {
+        static_assert(std::same_as<Indexes, typename collections::TableArguments<Other...>::Indexes>,
+                      "kvilt: these two tables have different indexes: call open() on the type that you keep.");
     }
-
-    // What the catalogue lists, without the numbers.
-    static Result<collections::Declaration> describe(std::string_view name) {
-        collections::Declaration entry{.name = std::string(name), .kind = "table"};
-        bool stored = Key::template append_shape<Row>(entry.key);
-        [[maybe_unused]] const auto add = [&]<class Index>(std::type_identity<Index>) {
-            collections::CatalogueIndex& index = entry.indexes.emplace_back();
-            index.unique = Index::unique;
-            stored = Index::template append_shape<Row>(index.members) && stored;
-        };
-        (add(std::type_identity<Indexes>()), ...);
-        if (stored) return entry;
-        return failure(Errc::invalid_argument, "open table",
-                       "a member of the key or of an index is not stored with the row: name it in the description of "
-                       "the struct");
-    }
-};
-
-// Keys: calls take the members of the key in their order. An argument stands for the member with the same value,
-// whatever its type. No row has an integer that is out of the range of its member.
-// Limits are those of the store, but a key is at most 20 bytes shorter.
-// Lifetime: the store may be moved. Once it is closed or destroyed, tables and their queries fail with Errc::closed.
-// Threads and errors: as in the store. Every change is atomic. Copies of a table are cheap and share all rows.
-template <class S, class Row, auto partition, auto... sort, class... Indexes>
-class TableIn<S, Row, PrimaryKey<partition, sort...>, Indexes...> : collections::CanHoldTables<S>,
-                                                                    NeedsValueCodec<Row> {
-    static constexpr bool indexed = sizeof...(Indexes) != 0;
-    using Backend = collections::BackendOf<S>;
-    using Definition = collections::Definition;
-    using Options = typename collections::WritesOf<S>::Options; // also those of a ring or of <kvilt/expiry.hpp>
-    using EraseOptions = typename collections::WritesOf<S>::EraseOptions; // without a deadline
-    using Written = typename collections::WritesOf<S>::Written; // Result<void>, or Result<WriteSummary> on a ring
-    using IndexSet = collections::IndexSet<Row, Indexes...>;
-    template <auto member>
-    using Argument = collections::KeyArgument<collections::TypeOf<member>>;
-    // Otherwise open() has refused indexes, or the definition refuses all writes.
-    static constexpr bool maintains_entries = collections::CommitsRows<Backend>;
-    using Members = std::tuple<collections::TypeOf<partition>, collections::TypeOf<sort>...>;
-
-public:
-    using RowType = Row;
 
     // ---- writing
 
-    // Writes a row, in the place of the one with the same key. As in all calls that write, the entries of the indexes
-    // change in the same commit. Errc::exists: another row has the same members of a unique index.
-    [[nodiscard]] Written put(const Row& row, const Options& options = {}) {
-        KVILT_TRY(guard_.check(backend_));
-        const std::string key = key_of(row);
-        return write([&](const Definition& current) -> Written {
-            if constexpr (maintains_entries)
-                if (IndexSet::has_entries(current)) {
-                    const auto replace = [&](std::optional<Row>& old) {
-                        old = row;
-                        return true;
-                    };
-                    KVILT_TRY(indexes_.change_row(*backend_, current, key, options, false, replace));
-                    return {};
-                }
-            if constexpr (indexed)
-                std::unreachable();
-            else
-                return collections::put_value<S>(*backend_, collection(), current, key, row, options);
-        });
+    /// Writes a row, in place of any row with the same key.
+    ///
+    /// @retval Errc::exists Another row has the same members of a unique index.
+    [[nodiscard]] WriteResult put(const Row& row, const PutOptions& options = {})
+        requires(!collections::is_transaction<S>)
+    {
+        return put_row(row, options);
+    }
+    /// In a transaction the result may be ignored: after any failed write, transact() returns that error.
+    WriteResult put(const Row& row, const PutOptions& options = {})
+        requires collections::is_transaction<S>
+    {
+        return put_row(row, options);
     }
 
-    // Writes a row if there is none with its key. Returns whether it wrote.
-    [[nodiscard]] Answer<bool> put_if_absent(const Row& row, const Options& options = {}) {
-        NeedsOneStore();
-        KVILT_TRY(guard_.check(backend_));
+    /// Writes a row if there is none with its key. Returns whether it wrote.
+    [[nodiscard]] Answer<bool> put_if_absent(const Row& row, const PutOptions& options = {}) {
+        KVILT_TRY(this->check_write());
+        collections::NeedsOneStore<S>();
         const std::string key = key_of(row);
         const auto insert = [&](std::optional<Row>& old) {
             if (old) return false;
             old = row;
             return true;
         };
-        return write([&](const Definition& current) {
-            if constexpr (maintains_entries)
+        return this->write([&](const Definition& current) {
+            if constexpr (collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current))
-                    return indexes_.change_row(*backend_, current, key, options, false, insert);
+                    return indexes().change_row(*backend_, current, key, options, false, insert);
             return collections::swap_value(*backend_, current, key, std::nullopt, Bytes(current.encode(row)), options);
         });
     }
 
-    // Changes a row in place: orders.update("ann", 7, [](Order& order) { order.cents += 5; }). Returns whether it
-    // wrote: not if there is no such row, nor if `change` returns false. If `change` takes a std::optional<Row>&, it is
-    // called for an absent row too, and may make or erase the row. If another thread writes the row meanwhile, `change`
-    // runs again on the new one. A deadline stays, unless `options` has another. Errc::invalid_argument: a new key.
+    /// Changes a row in place: `orders.update("ann", 7, [](Order& order) { order.cents += 5; })`. See Map::update().
+    ///
+    /// @return Whether it wrote: not if there is no such row, nor if `change` returns false.
+    /// @retval Errc::invalid_argument `change` has changed the key of the row.
     template <class Change>
     [[nodiscard]] Answer<bool> update(Argument<partition> first, Argument<sort>... rest, Change&& change,
-                                      const Options& options = {}) {
+                                      const PutOptions& options = {}) {
+        KVILT_TRY(this->check_write());
         return update_row(find_key(first, rest...), options, change);
     }
 
-    // Erasing an absent row succeeds.
-    [[nodiscard]] Written erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {}) {
-        KVILT_TRY(guard_.check(backend_));
-        const std::optional<std::string> key = find_key(first, rest...);
-        if (!key) return Written();
-        return write([&](const Definition& current) -> Written {
-            if constexpr (maintains_entries)
-                if (IndexSet::has_entries(current)) {
-                    const auto remove = [](std::optional<Row>& row) {
-                        return std::exchange(row, std::nullopt).has_value();
-                    };
-                    KVILT_TRY(indexes_.change_row(*backend_, current, *key, options, true, remove));
-                    return {};
-                }
-            return collections::erase_value(*backend_, current, *key, options);
-        });
+    /// Erases a row. Erasing an absent row succeeds.
+    [[nodiscard]] WriteResult erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {})
+        requires(!collections::is_transaction<S>)
+    {
+        KVILT_TRY(this->check_write());
+        return erase_row(find_key(first, rest...), options);
+    }
+    /// In a transaction the result may be ignored, as that of put().
+    WriteResult erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {})
+        requires collections::is_transaction<S>
+    {
+        KVILT_TRY(this->check_write());
+        return erase_row(find_key(first, rest...), options);
     }
 
-    // Erases the rows of a query: readings.erase(readings.query("attic").below(day)). Without indexes and a limit, the
-    // cost does not depend on how many there are. Else, and within a transaction, it erases them one by one, except
-    // those that another thread has changed so that the query no longer finds them.
-    template <class Source, class Keys, std::size_t named>
-    [[nodiscard]] Result<void> erase(const Query<Source, Row, Keys, named>& rows, const EraseOptions& options = {}) {
-        NeedsOneStore();
-        KVILT_TRY(guard_.check(backend_));
-        return collections::QueryEraser<S, Row, Indexes...>(*backend_, indexes_)
-            .erase(rows, options, [this](const Row& row) { return key_of(row); });
+    /// Erases the rows of a query of this table: `readings.erase(readings.query("attic").below(day))`.
+    ///
+    /// Without indexes and a limit, the cost does not depend on their number. Otherwise, and in a transaction, they are
+    /// erased one by one, except those that another thread has changed so that the query no longer finds them.
+    ///
+    /// @retval Errc::invalid_argument The query belongs to another table or scope.
+    template <class Source, class Entry, class Keys, std::size_t named>
+    [[nodiscard]] Result<void> erase(const Query<Source, Entry, Keys, named>& rows, const EraseOptions& options = {}) {
+        KVILT_TRY(this->check_write());
+        collections::NeedsOneStore<S>();
+        return this->abort_on_error(
+            collections::QueryEraser<S>(*backend_, *collection_)
+                .erase(rows, options, indexes(), [this](const Row& row) { return key_of(row); }));
     }
 
-    // Erases all rows, at a cost that does not depend on how many there are, except within a transaction.
+    /// Erases all rows, at a cost that does not depend on their number, except in a transaction.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
-        NeedsOneStore();
-        KVILT_TRY(guard_.check(backend_));
-        return write(
-            [&](const Definition& current) { return indexes_.template clear<S>(*backend_, current, options); });
+        KVILT_TRY(this->check_write());
+        collections::NeedsOneStore<S>();
+        return this->write(
+            [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, options); });
     }
 
-    // Erases a row and returns it, or an empty optional if it is absent. Of several threads, one gets the row.
+    /// Erases a row and returns it, or an empty optional. Of several threads that take a row, one gets it.
     [[nodiscard]] Answer<std::optional<Row>> take(Argument<partition> first, Argument<sort>... rest,
                                                   const EraseOptions& options = {}) {
+        KVILT_TRY(this->check_write());
         std::optional<Row> taken;
         const auto take_row = [&](std::optional<Row>& row) { taken = std::exchange(row, std::nullopt); };
         KVILT_TRY(update_row(find_key(first, rest...), options, take_row));
         return taken;
     }
 
-    // These two add a change to a batch, which the store of this table applies: store.apply(batch). So changes of
-    // several tables and maps, and of the store's own keys, happen together or not at all. apply() returns
-    // Errc::conflict if the table's definition has changed meanwhile, and Errc::incompatible if it has fields or
-    // indexes that this program lacks.
-    void put_in(Batch& batch, const Row& row) const {
-        CanBeInBatch();
-        load_in(batch, row);
-    }
-    void erase_in(Batch& batch, Argument<partition> first, Argument<sort>... rest) const {
-        CanBeInBatch();
-        if (const std::optional<std::string> key = find_key(first, rest...))
-            collection().erase_in(batch, *key, backend_.get());
-    }
-    void load_in(Batch& batch, const Row& row) const { indexes_.load_in(batch, row, key_of(row), backend_.get()); }
-    const std::string& row_prefix() const noexcept { return indexes_.rows(); } // both for <kvilt/bulk_load.hpp>
-
-    // Calls visit(std::tuple of the key, std::optional<Row>) for each change of a commit: see <kvilt/changes.hpp>.
-    template <class Commit, class Visitor>
-    [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
-        KVILT_TRY(backend_.check());
-        return collections::visit_rows<Members, Row>(commit, {indexes_.rows(), 2, &collection()}, visit);
-    }
-
     /// Rewrites the rows of older types: see Map::migrate().
-    [[nodiscard]] Result<std::uint64_t> migrate()
-        requires(!collections::InTransaction<Backend>)
-    {
-        static_assert(
-            !S::template has<Capability::replicated>,
-            "kvilt: a ring cannot convert the rows of a table at once, because it has no compare-and-set. Each "
-            "row is converted when it is written again.");
-        static_assert(S::template has<Capability::ordered_keys>,
-                      "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
-                      "memtable::Art or remote::Etcd.");
-        KVILT_TRY(guard_.check(backend_));
-        return collections::RowConverter(*backend_, collection()).run();
-    }
+    [[nodiscard]] Result<std::uint64_t> migrate() { return this->migrate_rows(); }
 
     /// Drops an index that this program no longer declares, and erases its entries: orders.drop_index({"status"}).
     ///
@@ -270,152 +215,204 @@ public:
     ///
     /// @return Whether there was such an index.
     /// @retval Errc::locked This process also has the table open in another version, or an upgrade is in progress.
-    [[nodiscard]] Answer<bool> drop_index(std::initializer_list<std::string_view> fields)
-        requires(collections::CommitsRows<Backend> && !collections::InTransaction<Backend> &&
-                 S::template has<Capability::ordered_keys>)
-    {
-        KVILT_TRY(guard_.check(backend_));
-        return collections::drop_index(collection(), fields,
+    [[nodiscard]] Answer<bool> drop_index(std::initializer_list<std::string_view> fields) {
+        KVILT_TRY(this->check_write());
+        static_assert(collections::CommitsRows<Backend> && !collections::is_transaction<S> &&
+                          S::template has<Capability::ordered_keys>,
+                      "kvilt: drop_index() needs a store that can have indexes, and cannot be part of a transaction.");
+        return collections::drop_index(*collection_, fields,
                                        {.backend = backend_.get(), .erase = collections::erase_number<Backend>});
     }
 
     // ---- reading
 
-    // On a ring: this table, but each read asks as many replicas as the level says: orders.at(level::one).get("ann", 7)
-    template <ConsistencyLevel L>
-    [[nodiscard]] TableIn at(LevelTag<L>) const
-        requires(Backend::Ring::Replication::template offers<L>)
-    {
-        TableIn table = *this;
-        table.level_ = {L};
-        return table;
-    }
-
-    // Returns the row, or an empty optional if it is absent.
+    /// Returns the row, or an empty optional if it is absent.
     [[nodiscard]] Answer<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
-        KVILT_TRY(backend_.check());
-        const std::optional<std::string> key = find_key(first, rest...);
-        return key ? collections::read_row<Row>(*backend_, *key, collection(), level_.at()) : std::optional<Row>();
+        KVILT_TRY(this->check());
+        return this->read_value(find_key(first, rest...));
     }
+
+    /// Returns whether the row is present.
     [[nodiscard]] Answer<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
-        KVILT_TRY(backend_.check());
-        const std::optional<std::string> key = find_key(first, rest...);
-        return key ? detail::view_value(*backend_, *key, level_.at(), [](Bytes) {}) : Result<bool>(false);
+        KVILT_TRY(this->check());
+        return this->has_row(find_key(first, rest...));
     }
 
-    // How long the row will still be there, or `forever`: see <kvilt/expiry.hpp>. Empty if the row is absent.
-    [[nodiscard]] Answer<std::optional<std::chrono::microseconds>> ttl(Argument<partition> first,
-                                                                       Argument<sort>... rest) const
-        requires(S::template has<Capability::expires>)
-    {
-        KVILT_TRY(backend_.check());
-        const std::optional<std::string> key = find_key(first, rest...);
-        return key ? backend_->ttl(*key, {}) : std::optional<std::chrono::microseconds>();
+    /// Returns the remaining TTL: `forever` if the row has none, an empty optional if it is absent.
+    [[nodiscard]] Answer<RemainingTtl> ttl(Argument<partition> first, Argument<sort>... rest) const {
+        KVILT_TRY(this->check());
+        return this->ttl_of(find_key(first, rest...));
     }
 
-    // Returns the rows whose first members are these. See Query for ranges of the next member, the order, and pages.
-    // Name at least the partition key if the store keeps its partitions in no order.
-    template <class... Named>
-    [[nodiscard]] auto query(const Named&... named) const {
-        static_assert(S::template has<Capability::ordered_keys>,
-                      "kvilt: this store keeps its keys in no order, so its tables have no queries. Use memtable::Art "
-                      "or remote::Etcd.");
-        constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
-        return query_in<Members>(collections::RowSource<Backend, all>{backend_, level_.at()}, std::nullopt,
-                                 indexes_.rows(), named...);
-    }
-
-    // The same by an index: orders.by<&Order::status>("open"). `members` are the first ones of the index, and `named`
-    // values of some of them, as for query(). The conditions of the query concern the next member of the index, or of
-    // the key behind them. So by<&Order::status>() has all rows, sorted by status, and can have a range of it.
-    // A query by an index asks one shard for entries, and then those with the rows.
-    template <auto... members, class... Named>
-        requires(sizeof...(members) != 0)
-    [[nodiscard]] auto by(const Named&... named) const {
-        constexpr std::size_t number = collections::IndexList<Indexes...>::template find<members...>();
-        static_assert(number < sizeof...(Indexes),
-                      "kvilt: no index of this table begins with these members: add one, such as "
-                      "kvilt::Index<&Order::status>.");
-        if constexpr (number < sizeof...(Indexes)) {
-            using Index = std::tuple_element_t<number, std::tuple<Indexes...>>;
-            constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
-            static_assert(sizeof...(Named) <= Index::size, "kvilt: the index has fewer members than this query names.");
-            return query_in<typename Index::template Members<partition, sort...>>(
-                collections::IndexSource<Backend, Index, all>{backend_, indexes_.rows()}, number,
-                indexes_.prefix(number), named...);
-        }
-    }
-    // The same for functions with an `auto&` argument, where C++ wants the word `template` before by<...>:
-    //     t.in(orders).by(kvilt::Index<&Order::status>(), "open")
-    template <class Index, class... Named>
-        requires requires { Index::unique; }
-    [[nodiscard]] auto by(Index, const Named&... named) const {
-        return Index::ask(*this, named...);
-    }
-
-    // Returns all rows in the order of their keys, as of now: for (const Order& order : orders.scan()) ...
+    /// Returns all rows in key order, as of now: `for (const Order& order : orders.scan()) ...`
     [[nodiscard]] auto scan() const {
+        static_cast<void>(sizeof(this->check()));
         static_assert(collections::ordered<S>,
                       "kvilt: this store keeps its partitions in no order, so its tables have queries, but no scan. "
                       "Use memtable::Art, and for hashed shards partition::ScatterGather.");
         return detail::make_scan_range<void, Row>(backend_.lifetime(), [this] {
-            return collections::PresentCursor(collections::scan_all(*backend_, prefix(indexes_.rows()), level_.at()),
-                                              indexes_.collection());
+            return collections::PresentCursor(collections::scan_all(*backend_, prefix(indexes().rows()), at_.at()),
+                                              collection_);
         });
     }
 
-    // Reads the whole table, and checks that each row lies under its own key and has its entries in all indexes, and
-    // that there are no other entries. Returns the number of rows. Errc::corruption: it is not so.
-    [[nodiscard]] Result<std::uint64_t> verify() const {
-        KVILT_TRY(backend_.check());
-        NeedsOneStore();
-        return indexes_.verify(*backend_, [this](const Row& row) { return key_of(row); });
+    /// Returns a Query of the rows whose keys have these first members. If the store keeps its partitions in no order,
+    /// name at least the partition key.
+    template <class... Named>
+    [[nodiscard]] auto query(const Named&... named) const {
+        static_cast<void>(sizeof(this->check()));
+        static_assert(S::template has<Capability::ordered_keys>,
+                      "kvilt: this store keeps its keys in no order, so its tables have no queries. Use memtable::Art "
+                      "or remote::Etcd.");
+        constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
+        return collections::make_query<Row, Members>(collections::TableSource<S, all>{backend_, at_, collection_},
+                                                     this->row_prefix(), named...);
     }
 
-    // The same table within a transaction: see <kvilt/transaction.hpp>.
-    template <class Transaction>
-    [[nodiscard]] TableIn<Transaction, Row, PrimaryKey<partition, sort...>, Indexes...>
-    in(Transaction& transaction) const {
-        transaction.check_store(backend_.get()).value();
-        return {detail::BackendAccess::ref(transaction), indexes_};
+    /// Returns a Query by an index: `orders.by<&Order::status>("open")`.
+    ///
+    /// `members` are the first members of the index, and `named` the values of some of them, as for query(). The
+    /// conditions of the query concern the next member of the index, or of the key behind it. So `by<&Order::status>()`
+    /// has all rows, sorted by status. The query asks one shard for entries, and then the shards with the rows.
+    template <auto... members, class... Named>
+        requires(sizeof...(members) != 0)
+    [[nodiscard]] auto by(const Named&... named) const {
+        static_cast<void>(sizeof(this->check()));
+        constexpr std::size_t position = Indexes::template find<members...>();
+        static_assert(position < Indexes::size,
+                      "kvilt: no index of this table begins with these members: add one, such as "
+                      "kvilt::Index<&Order::status>.");
+        if constexpr (position < Indexes::size) {
+            using Index = typename Indexes::template At<position>;
+            constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
+            static_assert(sizeof...(Named) <= Index::size, "kvilt: the index has fewer members than this query names.");
+            return collections::make_query<Row, typename Index::template Members<partition, sort...>>(
+                collections::TableSource<S, all, Index>{backend_, at_, collection_, position},
+                collection_ ? Bytes(indexes().prefix(position)) : this->row_prefix(), named...);
+        }
+    }
+    /// A query by an index in generic code, where C++ would want the word `template` before `by<...>`:
+    /// `t.in(orders).by(kvilt::Index<&Order::status>(), "open")`.
+    template <class Index, class... Named>
+        requires collections::is_index<Index>
+    [[nodiscard]] auto by(Index, const Named&... named) const {
+        return Index::ask(*this, named...);
+    }
+
+    /// On a ring: returns this table, whose reads ask as many replicas as the level says. See Map::at().
+    template <ConsistencyLevel L>
+    [[nodiscard]] Table at(LevelTag<L>) const {
+        return rebind(this->template at_level<L>());
+    }
+
+    /// Calls `visit(std::tuple of the key, std::optional<Row>)` for each change that a commit of a change feed has made
+    /// to this table. See <kvilt/changes.hpp>.
+    template <class Commit, class Visitor>
+    [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
+        KVILT_TRY(this->check());
+        return collections::visit_rows<Members, Row>(commit, {indexes().rows(), 2, collection_.get()}, visit);
+    }
+
+    /// Reads the whole table, and checks that each row lies under its own key and has its entries in all indexes, and
+    /// that there are no other entries.
+    ///
+    /// @return The number of rows.
+    /// @retval Errc::corruption Rows and entries disagree.
+    [[nodiscard]] Result<std::uint64_t> verify() const {
+        KVILT_TRY(this->check());
+        collections::NeedsOneStore<S>();
+        for (std::size_t position = 0; position != Indexes::size; ++position)
+            KVILT_TRY(collections::check_index_at<S>(*backend_, at_, *collection_, position));
+        return indexes().verify(*backend_, at_.pin(*backend_), [this](const Row& row) { return key_of(row); });
     }
 
 private:
-    friend class Table<Row, PrimaryKey<partition, sort...>, Indexes...>;
-    template <class, class, class, class...>
-    friend class TableIn;
+    template <class, class, class...>
+    friend class Table;
+    friend class BatchWriter<Table>;
+    friend struct detail::CollectionAccess;
 
-    using NeedsOneStore = collections::NeedsOneStore<S>;
-    struct CanBeInBatch : NeedsOneStore {
-        static_assert(!indexed, "kvilt: a batch cannot change a table with indexes, because it does not know which "
-                                "entries a row had. Use kvilt::transact().");
-    };
+    Table(std::in_place_t, Rows rows) : Rows(std::move(rows)) {}
 
-    TableIn(detail::BackendRef<Backend> backend, IndexSet indexes)
-        : backend_(std::move(backend)), indexes_(std::move(indexes)) {}
+    IndexSet indexes() const noexcept { return IndexSet(*collection_); }
 
-    const collections::Collection& collection() const noexcept { return *indexes_.collection(); }
+    template <class Scope>
+    static TableOf<Scope> rebind(collections::Rows<Row, Scope> rows) {
+        return {std::in_place, std::move(rows)};
+    }
 
-    template <class Attempt>
-    auto write(Attempt attempt) {
-        return collections::write_rows(*backend_, collection(), attempt);
+    template <class Store, class... Functions>
+    static Result<TableOf<Store>> open_or_create(Store& store, std::string_view name, bool creates,
+                                                 const Functions&... functions) {
+        static_assert(!indexed || Store::template has<Capability::ordered_keys>,
+                      "kvilt: this store keeps its keys in no order, so its tables have no indexes. Use memtable::Art "
+                      "or remote::Etcd.");
+        static_assert(!indexed || !Store::template has<Capability::replicated>,
+                      "kvilt: the tables of a ring have no indexes, because a ring has no commit over several keys.");
+        static_cast<void>(collections::CanHoldTables<Store>());
+        static_assert(!indexed || Store::template has<Capability::replicated> ||
+                          collections::CommitsRows<collections::BackendOf<Store>>,
+                      "kvilt: this store cannot commit a row together with its index entries. Open the table without "
+                      "indexes, or in another store.");
+        using Entries = std::conditional_t<indexed, IndexSet, collections::NoIndexes>;
+        KVILT_TRY_ASSIGN(program, Indexes::template declare<Row, Key>(name));
+        KVILT_TRY_ASSIGN(opened,
+                         collections::open_collection<Row, Entries>(store, std::move(program), creates, functions...));
+        return rebind<Store>({detail::BackendAccess::ref(store), std::move(opened)});
     }
 
     // The key of a row in the store, or nothing if no row can have these members.
     std::optional<std::string> find_key(const Argument<partition>& first, const Argument<sort>&... rest) const {
         std::optional<std::string> key(std::in_place);
         key->reserve(63); // most keys then allocate once
-        key->append(indexes_.rows());
+        key->append(collection_->rows());
         if (!collections::append_row_key(*key, first, rest...)) key.reset();
         return key;
     }
     std::string key_of(const Row& row) const { return *find_key(row.*partition, row.*sort...); }
 
-    template <class AnyOptions, class Change>
-    Result<bool> update_row(const std::optional<std::string>& key, const AnyOptions& options, Change& change) {
-        KVILT_TRY(guard_.check(backend_));
+    // In the functions below, a backend that is not CommitsRows has no index entries to maintain: open() has refused
+    // indexes, or the definition refuses all writes.
+    WriteResult put_row(const Row& row, const PutOptions& options) {
+        KVILT_TRY(this->check_write());
+        const std::string key = key_of(row);
+        return this->write([&](const Definition& current) -> WriteResult {
+            if constexpr (collections::CommitsRows<Backend>)
+                if (IndexSet::has_entries(current)) {
+                    const auto replace = [&](std::optional<Row>& old) {
+                        old = row;
+                        return true;
+                    };
+                    KVILT_TRY(indexes().change_row(*backend_, current, key, options, false, replace));
+                    return {};
+                }
+            if constexpr (indexed)
+                std::unreachable();
+            else
+                return collections::put_value<S>(*backend_, *collection_, current, key, row, options);
+        });
+    }
+
+    WriteResult erase_row(const std::optional<std::string>& key, const EraseOptions& options) {
+        if (!key) return {};
+        return this->write([&](const Definition& current) -> WriteResult {
+            if constexpr (collections::CommitsRows<Backend>)
+                if (IndexSet::has_entries(current)) {
+                    const auto remove = [](std::optional<Row>& row) {
+                        return std::exchange(row, std::nullopt).has_value();
+                    };
+                    KVILT_TRY(indexes().change_row(*backend_, current, *key, options, true, remove));
+                    return {};
+                }
+            return collections::erase_value(*backend_, current, *key, options);
+        });
+    }
+
+    template <class Options, class Change>
+    Result<bool> update_row(const std::optional<std::string>& key, const Options& options, Change& change) {
+        collections::NeedsOneStore<S>();
         if (!key) return false;
-        return change_row(*key, options, [&](std::optional<Row>& row) -> Result<bool> {
+        const auto checked = [&](std::optional<Row>& row) -> Result<bool> {
             const bool present = row.has_value();
             const bool writes = collections::run_change(change, row);
             KVILT_TRY(backend_.check()); // `change` may have closed the store
@@ -423,34 +420,58 @@ private:
             if (!row || key_of(*row) == *key) return true;
             return failure(Errc::invalid_argument, "update",
                            "the function has changed the key of the row: erase the row, and put one with the new key");
-        });
-    }
-
-    template <class AnyOptions, class Change>
-    Result<bool> change_row(const std::string& key, const AnyOptions& options, Change change) {
-        NeedsOneStore();
-        return write([&](const Definition& current) -> Result<bool> {
-            if constexpr (maintains_entries)
+        };
+        return this->write([&](const Definition& current) -> Result<bool> {
+            if constexpr (collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current))
-                    return indexes_.change_row(*backend_, current, key, options, true, change);
+                    return indexes().change_row(*backend_, current, *key, options, true, checked);
             if constexpr (indexed)
                 std::unreachable();
             else
-                return collections::change_value<Row>(*backend_, collection(), current, key, options, change);
+                return collections::change_value<Row>(*backend_, *collection_, current, *key, options, checked);
         });
     }
 
-    template <class All, class Source, class... Named>
-    auto query_in(Source source, std::optional<std::size_t> index, const std::string& prefix,
-                  const Named&... named) const {
-        return collections::make_query<Row, All>(
-            collections::PresentSource<Source>{std::move(source), indexes_.collection(), index}, prefix, named...);
+    // Adds a row with its index entries. With indexes, the table must not have a row with this key.
+    Result<void> add_row(Batch& batch, const Row& row, const PutOptions& options) const {
+        return this->add_to_batch(batch, Kind::put, [&](const Definition& current) -> Result<void> {
+            const std::string key = key_of(row);
+            KVILT_TRY(this->put_in_batch(batch, key, current.encode(row), options));
+            for (const collections::IndexEntry& entry : indexes().entries_of_row(row, key))
+                KVILT_TRY(this->put_in_batch(batch, entry.key, entry.value, options));
+            return {};
+        });
+    }
+};
+
+/// The result of `batch.in(table)`: adds writes of a table without indexes to a batch, as for a map.
+template <class Row, auto partition, auto... sort, class... Rest>
+class BatchWriter<Table<Row, PrimaryKey<partition, sort...>, Rest...>> {
+    using Target = Table<Row, PrimaryKey<partition, sort...>, Rest...>;
+    template <auto member>
+    using Argument = collections::KeyArgument<collections::TypeOf<member>>;
+    static_assert(!Target::indexed,
+                  "kvilt: a batch cannot change a table with indexes, because it does not know which entries a row "
+                  "had. Use kvilt::transact().");
+
+public:
+    BatchWriter(Batch& batch, const Target& table) noexcept : batch_(batch), table_(table) {}
+
+    /// Adds a put. A TTL in `options` counts from this call, not from apply().
+    ///
+    /// @retval Errc::incompatible The table has fields or indexes that this program lacks.
+    Result<void> put(const Row& row, const typename Target::PutOptions& options = {}) {
+        return table_.add_row(batch_, row, options);
     }
 
-    detail::BackendRef<Backend> backend_;
-    IndexSet indexes_;
-    collections::WriteGuard<S> guard_{};
-    [[no_unique_address]] collections::ReadLevel<S> level_{};
+    /// Adds an erase.
+    Result<void> erase(Argument<partition> first, Argument<sort>... rest) {
+        return table_.erase_in_batch(batch_, [&] { return table_.find_key(first, rest...); });
+    }
+
+private:
+    Batch& batch_;
+    const Target& table_;
 };
 
 } // namespace kvilt

@@ -10,6 +10,7 @@
 
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <vector>
 
 namespace kvilt {
@@ -23,6 +24,9 @@ namespace kvilt {
     if (key_bytes > key_bytes_max || value_bytes > value_bytes_max) return too_large(key_bytes, value_bytes);
     return {};
 }
+
+template <class Target>
+class BatchWriter;
 
 /// A sequence of writes that a store commits atomically.
 ///
@@ -40,6 +44,15 @@ public:
     }
 
     void erase(KeyView key) { add_own({.key = key, .cell = {.kind = Kind::tombstone}}); }
+
+    /// Returns an object that adds writes of a map or table to this batch: `batch.in(links).put("k3x", link)`. For a
+    /// store, it adds puts with a TTL. `target` must outlive the object, and only its store can apply the batch.
+    template <class Target>
+    [[nodiscard]] auto in(Target&& target) & {
+        static_assert(std::is_lvalue_reference_v<Target>,
+                      "kvilt: batch.in() refers to its argument, so keep the map, table or store in a variable.");
+        return BatchWriter<std::remove_cvref_t<Target>>(*this, target);
+    }
 
     void clear() noexcept {
         clear_records();
@@ -103,7 +116,7 @@ public:
         return {};
     }
 
-    // For calls of maps that return nothing: applying the batch fails with this error.
+    // For BatchWriter: applying the batch fails with the first such error.
     KVILT_DECL void refuse(const Error& error);
 
     // For the store that applies the batch. In another store, the number of a map would stand for another map.

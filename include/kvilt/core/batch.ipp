@@ -20,7 +20,9 @@ KVILT_DECL void Batch::require(const Fence& fence) {
     fences_.push_back(fence.share());
 }
 
-KVILT_DECL void Batch::refuse(const Error& error) { refusal_ = std::make_shared<const Error>(error); }
+KVILT_DECL void Batch::refuse(const Error& error) {
+    if (refusal_ == nullptr) refusal_ = std::make_shared<const Error>(error);
+}
 
 KVILT_DECL Result<void> Batch::check_rows(const void* store) const {
     KVILT_TRY(check_sizes(rejected_key_bytes_, rejected_value_bytes_));

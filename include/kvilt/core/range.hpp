@@ -23,6 +23,9 @@ inline Range all() { return {}; }
 
 inline Range from(KeyView first) { return {std::string(Bytes(first)), std::nullopt}; }
 
+// The keys less than `end`.
+inline Range below(KeyView end) { return {{}, std::string(Bytes(end))}; }
+
 // From `first` up to but not including `last`.
 inline Range range(KeyView first, KeyView last) { return {std::string(Bytes(first)), std::string(Bytes(last))}; }
 

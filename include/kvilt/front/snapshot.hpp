@@ -5,9 +5,11 @@
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
+#include <kvilt/detail/front/collection_access.hpp>
 #include <kvilt/front/scan_range.hpp>
 
 #include <concepts>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -53,7 +55,19 @@ template <class Backend, bool ordered>
 class Snapshot {
 public:
     explicit Snapshot(detail::BackendRef<Backend> backend)
-        : backend_(std::move(backend)), at_(backend_.lifetime(), [this] { return SnapshotGuard<Backend>(*backend_); }) {
+        : backend_(std::move(backend)), at_(std::make_shared<const Guard>(backend_.lifetime(), [this] {
+              return SnapshotGuard<Backend>(*backend_);
+          })) {}
+    Snapshot(Snapshot&&) noexcept = default;
+    Snapshot& operator=(Snapshot&&) noexcept = default;
+
+    /// Returns the map or table as of this snapshot, with all its reads: `snapshot.in(links).get("k3x")`.
+    ///
+    /// The result and its queries keep the snapshot alive. Throws kvilt::Exception if the collection belongs to another
+    /// store. A query by an index that is newer than the snapshot fails with Errc::incompatible.
+    template <class Collection>
+    [[nodiscard]] auto in(const Collection& collection) const {
+        return detail::CollectionAccess::in_snapshot(collection, backend_, at_);
     }
 
     template <class Value = std::string, class Key>
@@ -61,7 +75,7 @@ public:
         const KeyView bytes(key);
         KVILT_TRY(backend_.check());
         KVILT_TRY(check_no_row_key(bytes));
-        return read_value<Value>(*backend_, bytes, at_->at());
+        return read_value<Value>(*backend_, bytes, (*at_)->at());
     }
 
     template <class Key, class Use>
@@ -69,7 +83,7 @@ public:
         const KeyView bytes(key);
         KVILT_TRY(backend_.check());
         KVILT_TRY(check_no_row_key(bytes));
-        return detail::view_value(*backend_, bytes, at_->at(), std::forward<Use>(use));
+        return detail::view_value(*backend_, bytes, (*at_)->at(), std::forward<Use>(use));
     }
 
     template <class Key = Bytes, class Value = Bytes>
@@ -77,7 +91,7 @@ public:
         requires ordered
     {
         return detail::make_scan_range<Key, Value>(
-            backend_.lifetime(), [&] { return backend_->cursor(std::move(range), at_->at(), KeySpace::user); });
+            backend_.lifetime(), [&] { return backend_->cursor(std::move(range), (*at_)->at(), KeySpace::user); });
     }
 
     template <class Key = Bytes, class Value = Bytes, class Visitor>
@@ -88,8 +102,10 @@ public:
     }
 
 private:
+    using Guard = detail::Lease<SnapshotGuard<Backend>>;
+
     detail::BackendRef<Backend> backend_;
-    detail::Lease<SnapshotGuard<Backend>> at_;
+    std::shared_ptr<const Guard> at_;
 };
 
 // Returns the value of `key` as a Value, or an empty optional.

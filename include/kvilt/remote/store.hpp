@@ -12,6 +12,7 @@
 #include <kvilt/detail/front/backend_access.hpp>
 #include <kvilt/detail/front/single_key_calls.hpp>
 #include <kvilt/detail/remote/forked.hpp>
+#include <kvilt/front/batch_writer.hpp>
 #include <kvilt/front/scan_range.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/remote/concept.hpp>
@@ -82,16 +83,6 @@ public:
             "one, or use remote::Etcd.");
         KVILT_TRY(check_usable());
         return backend_->erase_ranges(detail::range_tombstones(range), options);
-    }
-
-    // Adds a value with a deadline to a batch that this store will apply. Times count from this call.
-    template <class Key, class Value>
-    [[nodiscard]] Result<void> put_in(Batch& batch, const Key& key, const Value& value, const PutOptions& options)
-        requires(has<Capability::deadlines>)
-    {
-        const KeyView bytes(key);
-        KVILT_TRY(check_key(bytes));
-        return detail::add_put(*backend_, batch, bytes, ValueBytes<Value>(value), options);
     }
 
     // ---- reading

@@ -126,17 +126,17 @@ private:
             pairs.clear();
         } else if (kind < 4) {
             if constexpr (std::same_as<Key, std::string>) {
-                map.erase_starting_with(key).value();
+                map.erase(map.query().prefix(key)).value();
                 std::erase_if(pairs, [&](const auto& pair) { return pair.first.starts_with(key); });
             } else {
-                map.erase_prefix(std::get<0>(key)).value();
+                map.erase(map.query(std::get<0>(key))).value();
                 std::erase_if(pairs, [&](const auto& pair) { return std::get<0>(pair.first) == std::get<0>(key); });
             }
         } else {
             if (last == pairs.end())
-                map.erase_from(key, {.sync = kind == 4}).value();
+                map.erase(map.query().from(key), {.sync = kind == 4}).value();
             else
-                map.erase_range(key, last->first).value();
+                map.erase(map.query().range(key, last->first)).value();
             pairs.erase(first, last);
         }
         expect_equal(map.scan(), pairs.begin(), pairs.end());
@@ -192,9 +192,9 @@ private:
             expect_equal(texts_->scan().reverse(), text_pairs_.rbegin(), text_pairs_.rend());
             expect_equal(items_->scan(), item_pairs_.begin(), item_pairs_.end());
             const ItemKey from(255, "");
-            expect_equal(items_->scan_from(from), item_pairs_.lower_bound(from), item_pairs_.end());
-            expect_equal(items_->scan_prefix(255), item_pairs_.lower_bound(from), item_pairs_.lower_bound({256, ""}));
-            expect_equal(items_->scan_range({0, "a"}, from), item_pairs_.lower_bound({0, "a"}),
+            expect_equal(items_->query().from(from), item_pairs_.lower_bound(from), item_pairs_.end());
+            expect_equal(items_->query(255), item_pairs_.lower_bound(from), item_pairs_.lower_bound({256, ""}));
+            expect_equal(items_->query().range({0, "a"}, from), item_pairs_.lower_bound({0, "a"}),
                          item_pairs_.lower_bound(from));
             compare_raw_scans(*store_);
             compare_raw_scans(store_->snapshot());

@@ -101,8 +101,8 @@ private:
             const Item other = item(draw);
             if constexpr (!indexed) {
                 Batch batch;
-                items_->put_in(batch, row);
-                items_->erase_in(batch, other.owner, other.name, other.number);
+                batch.in(*items_).put(row);
+                batch.in(*items_).erase(other.owner, other.name, other.number);
                 store_->apply(batch).value();
             }
             rows_[key_of(row)] = row;
@@ -201,10 +201,10 @@ private:
                              }),
                              draw);
             case 2:
-                return check(
-                    [&] { return items_->query(a.owner).begins_with(a.name); },
-                    rows_where([&](const Item& row) { return row.owner == a.owner && row.name.starts_with(a.name); }),
-                    draw);
+                return check([&] { return items_->query(a.owner).prefix(a.name); }, rows_where([&](const Item& row) {
+                                 return row.owner == a.owner && row.name.starts_with(a.name);
+                             }),
+                             draw);
             case 3: {
                 const int below = static_cast<int>(draw.below(5)) * 20'000 - 1;
                 return check([&] { return items_->query(a.owner, a.name).from(b.number).below(below); },
@@ -288,7 +288,7 @@ private:
     std::uint64_t seed_;
     std::unique_ptr<MemoryWorld> world_ = std::make_unique<MemoryWorld>(MemoryWorld::Options{.file_bytes_max = 64_MiB});
     std::unique_ptr<S> store_{};
-    std::optional<typename Described::template In<S>> items_{};
+    std::optional<typename decltype(Described::open(std::declval<S&>(), ""))::value_type> items_{};
     std::map<Key, Item> rows_{};
 };
 

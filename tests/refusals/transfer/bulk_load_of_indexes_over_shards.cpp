@@ -13,6 +13,6 @@ struct Order {
     int status = 0;
 };
 using Shards = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::HashMod>;
-using Orders = Table<Order, PrimaryKey<&Order::id>, Index<&Order::status>>;
+using Orders = Table<Order, PrimaryKey<&Order::id>, Index<&Order::status>, Shards>;
 
-void refused(BulkLoad<Shards>& load, const Orders::In<Shards>& orders) { load.put(orders, {.id = 7}); }
+void refused(BulkLoad<Shards>& load, const Orders& orders) { load.in(orders).put({.id = 7}); }

@@ -61,7 +61,7 @@ TEST_CASE("a follower of a store on etcd") {
         auto rest =
             copy_and_subscribe(config, [&](const Commit& part) { return apply(copy, part, "position"); }).value();
         counts.put("7", 700).value();
-        counts.erase_range("8", "9").value();
+        counts.erase(counts.query().range("8", "9")).value();
         while (auto commit = rest.next().value()) apply(copy, *commit, "position").value();
         auto copied = Map<std::string, int>::open(copy, "counts").value();
         CHECK(copied.get("7").value() == 700);

@@ -211,7 +211,7 @@ TEST_CASE("a store on etcd") {
         CHECK(timed.put_if_absent("a", "4").value());
         CHECK(timed.ttl("a").value() == forever);
         Batch batch;
-        timed.put_in(batch, "c", "1", {.expires_in = 1h}).value();
+        batch.in(timed).put("c", "1", {.expires_in = 1h}).value();
         timed.apply(batch).value();
         CHECK(timed.ttl("c").value() == 1h);
     }

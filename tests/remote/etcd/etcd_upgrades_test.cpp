@@ -44,7 +44,7 @@ using stories::Version1;
 void older_writes_keep_new_fields(TwoProcesses world) {
     auto older = Map<int, Version0>::open(world.store(0), "users").value();
     Batch batch;
-    older.put_in(batch, 1, {1, "batch"}).value();
+    batch.in(older).put(1, {1, "batch"}).value();
     auto newer = Map<int, Version1>::open(world.store(1), "users").value();
     newer.put(1, {1, "ann", 5, 0, 7}).value();
     older.put(1, {1, "put"}).value();
@@ -62,10 +62,10 @@ void older_writes_keep_new_fields(TwoProcesses world) {
 
 void older_writes_maintain_new_indexes(TwoProcesses world) {
     auto older = Users<Version0>::open(world.store(0), "users").value();
-    std::optional<Users<Version0, UniqueIndex<&Version0::name>>::In<TwoProcesses::S>> newer;
+    std::optional<Users<Version0, UniqueIndex<&Version0::name>, TwoProcesses::S>> newer;
     int runs = 0;
     transact(world.store(0), [&](Transaction<TwoProcesses::S>& t) {
-        t.put(older, {1, "ann"});
+        t.in(older).put({1, "ann"});
         if (++runs == 1) newer = Users<Version0, UniqueIndex<&Version0::name>>::open(world.store(1), "users").value();
     }).value();
     CHECK(runs == 2);

@@ -55,12 +55,12 @@ TEST_CASE("a bound outside the range of the key's type is less or greater than a
             CAPTURE(last);
             for (const int key : keys) map.put(key, key).value();
             const auto inside = std::ranges::count_if(keys, [&](int key) { return first <= key && key < last; });
-            CHECK(count_of(map.scan_range(first, last)) == inside);
-            map.erase_range(first, last).value();
+            CHECK(count_of(map.query().range(first, last)) == inside);
+            map.erase(map.query().range(first, last)).value();
             CHECK(count_of(map.scan()) == 4 - inside);
         }
-    map.erase_from(256).value();
-    CHECK(count_of(map.scan_from(-1)) == 4);
+    map.erase(map.query().from(256)).value();
+    CHECK(count_of(map.query().from(-1)) == 4);
 }
 
 TEST_CASE("members of pairs, tuples and optionals, and times, do not wrap around") {
@@ -70,13 +70,13 @@ TEST_CASE("members of pairs, tuples and optionals, and times, do not wrap around
     for (const int a : {1, 2})
         for (const int b : {0, 255}) pairs.put(std::pair(a, b), 0).value();
     CHECK(!pairs.contains(std::pair(1, -1)).value());
-    CHECK(count_of(pairs.scan_range(std::pair(1, -1), std::tuple(1, 256))) == 2);
-    CHECK(count_of(pairs.scan_from(std::pair(1, 300))) == 2);
-    CHECK(count_of(pairs.scan_range({1, 0}, {2, 0})) == 2);
+    CHECK(count_of(pairs.query().range(std::pair(1, -1), std::tuple(1, 256))) == 2);
+    CHECK(count_of(pairs.query().from(std::pair(1, 300))) == 2);
+    CHECK(count_of(pairs.query().range({1, 0}, {2, 0})) == 2);
 
     auto times = Map<sys_time<nanoseconds>, int>::open(store, "times").value();
     times.put(sys_seconds(seconds(5)), 0).value();
-    CHECK(count_of(times.scan_range(sys_seconds::min(), sys_seconds::max())) == 1);
+    CHECK(count_of(times.query().range(sys_seconds::min(), sys_seconds::max())) == 1);
     CHECK(!times.put(sys_seconds::max(), 0));
 
     auto events = Table<Event, PrimaryKey<&Event::hour>>::open(store, "events").value();

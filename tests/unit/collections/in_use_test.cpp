@@ -26,7 +26,7 @@ struct Paid {
     std::int64_t id = 0;
     std::string state{}; // was status
 };
-using Bills = Table<Paid, PrimaryKey<&Paid::user, &Paid::id>, kvilt::Index<&Paid::state>>;
+using Bills = Table<Paid, PrimaryKey<&Paid::user, &Paid::id>, kvilt::Index<&Paid::state>, Store<>>;
 
 } // namespace
 
@@ -39,8 +39,8 @@ TEST_CASE("a table gets no other indexes while something could write that does n
           "objects of this map or "
           "table, and their batches");
     Batch batch;
-    plain->put_in(batch, {"ann", 2, "open"});
-    plain->put_in(batch, {"ann", 3, "open"});
+    batch.in(*plain).put({"ann", 2, "open"});
+    batch.in(*plain).put({"ann", 3, "open"});
     plain.reset();
     CHECK(Orders::open(store, "orders").error() == Errc::locked);
     store.apply(batch).value();
@@ -60,7 +60,7 @@ TEST_CASE("a map is not dropped while it has an object or a batch") {
     auto map = std::optional(Map<int, int>::open(store, "map").value());
     auto copy = map;
     Batch batch;
-    map->put_in(batch, 1, 1).value();
+    batch.in(*map).put(1, 1).value();
     map.reset();
     CHECK(drop_map(store, "map").error() == Errc::locked);
     copy.reset();
@@ -99,7 +99,7 @@ TEST_CASE("no older type is forgotten while an object could write rows of it") {
 TEST_CASE("two threads may open a table at the same time whose rows a function converts") {
     Store<> store;
     Orders::open(store, "orders").value().put({"ann", 1, "open"}).value();
-    std::optional<Bills::In<Store<>>> second;
+    std::optional<Bills> second;
     bool nested = false;
     const std::function<Paid(const Order&)> rename = [&](const Order& old) {
         // What a second thread would do while the first one builds the index.

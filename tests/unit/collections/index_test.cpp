@@ -153,8 +153,8 @@ TEST_CASE("a row gets its unique entry although another thread writes and erases
     const auto listed = collections::catalogue_of(store)->find("orders")->entry;
     const collections::Declaration declaration{
         .name = "orders", .kind = "table", .key = listed.key, .indexes = listed.indexes};
-    const collections::IndexSet<Order, Unique> indexes(
-        collections::open_collection<Order, collections::NoIndexes>(store, declaration, false).value());
+    const auto table = collections::open_collection<Order, collections::NoIndexes>(store, declaration, false).value();
+    const collections::IndexSet<Order, Unique> indexes(*table);
     std::string key = indexes.rows();
     collections::append_row_key<std::string, std::int64_t>(key, order.user, order.id);
     const std::string entry = Unique::entry_of(order, indexes.prefix(0), Bytes(key).substr(indexes.rows().size())).key;
@@ -165,7 +165,7 @@ TEST_CASE("a row gets its unique entry although another thread writes and erases
         row = order;
         return true;
     };
-    CHECK(indexes.change_row(node, indexes.collection()->definition(), key, WriteOptions(), false, put).value());
+    CHECK(indexes.change_row(node, table->definition(), key, WriteOptions(), false, put).value());
     CHECK(orders.verify().value() == 1);
 }
 
@@ -177,7 +177,7 @@ TEST_CASE("a query by an index that names no value has all rows in its order, or
             for (const char* user : {"bob", "ann"}) orders.put({user, ++cents, status, cents}).value();
         using ByStatus = kvilt::Index<&Order::status, &Order::cents>;
         CHECK(ids_in(orders.by(ByStatus())) == "bob3 ann4 bob7 ann8 bob5 ann6 bob1 ann2 ");
-        CHECK(ids_in(orders.by(ByStatus()).begins_with("open").reverse()) == "ann8 bob7 ann4 bob3 ");
+        CHECK(ids_in(orders.by(ByStatus()).prefix("open").reverse()) == "ann8 bob7 ann4 bob3 ");
         CHECK(ids_in(orders.by(ByStatus()).between("opened", "paid")) == "bob7 ann8 bob5 ann6 ");
         CHECK(ids_in(orders.by(kvilt::Index<&Order::status>(), "paid").from(6)) == "ann6 ");
         CHECK(ids_in(orders.by(UniqueIndex<&Order::cents>()).below(3)) == "bob1 ann2 ");
@@ -188,7 +188,7 @@ TEST_CASE("a query by an index that names no value has all rows in its order, or
         CHECK(orders.by(ByStatus(), "open").count().value() == 2);
         CHECK(orders.query("ann").limit(3).count().value() == 3);
         CHECK(transact(store, [&](auto& t) {
-                  t.put(orders, {"carl", 1, "paid", 0});
+                  t.in(orders).put({"carl", 1, "paid", 0});
                   return ids_in(t.in(orders).by(ByStatus()).from("p").limit(3));
               }).value() == "carl1 bob5 ann6 ");
     };
@@ -352,7 +352,6 @@ TEST_CASE("in a transaction, indexes show its own writes, and a loop the state a
         transact(store, [&](auto& t) {
             auto own = t.in(orders);
             own.erase("ann", 6).value();
-            CHECK(own.put({"ann", 7, "open", 5}).error() == Errc::exists);
             own.put({"ann", 7, "open", 6}).value();
             std::string seen;
             for (const Order& order : own.template by<&Order::status>("open")) {
@@ -367,6 +366,11 @@ TEST_CASE("in a transaction, indexes show its own writes, and a loop the state a
             if (++runs == 1) std::thread(change).join();
         }).value();
         CHECK(runs == 2);
+        const auto clash = [&](auto& t) {
+            t.in(orders).put({"ann", 8, "open", 8});
+            t.in(orders).put({"ann", 9, "open", 8});
+        };
+        CHECK(transact(store, clash).error() == Errc::exists);
         CHECK(ids_in(orders.template by<&Order::status>("paid")) == "ann1 ann2 ann3 ann4 ann5 ");
         CHECK(orders.verify().value() == 5);
     };

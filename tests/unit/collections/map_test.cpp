@@ -157,23 +157,23 @@ TEST_CASE("scans return the keys of a range, of the same first members, or with 
     auto index = Map<IndexKey, int>::open(store, "index").value();
     for (const char* url : {"http://a", "https://a", "https://b", "https"}) index.put({Index::by_url, url}, 1).value();
     index.put(std::tuple(Index::by_user, "https://user"), 1).value();
-    CHECK(keys_in(index.scan_starting_with(Index::by_url, "https://")) == "https://a https://b ");
-    CHECK(keys_in(index.scan_starting_with(Index::by_url, "https://").reverse()) == "https://b https://a ");
-    CHECK(keys_in(index.scan_prefix(Index::by_url)) == "http://a https https://a https://b ");
-    CHECK(keys_in(index.scan_prefix(Index::by_url, "https")) == "https ");
-    CHECK(keys_in(index.scan_from({Index::by_url, "https://b"})) == "https://b https://user ");
-    CHECK(keys_in(index.scan_range({Index::by_url, "https"}, {Index::by_url, "https://b"})) == "https https://a ");
+    CHECK(keys_in(index.query(Index::by_url).prefix("https://")) == "https://a https://b ");
+    CHECK(keys_in(index.query(Index::by_url).prefix("https://").reverse()) == "https://b https://a ");
+    CHECK(keys_in(index.query(Index::by_url)) == "http://a https https://a https://b ");
+    CHECK(keys_in(index.query(Index::by_url, "https")) == "https ");
+    CHECK(keys_in(index.query().from({Index::by_url, "https://b"})) == "https://b https://user ");
+    CHECK(keys_in(index.query().range({Index::by_url, "https"}, {Index::by_url, "https://b"})) == "https https://a ");
 
     auto words = Map<std::string, int>::open(store, "words").value();
     for (const char* word : {"a", "ab", "abc", "b"}) words.put(word, 1).value();
-    CHECK(keys_in(words.scan_starting_with("ab")) == "ab abc ");
-    CHECK(keys_in(words.scan_range("ab", "b")) == "ab abc ");
-    CHECK(keys_in(words.scan_from("abc")) == "abc b ");
+    CHECK(keys_in(words.query().prefix("ab")) == "ab abc ");
+    CHECK(keys_in(words.query().range("ab", "b")) == "ab abc ");
+    CHECK(keys_in(words.query().from("abc")) == "abc b ");
 
     auto pairs = Map<std::pair<std::uint8_t, std::uint8_t>, int>::open(store, "pairs").value();
     pairs.put({1, 2}, 3).value();
-    CHECK(pairs.scan_prefix(1).begin() != std::default_sentinel);
-    CHECK(pairs.scan_prefix(257).begin() == std::default_sentinel);
+    CHECK(pairs.query(1).begin() != std::default_sentinel);
+    CHECK(pairs.query(257).begin() == std::default_sentinel);
 }
 
 TEST_CASE_TEMPLATE("one batch changes several maps and the store's own keys", S, Tree, Shards) {
@@ -183,9 +183,9 @@ TEST_CASE_TEMPLATE("one batch changes several maps and the store's own keys", S,
     auto names = Map<std::string, int>::open(store, "names").value();
     names.put("old", 1).value();
     Batch batch;
-    urls.put_in(batch, 7, "https://a").value();
-    names.put_in(batch, "a", 7).value();
-    names.erase_in(batch, "old");
+    batch.in(urls).put(7, "https://a").value();
+    batch.in(names).put("a", 7).value();
+    batch.in(names).erase("old");
     batch.put("own", "key");
     store.apply(batch).value();
     CHECK(urls.get(7).value() == "https://a");
@@ -194,7 +194,8 @@ TEST_CASE_TEMPLATE("one batch changes several maps and the store's own keys", S,
 
     InMemory other;
     CHECK(other.apply(batch).error() == Errc::invalid_argument);
-    Map<int, std::string>::open(other, "urls").value().put_in(batch, 8, "https://b").value();
+    const auto foreign = Map<int, std::string>::open(other, "urls").value();
+    batch.in(foreign).put(8, "https://b").value();
     CHECK(store.apply(batch).error() == Errc::invalid_argument);
     CHECK(other.apply(batch).error() == Errc::invalid_argument);
     batch.clear();

@@ -461,7 +461,7 @@ TEST_CASE("a transaction reads older rows as the present type") {
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     const auto links = links_of<third::Link>(store).value();
     const auto add = [&](auto& t) {
-        CHECK(t.get(links, "a").value()->hits == 1);
+        CHECK(t.in(links).get("a").value()->hits == 1);
         CHECK(t.in(links).update("a", [](third::Link& link) { ++link.hits; }).value());
     };
     CHECK(transact(store, add));

@@ -58,10 +58,10 @@ TEST_CASE("a row whose index entry is oversized is never written") {
     auto users = Users::open(store, "users").value();
     const User user{1, too_long};
     CHECK(users.put(user).error() == Errc::invalid_argument);
-    CHECK(transact(store, [&](auto& t) { t.put(users, user); }).error() == Errc::invalid_argument);
+    CHECK(transact(store, [&](auto& t) { t.in(users).put(user); }).error() == Errc::invalid_argument);
     {
         BulkLoad load(store);
-        load.put(users, user);
+        load.in(users).put(user);
         CHECK(load.commit().error() == Errc::invalid_argument);
     }
     CHECK(users.verify().value() == 0);

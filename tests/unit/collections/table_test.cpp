@@ -149,8 +149,8 @@ TEST_CASE("conditions narrow a query, and integers beyond a member's type are be
     CHECK(names_in(messages.query(7, "ab").from(65'536).below(70'000).reverse()) == "");
     CHECK(names_in(messages.query(7, "ab").from(300).from(1)) == "ab300 ab65535 ");
     CHECK(names_in(messages.query(7, "ab").from(300).below(2)) == "");
-    CHECK(names_in(messages.query(7).begins_with("a").limit(5)) == "a0 a1 a300 a65535 ab0 ");
-    CHECK(names_in(messages.query(7).begins_with("ab").reverse().limit(1)) == "ab65535 ");
+    CHECK(names_in(messages.query(7).prefix("a").limit(5)) == "a0 a1 a300 a65535 ab0 ");
+    CHECK(names_in(messages.query(7).prefix("ab").reverse().limit(1)) == "ab65535 ");
     CHECK(names_in(messages.query(7).between("ab", "ab")) == "ab0 ab1 ab300 ab65535 ");
     CHECK(names_in(messages.query(7).below("ab").limit(0)) == "");
     CHECK(messages.query(7, "b").reverse().first().value() == Message{7, "b", 65'535});
@@ -253,7 +253,7 @@ TEST_CASE("the partition key alone decides the shard, so a query asks one shard"
     for (int id = 0; id < 100; ++id) {
         orders.put({"ann", id}).value();
         Batch batch;
-        orders.put_in(batch, {"bob", id});
+        batch.in(orders).put({"bob", id});
         store.apply(batch).value();
     }
     CHECK(std::set(Watched::placed.begin(), Watched::placed.end()).size() == 2);
@@ -265,7 +265,9 @@ TEST_CASE("the partition key alone decides the shard, so a query asks one shard"
     std::size_t shards_with_rows = 0;
     for (std::size_t shard = 0; shard < node.shard_count(); ++shard) {
         std::size_t rows = 0;
-        for (auto scan = node.shard_cursor(shard, prefix(orders.row_prefix()), {}); scan.next();) ++rows;
+        for (auto scan = node.shard_cursor(shard, prefix(kvilt::detail::CollectionAccess::row_prefix(orders)), {});
+             scan.next();)
+            ++rows;
         CHECK(rows % 100 == 0);
         shards_with_rows += rows != 0;
     }

@@ -189,14 +189,14 @@ TEST_CASE("an older program keeps the fields and indexes that it does not know")
 
     older.put({1, "put", 2}).value();
     CHECK(older.update(2, [](User& user) { user.cents = 2; }).value());
-    transact(store, [&](auto& t) { t.put(older, {3, "transaction", 2}); }).value();
+    transact(store, [&](auto& t) { t.in(older).put({3, "transaction", 2}); }).value();
     older.erase(older.query().from(4)).value();
     CHECK(older.put_if_absent({5, "new", 2}).value());
     CHECK(newer.by<&NotedUser::note, &NotedUser::cents>("call back", 2).count().value() == 3);
     CHECK(newer.get(1).value()->name == "put");
     CHECK(newer.verify().value() == 5);
     Batch batch;
-    older.put_in(batch, {1, "batch"});
+    batch.in(older).put({1, "batch"});
     CHECK(store.apply(batch).error() == Errc::incompatible);
     older.clear().value();
     CHECK(stored_rows(store).empty());
@@ -363,7 +363,7 @@ TEST_CASE("a write that was prepared before the definition changed is not commit
     auto store = Tree::open("store", {}, world.environment()).value();
     auto older = std::optional(Users<User>::open(store, "users").value());
     Batch batch;
-    older->put_in(batch, {1, "batch"});
+    batch.in(*older).put({1, "batch"});
     BulkLoad load(store);
     load.add(batch);
     SUBCASE("a new field") {

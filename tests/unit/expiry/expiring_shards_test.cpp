@@ -135,7 +135,7 @@ TEST_CASE("shards are readable without the policy until there is a deadline, in 
         {
             auto store = Tree::open("store", {}, environment).value();
             Batch batch;
-            store.put_in(batch, name, "3", {.expires_in = 1min}).value();
+            batch.in(store).put(name, "3", {.expires_in = 1min}).value();
             store.apply(batch, {.sync = true}).value();
             store.close().value();
         }
@@ -190,7 +190,7 @@ TEST_CASE("expired values make room for batches in full shards") {
         for (std::size_t n = 0;; n += 4) {
             Batch batch;
             for (std::size_t key = n; key < n + 4; ++key)
-                store.put_in(batch, keys + std::to_string(key), std::string(100, 'v'), {.expires_in = 1h}).value();
+                batch.in(store).put(keys + std::to_string(key), std::string(100, 'v'), {.expires_in = 1h}).value();
             if (!store.apply(batch)) return n;
         }
     };

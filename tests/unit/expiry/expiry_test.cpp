@@ -107,7 +107,7 @@ TEST_CASE("pairs of a map expire") {
     CHECK(visits.ttl("ann").value() == 1min);
     CHECK(!visits.put_if_absent("ann", 7, {.expires_in = 1h}).value());
     Batch batch;
-    visits.put_in(batch, "bob", 1, {.expires_in = 2min}).value();
+    batch.in(visits).put("bob", 1, {.expires_in = 2min}).value();
     store.apply(batch).value();
     clock.advance(1min);
     CHECK(!visits.contains("ann").value());
@@ -142,9 +142,9 @@ TEST_CASE("a transaction writes deadlines, and keeps those of values that it cha
     CHECK(store.get("past").value() == std::nullopt);
     clock.advance(1min);
     transact(store, [&](auto& t) {
-        CHECK(t.get(visits, "ann").value() == std::nullopt);
+        CHECK(t.in(visits).get("ann").value() == std::nullopt);
         std::size_t all = 0;
-        for (const auto& [name, count] : t.scan(visits)) all += static_cast<std::size_t>(count);
+        for (const auto& [name, count] : t.in(visits).scan()) all += static_cast<std::size_t>(count);
         CHECK(all == 1);
     }).value();
 }
@@ -220,9 +220,9 @@ TEST_CASE("a batch with deadlines is refused by another store") {
     Expires<> store;
     Store<> other;
     Batch batch;
-    store.put_in(batch, "a", "b", {.expires_in = 1min}).value();
+    batch.in(store).put("a", "b", {.expires_in = 1min}).value();
     CHECK(other.apply(batch).error() == Errc::invalid_argument);
-    CHECK(store.put_in(batch, row_marker, "b", {}).error() == Errc::invalid_argument);
+    CHECK(batch.in(store).put(row_marker, "b", {}).error() == Errc::invalid_argument);
 }
 
 TEST_CASE("a store is readable without the policy until it has a deadline") {
@@ -451,7 +451,7 @@ TEST_CASE("a TTL or an expiry time of any unit saturates instead of overflowing"
     store.put("far", "v", {.expires_at = far}).value();
     CHECK(store.ttl("far").value() == far - clock.wall_time());
     Batch batch;
-    store.put_in(batch, "batch", "v", {.expires_at = far}).value();
+    batch.in(store).put("batch", "v", {.expires_at = far}).value();
     CHECK(Commit(batch).begin()->expires_at == system_clock::time_point::max());
     transact(store, [](auto& t) { t.put("long", "v", {.expires_in = seconds::max()}); }).value();
     CHECK(store.ttl("long").value() == forever);

@@ -121,7 +121,7 @@ TEST_CASE("few calls are timed, but all are counted, and each that waits is time
     for (const auto& pair : store.scan(all())) (void)pair;
     auto names = Map<int, std::string>::open(store, "names").value();
     names.put(1, "ann").value();
-    transact(store, [&](auto& t) { t.put(names, 2, "bob"); }).value();
+    transact(store, [&](auto& t) { t.in(names).put(2, "bob"); }).value();
     CHECK(metrics_of(store)[StoreCall::scan].count() != 0);
     CHECK(metrics_of(store)[StoreCall::transaction].count() == 1);
 }

@@ -222,7 +222,7 @@ TEST_CASE("a table of a ring keeps unknown fields and migrates rows as they are 
     CHECK(table_names(store).value() == std::vector<std::string>{"orders"});
     auto older = Orders::open_existing(store, "orders").value();
     auto newer = NotedOrders::open(store, "orders").value();
-    CHECK(newer.row_prefix() == collections::row_prefix(77, table_marker));
+    CHECK(kvilt::detail::CollectionAccess::row_prefix(newer) == collections::row_prefix(77, table_marker));
     newer.put({"ann", 1, 5, "note"}).value();
     older.put({"ann", 1, 6}).value();
 

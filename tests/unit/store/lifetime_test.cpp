@@ -75,7 +75,7 @@ TEST_CASE("collections, scans and snapshots fail with Errc::closed once their st
                               error_of(map.update(1, [](int&) {})),
                               error_of(map.pop_first()),
                               error_of(map.clear()),
-                              error_of(map.put_in(batch, 1, 2)),
+                              error_of(batch.in(map).put(1, 2)),
                               error_of(map.scan().reverse().for_each(ignore)),
                               error_of(orders.get("ann", 1)),
                               error_of(orders.contains("ann", 1)),
@@ -176,7 +176,7 @@ TEST_CASE("maps and scans of a transaction fail with Errc::closed after it") {
     Store<> store;
     auto map = Map<int, int>::open(store, "map").value();
     auto inside = transact(store, [&](auto& t) { return t.in(map); }).value();
-    auto pairs = transact(store, [&](auto& t) { return t.scan(map); }).value();
+    auto pairs = transact(store, [&](auto& t) { return t.in(map).scan(); }).value();
     CHECK(error_of(inside.put(1, 1)) == Errc::closed);
     CHECK(error_of(pairs.for_each(ignore)) == Errc::closed);
 }

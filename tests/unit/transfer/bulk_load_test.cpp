@@ -376,8 +376,8 @@ TEST_CASE("rows of maps and tables are loaded, and each shard gets its own") {
     {
         BulkLoad load(store, {.memory_bytes_max = 2000});
         for (int n = 0; n < 300; ++n) {
-            load.put(*readings, {.sensor = "s" + std::to_string(n % 7), .second = n, .celsius = 20.0});
-            load.put(names, n, "name " + std::to_string(n));
+            load.in(*readings).put({.sensor = "s" + std::to_string(n % 7), .second = n, .celsius = 20.0});
+            load.in(names).put(n, "name " + std::to_string(n));
             load.put(key_of(static_cast<std::uint64_t>(n)), "own");
         }
         load.commit().value();
@@ -406,9 +406,9 @@ TEST_CASE("a table with indexes is loaded with all entries, if it has no rows") 
     const auto load = [&](int first, int last, int second, auto meanwhile) {
         BulkLoad rows(store, {.memory_bytes_max = 4000});
         for (int n = first; n < last; ++n)
-            rows.put(readings,
-                     {.sensor = "s" + std::to_string(n % 7), .second = n, .celsius = static_cast<double>(n % 10)});
-        rows.put(readings, {.sensor = "last", .second = second});
+            rows.in(readings).put(
+                {.sensor = "s" + std::to_string(n % 7), .second = n, .celsius = static_cast<double>(n % 10)});
+        rows.in(readings).put({.sensor = "last", .second = second});
         meanwhile();
         return rows.commit();
     };

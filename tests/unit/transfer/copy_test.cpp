@@ -67,7 +67,7 @@ public:
         case 0:
             return store_.erase_range(range(key, key + "5")).value();
         case 1:
-            return names_.erase_range(number, number + 200).value(); // a range tombstone
+            return names_.erase(names_.query().range(number, number + 200)).value(); // a range tombstone
         case 2:
             return orders_.erase(orders_.query("user" + key.substr(0, 1))).value();
         default:
@@ -88,7 +88,7 @@ public:
             Batch batch;
             batch.put(key, value);
             batch.erase(std::to_string(number / 2));
-            names_.put_in(batch, number, value).value();
+            batch.in(names_).put(number, value).value();
             return store_.apply(batch).value();
         }
         default:

@@ -64,13 +64,13 @@ TEST_CASE("a transaction reads and writes several maps and keys at one moment") 
     log.put(7, "old").value();
     bank.put("count", 1L).value();
     const Result<long> left = transact(bank, [&](auto& t) -> Result<long> {
-        auto ann = t.get(accounts, "ann");
+        auto ann = t.in(accounts).get("ann");
         if (!ann.has_value()) return std::unexpected(ann.error());
         CHECK(!*ann);
-        t.put(accounts, "ann", {5});
-        CHECK(t.get(accounts, "ann").value() == Account{5});
-        t.erase(log, 7);
-        CHECK(!t.get(log, 7).value());
+        t.in(accounts).put("ann", {5});
+        CHECK(t.in(accounts).get("ann").value() == Account{5});
+        t.in(log).erase(7);
+        CHECK(!t.in(log).get(7).value());
         t.put("count", t.template get<long>("count").value().value() + 1);
         CHECK(log.get(7).value() == "old");
         CHECK(!accounts.get("ann").value());
@@ -99,13 +99,13 @@ TEST_CASE("a function runs again if what it has read was changed, and only then"
         CHECK(store.get<int>("written").value() == runs);
         return runs;
     };
-    const auto get = [&](auto& t) { (void)t.get(map, "read").value(); };
+    const auto get = [&](auto& t) { (void)t.in(map).get("read").value(); };
     const auto get_absent = [&](auto& t) { (void)t.get("absent").value(); };
     const auto scan = [&](auto& t) {
-        for (const auto& [key, value] : t.in(map).scan_range("a", "m")) CHECK(value > 0);
+        for (const auto& [key, value] : t.in(map).query().range("a", "m")) CHECK(value > 0);
     };
-    const auto scan_first = [&](auto& t) { (void)t.scan(map).begin(); };
-    const auto scan_last = [&](auto& t) { (void)t.scan(map).reverse().begin(); };
+    const auto scan_first = [&](auto& t) { (void)t.in(map).scan().begin(); };
+    const auto scan_last = [&](auto& t) { (void)t.in(map).scan().reverse().begin(); };
     const auto scan_raw = [&](auto& t) {
         for (const auto& [key, value] : t.scan(all())) CHECK(!key.empty());
     };
@@ -138,10 +138,10 @@ TEST_CASE("a transaction that never finds its reads unchanged gives up with its 
                                  },
                                  {.attempts_max = 3});
     CHECK(result.error() == Errc::conflict);
-    CHECK(
-        result.error().message() ==
-        "transact: version conflict: other writes have changed what the function had read, 3 times: make it shorter, "
-        "let it read less, or raise .attempts_max; and write only through its argument, as in t.put(map, key, value)");
+    CHECK(result.error().message() ==
+          "transact: version conflict: other writes have changed what the function had read, 3 times: make it shorter, "
+          "let it read less, or raise .attempts_max; and write only through its argument, as in t.in(map).put(key, "
+          "value)");
     CHECK(runs == 3);
     CHECK(!store.get("written").value());
 }
@@ -162,7 +162,7 @@ TEST_CASE("an error, an exception or a refused key writes nothing") {
                     std::runtime_error);
     CHECK(transact(store, [&](auto& t) {
               t.put("a", 1);
-              t.put(map, 256, 1);
+              t.in(map).put(256, 1);
           }).error() == Errc::invalid_argument);
     CHECK(transact(store, [&](auto& t) {
               t.put("a", 1);
@@ -172,7 +172,7 @@ TEST_CASE("an error, an exception or a refused key writes nothing") {
           Errc::invalid_argument);
     InMemory other;
     const auto foreign = Map<std::uint8_t, int>::open(other, "map").value();
-    CHECK_THROWS_AS((void)transact(store, [&](auto& t) { t.put(foreign, 1, 1); }), Exception);
+    CHECK_THROWS_AS((void)transact(store, [&](auto& t) { t.in(foreign).put(1, 1); }), Exception);
     CHECK(!store.get("a").value());
     store.close().value();
     CHECK(transact(store, [](auto&) {}).error() == Errc::closed);
@@ -186,13 +186,13 @@ TEST_CASE("what would not be part of the transaction is refused while its functi
         auto other = Map<int, int>::open(other_store, "map").value();
         map.put(1, 1).value();
         Batch batch;
-        map.put_in(batch, 2, 2).value();
+        batch.in(map).put(2, 2).value();
         CHECK_THROWS_AS((void)transact(store, [&](auto&) { map.put(1, 2).value(); }), Exception);
         transact(store, [&](auto& t) {
             const Result<void> written = map.put(1, 2);
             CHECK(written.error().message() ==
                   "write: invalid argument: the function of transact() has called this, and it would not be part of "
-                  "the transaction: write through the argument of the function, as in t.put(map, key, value)");
+                  "the transaction: write through the argument of the function, as in t.in(map).put(key, value)");
             CHECK(map.put_if_absent(2, 2).error() == Errc::invalid_argument);
             CHECK(map.update(1, [](int&) {}).error() == Errc::invalid_argument);
             CHECK(map.erase(1).error() == Errc::invalid_argument);
@@ -208,8 +208,8 @@ TEST_CASE("what would not be part of the transaction is refused while its functi
             // Another store has nothing to do with it.
             other.put(1, 1).value();
             CHECK(transact(other_store, [&](auto&) { return map.put(1, 2); }).error() == Errc::invalid_argument);
-            CHECK(transact(other_store, [&](auto& inner) { inner.put(other, 2, 2); }));
-            t.put(map, 3, 3);
+            CHECK(transact(other_store, [&](auto& inner) { inner.in(other).put(2, 2); }));
+            t.in(map).put(3, 3);
         }).value();
         CHECK(map.get(1).value() == 1);
         CHECK(map.get(3).value() == 3);
@@ -312,9 +312,9 @@ TEST_CASE("tables have transactions, also over shards without a common order") {
         for (const int id : {1, 3, 5}) orders.put({"ann", id, 10}).value();
         int runs = 0;
         transact(store, [&](auto& t) {
-            CHECK(t.get(orders, "ann", 3).value() == Order{"ann", 3, 10});
-            t.put(orders, {"ann", 4, 7});
-            t.erase(orders, "ann", 3);
+            CHECK(t.in(orders).get("ann", 3).value() == Order{"ann", 3, 10});
+            t.in(orders).put({"ann", 4, 7});
+            t.in(orders).erase("ann", 3);
             CHECK(ids_in(t.in(orders).query("ann").from(2).reverse()) == (runs == 0 ? "5 4 " : "5 4 2 "));
             CHECK(t.in(orders).update("ann", 5, [](Order& order) { order.cents = 0; }).value());
             const auto write = [&] {
@@ -631,8 +631,8 @@ TEST_CASE("verify() within a transaction over shards counts each written row onc
     auto sessions = Sessions::open(store, "sessions").value();
     for (int id = 0; id < 10; ++id) sessions.put({id, id % 3}).value();
     transact(store, [&](auto& t) {
-        for (int id = 5; id < 20; ++id) t.put(sessions, {id, id % 4});
-        t.erase(sessions, 0);
+        for (int id = 5; id < 20; ++id) t.in(sessions).put({id, id % 4});
+        t.in(sessions).erase(0);
         CHECK(t.in(sessions).verify().value() == 19);
         t.in(sessions).clear().value();
         CHECK(t.in(sessions).verify().value() == 0);
@@ -649,7 +649,7 @@ TEST_CASE("clear() over shards finds an entry that moves between them") {
         {
             const auto move = [&](auto& t) {
                 const bool present = t.in(jobs).take(key.load()).value().has_value();
-                if (present) t.put(jobs, key + 1, 1);
+                if (present) t.in(jobs).put(key + 1, 1);
                 return present;
             };
             const BusyWriter mover([&] { key += transact(store, move).value() ? 1 : 0; });

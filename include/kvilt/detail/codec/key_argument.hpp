@@ -51,6 +51,13 @@ enum class Fit : std::uint8_t { exact, below_all, above_all };
 template <class T, class Argument>
 Fit fit_part(std::string& to, const Argument& argument);
 
+template <class T>
+struct CheckedInteger;
+template <class T>
+inline constexpr bool is_checked_integer = false;
+template <class T>
+inline constexpr bool is_checked_integer<CheckedInteger<T>> = true;
+
 // Appends the first members of a T.
 template <CompositeKey T, class... Arguments>
 Fit fit_first_members(std::string& to, const Arguments&... arguments) {
@@ -96,12 +103,49 @@ Fit side_of(const Argument& argument) {
     return Fit::above_all;
 }
 
+// An integer of any type, converted to T. It remembers whether it was out of range.
+template <class T>
+struct CheckedInteger {
+    template <std::integral Argument>
+    CheckedInteger(Argument argument) // NOLINT: it stands for an integer in braces
+        : value(static_cast<T>(argument)), fit(convert_key<T>(argument) ? Fit::exact : side_of(argument)) {}
+
+    T value;
+    Fit fit;
+};
+
+// The type of a key argument in braces, such as get({1, 300}), from which C++ deduces nothing. The constructors of
+// std::pair and std::tuple would silently wrap an integer around, and so find another key.
+template <class T>
+struct BracedKeyOf {
+    using type = T;
+};
+template <class T>
+using BracedKey = typename BracedKeyOf<T>::type;
+template <std::integral T>
+    requires(!UserKey<T>)
+struct BracedKeyOf<T> {
+    using type = CheckedInteger<T>;
+};
+template <class... Ts>
+    requires(!UserKey<std::tuple<Ts...>>)
+struct BracedKeyOf<std::tuple<Ts...>> {
+    using type = std::tuple<BracedKey<Ts>...>;
+};
+template <class A, class B>
+    requires(!UserKey<std::pair<A, B>>)
+struct BracedKeyOf<std::pair<A, B>> {
+    using type = std::pair<BracedKey<A>, BracedKey<B>>;
+};
+
 // Appends `argument` as a part of type T. Pairs, tuples and optionals are converted member by member, because their own
 // conversions would wrap an integer around.
 template <class T, class Argument>
 Fit fit_part(std::string& to, const Argument& argument) {
     if constexpr (std::same_as<T, Argument>) {
         append_key_part(to, argument);
+    } else if constexpr (is_checked_integer<Argument>) {
+        return argument.fit == Fit::exact ? fit_part<T>(to, argument.value) : argument.fit;
     } else if constexpr (std::same_as<T, std::string> && BytesLike<Argument>) {
         append_escaped(to, Bytes(argument));
     } else if constexpr (CompositeKey<T> && is_tuple<Argument>) {
@@ -139,11 +183,7 @@ Fit fit_key(std::string& to, const Argument& argument) {
     return Fit::exact;
 }
 
-// These three return false if the type of the key does not have the value of an argument.
-template <CompositeKey T, class... Arguments>
-bool append_first_members_as(std::string& to, const Arguments&... arguments) {
-    return fit_first_members<T>(to, arguments...) == Fit::exact;
-}
+// These two return false if the type of the key does not have the value of the argument.
 template <class T, class Argument>
 bool append_part_as(std::string& to, const Argument& argument) {
     return fit_part<T>(to, argument) == Fit::exact;
@@ -151,23 +191,6 @@ bool append_part_as(std::string& to, const Argument& argument) {
 template <class T, class Argument>
 bool append_key_as(std::string& to, const Argument& argument) {
     return fit_key<T>(to, argument) == Fit::exact;
-}
-
-// Appends the beginning of all keys whose first members are these; the last of them, a string, may go on.
-template <class T, class... Arguments>
-bool append_beginning_as(std::string& to, const Arguments&... arguments) {
-    if constexpr (std::same_as<T, std::string>) {
-        static_assert(sizeof...(Arguments) == 1, "kvilt: a string has one beginning.");
-        return append_key_as<T>(to, arguments...);
-    } else {
-        using Members = typename MembersOf<T>::type;
-        static_assert(std::same_as<std::tuple_element_t<sizeof...(Arguments) - 1, Members>, std::string>,
-                      "kvilt: only a string has a beginning: the last of these members must be one.");
-        constexpr std::size_t end_bytes = 2; // what append_escaped() adds to show where the string ends
-        if (!append_first_members_as<T>(to, arguments...)) return false;
-        to.resize(to.size() - end_bytes);
-        return true;
-    }
 }
 
 } // namespace kvilt::typed

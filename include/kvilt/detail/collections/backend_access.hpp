@@ -7,6 +7,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/collections/store_traits.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
@@ -19,10 +20,6 @@
 namespace kvilt {
 
 namespace collections {
-
-// The engine or router that a store forwards its calls to. It stays where it is when the store is moved.
-template <class S>
-using BackendOf = std::remove_reference_t<decltype(detail::BackendAccess::backend(std::declval<S&>()))>;
 
 template <class S>
 inline constexpr bool ordered =
@@ -51,26 +48,6 @@ auto scan_placed(const Backend& backend, Bytes placed, Range range, ReadAtOf<Bac
         return shard_cursor(backend, shard_index(backend, placed), std::move(range), at);
 }
 
-// The options and the result of a write, which a store with replicas has of its own.
-template <class S>
-struct WritesOf {
-    using Options = typename BackendOf<S>::PutOptions;
-    using EraseOptions = typename BackendOf<S>::EraseOptions;
-    using Written = typename BackendOf<S>::WriteResult;
-};
-
-// Where a table reads: the newest state, on a ring at the level that Table::at() has chosen.
-template <class S>
-struct ReadLevel {
-    static constexpr ReadAtOf<BackendOf<S>> at() noexcept { return {}; }
-};
-template <class S>
-    requires(S::template has<Capability::replicated>)
-struct ReadLevel<S> {
-    constexpr ReadAtOf<BackendOf<S>> at() const noexcept { return {.level = level}; }
-    ConsistencyLevel level = ConsistencyLevel::standard;
-};
-
 // Part of each object that writes to a collection.
 template <class S>
 class WriteGuard {
@@ -82,7 +59,7 @@ public:
         if constexpr (on_disk<S>) KVILT_TRY(creator_.check_is_current());
         return RunningTransaction::check_none(
             detail::identity_of(*backend), "write",
-            "write through the argument of the function, as in t.put(map, key, value)");
+            "write through the argument of the function, as in t.in(map).put(key, value)");
     }
 
 private:

@@ -13,12 +13,6 @@
 
 namespace kvilt::collections {
 
-// Every write of a collection goes through this call: see Collection::write().
-template <class Backend, class Attempt>
-auto write_rows(Backend&, const Collection& collection, Attempt attempt) {
-    return collection.write(attempt);
-}
-
 // Writes a row while `current` is the definition of its collection, if the backend can verify that.
 template <class Backend, class Condition, class Options>
 [[gnu::always_inline]] inline auto write_fenced(Backend& backend, [[maybe_unused]] const Definition& current, Bytes key,
@@ -56,9 +50,9 @@ Result<std::optional<std::string>> read_replaced(const Backend& backend, const C
 
 // A put that keeps the unknown fields of the row that it replaces.
 template <class S, class Value, class Options>
-[[gnu::noinline]] typename WritesOf<S>::Written put_over(BackendOf<S>& backend, const Collection& collection,
-                                                         const Definition& current, Bytes key, const Value& value,
-                                                         Options options) {
+[[gnu::noinline]] typename StoreTraits<S>::WriteResult put_over(BackendOf<S>& backend, const Collection& collection,
+                                                                const Definition& current, Bytes key,
+                                                                const Value& value, Options options) {
     if constexpr (Provides<BackendOf<S>, Capability::schema_guard>) { // only saves a round trip
         KVILT_TRY_ASSIGN(written, backend.put_over_same_tag(key, current.encode(value), options));
         if (written) return {};
@@ -80,8 +74,9 @@ template <class S, class Value, class Options>
 // Writes a value into a store of type S. Reads nothing, unless rows may have fields that Value lacks. Redis cannot tell
 // whether another process has added such a field, so there the row itself is always asked.
 template <class S, class Value, class Options>
-typename WritesOf<S>::Written put_value(BackendOf<S>& backend, const Collection& collection, const Definition& current,
-                                        Bytes key, const Value& value, const Options& options) {
+typename StoreTraits<S>::WriteResult put_value(BackendOf<S>& backend, const Collection& collection,
+                                               const Definition& current, Bytes key, const Value& value,
+                                               const Options& options) {
     using Backend = BackendOf<S>;
     constexpr bool sees_changes = Provides<Backend, Capability::fences> || Provides<Backend, Capability::replicated>;
     if constexpr (typed::has_schema<Value>)

@@ -86,7 +86,7 @@ struct Definition {
     }
 };
 
-// Shared by all copies of a Map or TableIn and by their scans. Thread-safe.
+// Shared by all copies of a Map or Table and by their scans. Thread-safe.
 class Collection {
 public:
     // `history` belongs to the declared entry. `stored` has all indexes of the program.
@@ -97,6 +97,7 @@ public:
     const Declaration& program() const noexcept { return *program_; }
     const std::string& rows() const noexcept { return rows_; }                       // the prefix of all row keys
     const std::vector<CatalogueIndex>& indexes() const noexcept { return indexes_; } // in the program's order
+    const std::vector<std::string>& index_prefixes() const noexcept { return index_prefixes_; } // of their entries
     const Definition& definition() const noexcept { return *current_.load(std::memory_order_acquire); }
 
     // ---- reading
@@ -118,6 +119,10 @@ public:
     // its snapshot.
     KVILT_DECL Result<void> check_index(std::size_t position) const;
 
+    // Errc::incompatible: the index at this position was not complete when the catalogue had `entry` under the key of
+    // the current definition.
+    KVILT_DECL Result<void> check_index_in(const std::optional<std::string>& entry, std::size_t position) const;
+
     // ---- writing
 
     // Calls attempt(const Definition&), and again whenever it fails because that definition is no longer current.
@@ -138,8 +143,6 @@ public:
     // The definition for a write that is added to a batch, and so cannot read the row that it replaces.
     KVILT_DECL Result<const Definition*> for_batch(Batch& batch, Kind kind) const;
 
-    KVILT_DECL void erase_in(Batch& batch, Bytes key, const void* backend) const;
-
     // Reads the entry again. Errc::not_found: the collection was dropped.
     [[gnu::cold]] KVILT_DECL Result<const Definition*> reload() const;
 
@@ -157,6 +160,7 @@ private:
     std::shared_ptr<const Declaration> program_;
     std::string rows_;
     std::vector<CatalogueIndex> indexes_{};
+    std::vector<std::string> index_prefixes_{};
     bool tagged_;
     bool unrecorded_ = false;                     // open() could not record the program's schema
     std::uint64_t plain_tag_ = ~std::uint64_t{0}; // no tag, if the program's rows have passed a migration

@@ -103,6 +103,7 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
       tagged_(is_tagged(program_->type.text)), use_(std::move(use)) {
     if (program_->migration == 0) plain_tag_ = tag_of(program_->type.text);
     for (const CatalogueIndex& index : program_->indexes) indexes_.push_back(*stored.entry.find_index(index));
+    for (const CatalogueIndex& index : indexes_) index_prefixes_.push_back(row_prefix(index.number, table_marker));
     unrecorded_ = declare(stored.entry, *program_) != stored.entry;
     install(stored, std::move(history));
 }
@@ -137,12 +138,6 @@ KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, Kind ki
         batch.require(current.fence);
         return &current;
     });
-}
-
-KVILT_DECL void Collection::erase_in(Batch& batch, Bytes key, const void* backend) const {
-    const auto current = for_batch(batch, Kind::tombstone);
-    if (!current) return batch.refuse(current.error());
-    batch.add_row({.key = key, .cell = {.kind = Kind::tombstone}}, backend);
 }
 
 KVILT_DECL Result<const Definition*> Collection::reload() const {
@@ -208,6 +203,21 @@ KVILT_DECL const Definition* Collection::install(const StoredEntry& stored,
     definitions_.push_back(next);
     current_.store(next.get(), std::memory_order_release);
     return next.get();
+}
+
+KVILT_DECL Result<void> Collection::check_index_in(const std::optional<std::string>& entry,
+                                                   std::size_t position) const {
+    const Definition& current = definition();
+    if (entry == current.fence.value) return check_index(current.entry, position);
+    if (entry && current.fence.key != map_catalogue_key) {
+        KVILT_TRY_ASSIGN(then, decode_entry(*entry));
+        const CatalogueIndex* const found = then.find_index(indexes_[position]);
+        if (found != nullptr && found->number == indexes_[position].number && found->state == IndexState::readable)
+            return {};
+    }
+    return failure(Errc::incompatible, "use index",
+                   "the snapshot does not have the index " + indexes_[position].members + " of " + current.entry.name +
+                       ": take it after the table was opened");
 }
 
 } // namespace kvilt::collections

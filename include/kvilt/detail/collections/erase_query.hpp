@@ -1,10 +1,10 @@
-// Erases the rows that a query of a table selects.
+// Erases the rows that a query of a map or table selects.
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 #pragma once
 
 #include <kvilt/collections/query.hpp>
+#include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/erase_rows.hpp>
-#include <kvilt/detail/collections/index_set.hpp>
 
 #include <algorithm>
 #include <optional>
@@ -26,80 +26,111 @@ Result<void> sync_once(Backend& backend, const WriteOptions& options, Erase eras
 }
 
 // A friend of Query. `S` is the type of the store.
-template <class S, class Row, class... Indexes>
+template <class S>
 class QueryEraser {
     using Backend = BackendOf<S>;
 
 public:
-    QueryEraser(Backend& backend, const IndexSet<Row, Indexes...>& indexes) : backend_(backend), indexes_(indexes) {}
+    QueryEraser(Backend& backend, const Collection& collection) : backend_(backend), collection_(collection) {}
 
-    // key_of(row) returns the key of a row.
-    template <class Query, class KeyOf>
-    Result<void> erase(const Query& query, const WriteOptions& options, KeyOf key_of) const {
-        KVILT_TRY_ASSIGN(selected, query.selected());
-        if (selected.empty()) return {};
-        if (query.source_.source.backend.get() != &backend_ || !indexes_.answers(query.first_))
-            return failure(Errc::invalid_argument, "erase", "the query is one of another table");
-        const Collection& table = *indexes_.collection();
-        if constexpr (sizeof...(Indexes) == 0 && !InTransaction<Backend>) {
-            KVILT_TRY_ASSIGN(erased, write_rows(backend_, table, [&](const Definition& current) -> Result<bool> {
-                                 if (query.rows_max_ != query.no_limit || indexes_.has_entries(current)) return false;
-                                 KVILT_TRY(erase_range(query, selected, current.fence, options));
-                                 return true;
-                             }));
-            if (erased) return {};
-        }
-        return sync_once(backend_, options, [&](const WriteOptions& each) {
-            return visit(query, selected, [&](const Row& found) -> Result<void> {
-                const std::string key = key_of(found);
-                const auto erase = [&](std::optional<Row>& row) {
-                    const bool erases = row && indexes_.leads_to(selected, *row, key);
-                    if (erases) row.reset();
-                    return erases;
-                };
-                KVILT_TRY(write_rows(backend_, table, [&](const Definition& current) {
-                    return indexes_.change_row(backend_, current, key, each, true, erase);
-                }));
-                return {};
-            });
+    // For a map.
+    template <class Query>
+    Result<void> erase(const Query& query, const WriteOptions& options) const {
+        return erase_selected<false>(query, options, [&](const Range&, Bytes key, Bytes, const WriteOptions& each) {
+            return collection_.write(
+                [&](const Definition& current) { return erase_value(backend_, current, key, each); });
         });
     }
 
+    // For a table. key_of(row) returns the key of a row.
+    template <class Query, class IndexSet, class KeyOf>
+    Result<void> erase(const Query& query, const WriteOptions& options, const IndexSet& indexes, KeyOf key_of) const {
+        using Row = typename IndexSet::RowType;
+        const auto erase_one = [&](const Range& selected, Bytes, Bytes value,
+                                   const WriteOptions& each) -> Result<void> {
+            KVILT_TRY_ASSIGN(found, decode_value<Row>(value));
+            const std::string key = key_of(found);
+            const auto erase = [&](std::optional<Row>& row) {
+                const bool erases = row && indexes.leads_to(selected, *row, key);
+                if (erases) row.reset();
+                return erases;
+            };
+            KVILT_TRY(collection_.write([&](const Definition& current) {
+                return indexes.change_row(backend_, current, key, each, true, erase);
+            }));
+            return {};
+        };
+        return erase_selected < IndexSet::count != 0 > (query, options, erase_one);
+    }
+
 private:
+    // Writes one range tombstone if it can. Otherwise it calls erase_one(selected, key, value, options) for each entry.
+    template <bool indexed, class Query, class EraseOne>
+    Result<void> erase_selected(const Query& query, const WriteOptions& options, EraseOne erase_one) const {
+        KVILT_TRY_ASSIGN(selected, query.selected());
+        if (static_cast<const void*>(query.source_.backend.get()) != &backend_ ||
+            query.source_.collection->rows() != collection_.rows() || !is_declared(query.first_))
+            return failure(Errc::invalid_argument, "erase", "the query is one of another map or table");
+        if (selected.empty()) return {};
+        if constexpr (!indexed) {
+            KVILT_TRY_ASSIGN(erased, collection_.write([&](const Definition& current) -> Result<bool> {
+                if (query.rows_max_ != query.no_limit || !current.unknown_indexes.empty()) return false;
+                KVILT_TRY(erase_range(query, selected, current.fence, options));
+                return true;
+            }));
+            if (erased) return {};
+        }
+        if constexpr (decltype(query.source_)::is_map && !ordered<S>)
+            return failure(Errc::invalid_argument, "erase",
+                           "the shards of this store are in no order, so the query cannot have a limit");
+        else
+            return sync_once(backend_, options, [&](const WriteOptions& each) {
+                return visit(query, selected,
+                             [&](Bytes key, Bytes value) { return erase_one(selected, key, value, each); });
+            });
+    }
+
+    // A query by an index may come from another version of the table, whose index this one does not declare.
+    bool is_declared(Bytes first) const {
+        for (const std::string& index : collection_.index_prefixes())
+            if (first.starts_with(index)) return true;
+        return first.empty() || first.starts_with(collection_.rows());
+    }
+
     template <class Query>
     Result<void> erase_range(const Query& query, const Range& selected, const Fence& fence,
                              const WriteOptions& options) const {
-        if constexpr (decltype(query.source_.source)::in_all_shards)
+        if constexpr (decltype(query.source_)::in_all_shards)
             return erase_rows<S>(backend_, selected, fence, options);
         else
             return erase_range_of_shard(backend_, shard_index(backend_, query.placed_key()), selected, fence, options);
     }
 
-    // Calls visit(row) for each row. No scan is open meanwhile, because it would hold back what is freed.
+    // Calls visit(key, value) for each entry. No scan is open meanwhile, because it would hold back what is freed.
     template <class Query, class Visitor>
     static Result<void> visit(const Query& query, Range rest, Visitor visit) {
         constexpr std::size_t part = 1'000;
-        std::vector<Row> rows;
-        for (std::size_t left = query.rows_max_; left != 0; left -= rows.size()) {
-            rows.clear();
+        std::vector<std::pair<std::string, std::string>> entries;
+        for (std::size_t left = query.rows_max_; left != 0; left -= entries.size()) {
+            entries.clear();
             {
                 auto some = query.cursor(rest, std::min(left, part));
-                while (detail::step(some, query.direction())) {
-                    KVILT_TRY_ASSIGN(row, decode_value<Row>(some.value()));
-                    rows.push_back(std::move(row));
-                    (query.reverse_ ? *rest.to : rest.from) = some.key();
-                }
+                while (detail::step(some, query.direction()))
+                    entries.emplace_back(query.source_.stored_key(some.key()), some.value());
                 KVILT_TRY(some.status());
             }
-            if (!query.reverse_) rest.from.push_back('\0'); // the least key above the last one
-            for (const Row& row : rows) KVILT_TRY(visit(row));
-            if (rows.size() < part) return {};
+            for (const auto& [key, value] : entries) KVILT_TRY(visit(key, value));
+            if (entries.size() < part) return {};
+            if (query.reverse_)
+                rest.to = entries.back().first;
+            else
+                rest.from = entries.back().first + '\0'; // the least key above the last one
         }
         return {};
     }
 
     Backend& backend_;
-    const IndexSet<Row, Indexes...>& indexes_;
+    const Collection& collection_;
 };
 
 } // namespace kvilt::collections

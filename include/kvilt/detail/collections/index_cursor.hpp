@@ -14,12 +14,12 @@
 namespace kvilt::collections {
 
 // A detail::Cursor with the keys of the entries and the values of the rows, all as of one moment.
-template <class Backend, class Index, bool all>
+template <class Backend, class Moment, class Index, bool all>
 class IndexCursor {
 public:
     // `rows` is the beginning of the keys of all rows of the table. See scan_placed() for `placed` and `all`.
-    IndexCursor(const Backend& backend, std::string rows, Bytes placed, Range entries)
-        : backend_(&backend), rows_(std::move(rows)), moment_(backend),
+    IndexCursor(const Backend& backend, Moment moment, std::string rows, Bytes placed, Range entries)
+        : backend_(&backend), rows_(std::move(rows)), moment_(std::move(moment)),
           entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.at())) {
         static_assert(detail::Cursor<IndexCursor>);
     }
@@ -54,18 +54,18 @@ private:
 
     const Backend* backend_;
     std::string rows_;
-    SnapshotGuard<Backend> moment_;
+    Moment moment_;
     Entries entries_;
     std::string row_{};
     Result<void> status_{};
 };
 
 // The same for a store on other machines: asks for many rows with one request.
-template <class Backend, class Index, bool all>
-class ReadAheadIndexCursor : public detail::CursorBase<ReadAheadIndexCursor<Backend, Index, all>> {
+template <class Backend, class Moment, class Index, bool all>
+class ReadAheadIndexCursor : public detail::CursorBase<ReadAheadIndexCursor<Backend, Moment, Index, all>> {
 public:
-    ReadAheadIndexCursor(const Backend& backend, std::string rows, Bytes placed, Range entries)
-        : backend_(&backend), rows_(std::move(rows)), moment_(backend),
+    ReadAheadIndexCursor(const Backend& backend, Moment moment, std::string rows, Bytes placed, Range entries)
+        : backend_(&backend), rows_(std::move(rows)), moment_(std::move(moment)),
           entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.at())) {
         static_assert(detail::Cursor<ReadAheadIndexCursor>);
     }
@@ -122,7 +122,7 @@ private:
 
     const Backend* backend_;
     std::string rows_;
-    SnapshotGuard<Backend> moment_;
+    Moment moment_;
     Entries entries_;
     std::size_t ahead_ = rows_min;
     std::vector<Found> found_{};
@@ -130,18 +130,14 @@ private:
     Result<void> status_{};
 };
 
-// Where a query by an index reads.
-template <class Backend, class Index, bool all>
-struct IndexSource {
-    detail::BackendRef<Backend> backend;
-    std::string rows;
-
-    auto scan(Bytes placed, Range entries) const {
-        if constexpr (Provides<Backend, Capability::remote, Capability::multi_get>)
-            return ReadAheadIndexCursor<Backend, Index, all>(*backend, rows, placed, std::move(entries));
-        else
-            return IndexCursor<Backend, Index, all>(*backend, rows, placed, std::move(entries));
-    }
-};
+// Reads the entries and their rows at `moment`: the result of pin() in store_traits.hpp.
+template <class Index, bool all, class Backend, class Moment>
+auto scan_index(const Backend& backend, Moment moment, const std::string& rows, Bytes placed, Range entries) {
+    if constexpr (Provides<Backend, Capability::remote, Capability::multi_get>)
+        return ReadAheadIndexCursor<Backend, Moment, Index, all>(backend, std::move(moment), rows, placed,
+                                                                 std::move(entries));
+    else
+        return IndexCursor<Backend, Moment, Index, all>(backend, std::move(moment), rows, placed, std::move(entries));
+}
 
 } // namespace kvilt::collections

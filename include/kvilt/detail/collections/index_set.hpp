@@ -19,22 +19,20 @@
 
 namespace kvilt::collections {
 
-// Copies are cheap enough for a table to be copied. Thread-safe.
+// Refers to a Collection, which the Table keeps alive. Thread-safe.
 template <class Row, class... Indexes>
 class IndexSet {
+public:
     static constexpr std::size_t count = sizeof...(Indexes);
+    using RowType = Row;
     using Entries = std::array<IndexEntry, count>;
 
-public:
     // The indexes of `table` are these, in the same order.
-    explicit IndexSet(std::shared_ptr<const Collection> table) : rows_(table->rows()), table_(std::move(table)) {
-        for (std::size_t n = 0; n < count; ++n) prefixes_[n] = row_prefix(table_->indexes()[n].number, table_marker);
-    }
+    explicit IndexSet(const Collection& table) noexcept : table_(&table) {}
 
     // The beginning of the keys of all rows, and of all entries of an index.
-    const std::string& rows() const noexcept { return rows_; }
-    const std::string& prefix(std::size_t index) const noexcept { return prefixes_[index]; }
-    const std::shared_ptr<const Collection>& collection() const noexcept { return table_; }
+    const std::string& rows() const noexcept { return table_->rows(); }
+    const std::string& prefix(std::size_t index) const noexcept { return table_->index_prefixes()[index]; }
 
     // Whether writes must maintain index entries, also those of indexes that only other programs declare.
     static bool has_entries(const Definition& current) noexcept {
@@ -82,13 +80,8 @@ public:
         }
     }
 
-    // For a bulk load into a table without rows: adds a row with its entries to a batch.
-    void load_in(Batch& batch, const Row& row, const std::string& key, const void* backend) const {
-        const auto current = table_->for_batch(batch, Kind::put);
-        if (!current) return batch.refuse(current.error());
-        batch.add_row({.key = key, .cell = {.value = (*current)->encode(row)}}, backend);
-        for (const IndexEntry& entry : entries_of(row, key, std::index_sequence_for<Indexes...>()))
-            batch.add_row({.key = entry.key, .cell = {.value = entry.value}}, backend);
+    Entries entries_of_row(const Row& row, Bytes key) const {
+        return entries_of(row, key, std::index_sequence_for<Indexes...>());
     }
 
     // For Upgrade.
@@ -102,28 +95,23 @@ public:
     // Erases all rows and entries of the table, which is in a store of type S.
     template <class S, class Backend>
     Result<void> clear(Backend& backend, const Definition& current, const WriteOptions& options) const {
-        if (!has_entries(current)) return erase_rows<S>(backend, kvilt::prefix(rows_), current.fence, options);
+        if (!has_entries(current)) return erase_rows<S>(backend, kvilt::prefix(rows()), current.fence, options);
         if constexpr (InTransaction<Backend>) {
             const auto erase = [](std::optional<Row>& row) { return std::exchange(row, std::nullopt).has_value(); };
-            return visit_keys(backend, rows_, every_row, [&](const std::string& key) -> Result<void> {
+            return visit_keys(backend, rows(), every_row, [&](const std::string& key) -> Result<void> {
                 KVILT_TRY(change_row(backend, current, key, options, true, erase));
                 return {};
             });
         } else {
             Batch batch;
             batch.require(current.fence);
-            add_range_tombstone(batch, kvilt::prefix(rows_));
+            add_range_tombstone(batch, kvilt::prefix(rows()));
             for (const CatalogueIndex& index : current.entry.indexes)
                 add_range_tombstone(batch, kvilt::prefix(row_prefix(index.number, table_marker)));
             return backend.erase_ranges(batch, options);
         }
     }
 
-    // Whether a query whose keys begin with `first` is one of this table.
-    bool answers(Bytes first) const noexcept {
-        return first.starts_with(rows_) || std::any_of(prefixes_.begin(), prefixes_.end(),
-                                                       [&](const auto& prefix) { return first.starts_with(prefix); });
-    }
     // Whether a query that selects these keys, of rows or of entries, finds the row.
     bool leads_to(const Range& selected, const Row& row, Bytes key) const {
         const Entries entries = entries_of(row, key);
@@ -134,12 +122,11 @@ public:
 
     // Checks that each row lies under its own key, which key_of(row) returns, and that it has its entries and no entry
     // is without a row, all as of one moment. Returns the number of rows.
-    template <class Backend, class KeyOf>
-    Result<std::uint64_t> verify(const Backend& backend, KeyOf key_of) const {
-        const SnapshotGuard<Backend> moment(backend);
-        std::uint64_t rows = 0;
+    template <class Backend, class Moment, class KeyOf>
+    Result<std::uint64_t> verify(const Backend& backend, const Moment& moment, KeyOf key_of) const {
+        std::uint64_t row_count = 0;
         const auto check_row = [&](Bytes key, Bytes value) -> Result<void> {
-            ++rows;
+            ++row_count;
             KVILT_TRY_ASSIGN(row, decode_row<Row>(*table_, value));
             if (key != key_of(row)) return disagreement("a row lies under the key of another one");
             for (const IndexEntry& entry : entries_of(row, key)) {
@@ -150,38 +137,37 @@ public:
             }
             return {};
         };
-        KVILT_TRY(for_each_pair(backend, rows_, moment, check_row));
-        for (const std::string& prefix : prefixes_) {
+        KVILT_TRY(for_each_pair(backend, rows(), moment, check_row));
+        for (const std::string& first : table_->index_prefixes()) {
             std::uint64_t entries = 0;
-            KVILT_TRY(for_each_pair(backend, prefix, moment, [&](Bytes, Bytes) {
+            KVILT_TRY(for_each_pair(backend, first, moment, [&](Bytes, Bytes) {
                 ++entries;
                 return Result<void>();
             }));
-            if (entries != rows) return disagreement("an index has an entry without a row");
+            if (entries != row_count) return disagreement("an index has an entry without a row");
         }
-        return rows;
+        return row_count;
     }
 
 private:
     // The entries of a row, all empty if there is no row.
     Entries entries_of(const std::optional<Row>& row, Bytes key) const {
-        if (!row) return {};
-        return entries_of(*row, key, std::index_sequence_for<Indexes...>());
+        return row ? entries_of_row(*row, key) : Entries();
     }
     template <std::size_t... n>
-    Entries entries_of(const Row& row, Bytes key, std::index_sequence<n...>) const {
-        return {Indexes::entry_of(row, prefixes_[n], key.substr(rows_.size()))...};
+    Entries entries_of(const Row& row, [[maybe_unused]] Bytes key, std::index_sequence<n...>) const {
+        return {Indexes::entry_of(row, prefix(n), key.substr(rows().size()))...};
     }
 
     Result<std::vector<IndexEntry>> unknown_entries(const Definition& current, std::optional<Bytes> row,
                                                     Bytes key) const {
         if (!row || current.unknown_indexes.empty()) return std::vector<IndexEntry>(current.unknown_indexes.size());
-        return unknown_entries_of(current, *row, key.substr(rows_.size()));
+        return unknown_entries_of(current, *row, key.substr(rows().size()));
     }
 
-    template <class Backend, class Visitor>
-    static Result<void> for_each_pair(const Backend& backend, const std::string& first,
-                                      const SnapshotGuard<Backend>& moment, Visitor visit) {
+    template <class Backend, class Moment, class Visitor>
+    static Result<void> for_each_pair(const Backend& backend, const std::string& first, const Moment& moment,
+                                      Visitor visit) {
         for (std::size_t shard = 0; shard < shard_count(backend); ++shard) {
             auto pairs = shard_cursor(backend, shard, kvilt::prefix(first), moment.at());
             while (pairs.next()) KVILT_TRY(visit(pairs.key(), pairs.value()));
@@ -194,9 +180,7 @@ private:
         return failure(Errc::corruption, "verify table", what);
     }
 
-    std::string rows_;
-    std::array<std::string, count> prefixes_{};
-    std::shared_ptr<const Collection> table_;
+    const Collection* table_;
 };
 
 } // namespace kvilt::collections

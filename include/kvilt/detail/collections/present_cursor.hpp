@@ -66,16 +66,4 @@ private:
     std::optional<Error> failed_{};
 };
 
-// Where a query reads rows of which some were written with older types.
-template <class Source>
-struct PresentSource {
-    Source source;
-    std::shared_ptr<const Collection> collection;
-    std::optional<std::size_t> index{};
-
-    auto scan(Bytes placed, Range range) const {
-        return PresentCursor(source.scan(placed, std::move(range)), collection, index);
-    }
-};
-
 } // namespace kvilt::collections

@@ -6,6 +6,6 @@ struct Order {
     int user = 0;
     int id = 0;
 };
-using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>>;
+using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>, kvilt::Store<>>;
 
-auto refused(const Orders::In<kvilt::Store<>>& orders) { return orders.query(1, 2).from(3); }
+auto refused(const Orders& orders) { return orders.query(1, 2).from(3); }

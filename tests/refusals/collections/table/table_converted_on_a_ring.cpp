@@ -10,6 +10,6 @@ struct Order {
     std::string user;
     std::int64_t id = 0;
 };
-using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>>;
+using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>, Ring>;
 
-auto refused(Orders::In<Ring>& orders) { return orders.migrate(); }
+auto refused(Orders& orders) { return orders.migrate(); }

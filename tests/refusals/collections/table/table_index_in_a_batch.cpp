@@ -6,6 +6,6 @@ struct Order {
     int user = 0;
     int status = 0;
 };
-using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user>, kvilt::Index<&Order::status>>;
+using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user>, kvilt::Index<&Order::status>, kvilt::Store<>>;
 
-void refused(const Orders::In<kvilt::Store<>>& orders, kvilt::Batch& batch) { orders.put_in(batch, {1, 2}); }
+void refused(const Orders& orders, kvilt::Batch& batch) { batch.in(orders).put({1, 2}); }

@@ -7,6 +7,7 @@ struct Order {
     int status = 0;
     int day = 0;
 };
-using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user>, kvilt::Index<&Order::status, &Order::day>>;
+using Orders =
+    kvilt::Table<Order, kvilt::PrimaryKey<&Order::user>, kvilt::Index<&Order::status, &Order::day>, kvilt::Store<>>;
 
-auto refused(const Orders::In<kvilt::Store<>>& orders) { return orders.by<&Order::day>(7); }
+auto refused(const Orders& orders) { return orders.by<&Order::day>(7); }

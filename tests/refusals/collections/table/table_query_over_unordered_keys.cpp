@@ -7,6 +7,6 @@ struct Order {
     int user = 0;
     int id = 0;
 };
-using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>>;
+using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>, kvilt::Store<kvilt::memtable::Hash<>>>;
 
-auto refused(const Orders::In<kvilt::Store<kvilt::memtable::Hash<>>>& orders) { return orders.query(1); }
+auto refused(const Orders& orders) { return orders.query(1); }

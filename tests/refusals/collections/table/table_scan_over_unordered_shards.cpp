@@ -7,6 +7,7 @@ struct Order {
     int user = 0;
     int id = 0;
 };
-using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>>;
+using Orders =
+    kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>, kvilt::assemble<kvilt::partition::HashMod>>;
 
-auto refused(const Orders::In<kvilt::assemble<kvilt::partition::HashMod>>& orders) { return orders.scan(); }
+auto refused(const Orders& orders) { return orders.scan(); }

@@ -8,8 +8,8 @@ struct Order {
     int id = 0;
     int cents = 0;
 };
-using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>>;
+using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>, kvilt::presets::Cassandra>;
 
-auto refused(Orders::In<kvilt::presets::Cassandra>& orders) {
+auto refused(Orders& orders) {
     return orders.update(1, 2, [](Order& order) { ++order.cents; });
 }

@@ -173,7 +173,7 @@ private:
     MemoryWorld world_{};
     typename Store::Options options_{};
     std::optional<Store> store_{};
-    std::optional<TableIn<Store, Order, PrimaryKey<&Order::user, &Order::day>>> orders_{};
+    std::optional<Table<Order, PrimaryKey<&Order::user, &Order::day>, Store>> orders_{};
     std::map<std::string, std::string> keys_{};
     std::map<std::pair<std::string, std::int64_t>, Order> rows_{};
     std::int64_t written_ = 0;

@@ -1,0 +1,60 @@
+// The keys and scans of the rows of a map.
+// docs/formats/maps.md
+#pragma once
+
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/collections/present_cursor.hpp>
+#include <kvilt/detail/collections/row_cursor.hpp>
+
+#include <array>
+#include <memory>
+#include <string>
+#include <utility>
+
+namespace kvilt::collections {
+
+// The key of a row of a map. Its prefix alone is too long for the buffer within a std::string, and an allocation would
+// add a third to the cost of a get.
+class RowKey {
+public:
+    RowKey(Bytes prefix, Bytes key) : size_(prefix.size() + key.size()) {
+        if (size_ > short_.size()) {
+            long_.append(prefix).append(key);
+            return;
+        }
+        prefix.copy(short_.data(), prefix.size());
+        key.copy(short_.data() + prefix.size(), key.size());
+    }
+    operator Bytes() const noexcept { return size_ > short_.size() ? Bytes(long_) : Bytes(short_.data(), size_); }
+
+private:
+    std::size_t size_;
+    std::array<char, 64> short_{};
+    std::string long_{};
+};
+
+// Returns a cursor over `rows`, whose keys lack the prefix of the map.
+template <class S, class At>
+auto scan_map(const BackendOf<S>& backend, const At& at, const std::shared_ptr<const Collection>& map, Range rows) {
+    static_assert(ordered<S>,
+                  "kvilt: this store keeps its keys in no order, so its maps have no scans. Use memtable::Art or "
+                  "remote::Etcd, and for hashed shards partition::ScatterGather.");
+    return RowCursor(PresentCursor(scan_all(backend, std::move(rows), at.at()), map), map->rows());
+}
+
+// The source of a Query of a map.
+template <class S>
+struct MapSource {
+    static constexpr bool is_map = true;
+    static constexpr bool in_all_shards = true;
+
+    detail::BackendRef<BackendOf<S>> backend;
+    [[no_unique_address]] typename StoreTraits<S>::At at;
+    std::shared_ptr<const Collection> collection;
+
+    Result<void> check() const { return backend.check(); }
+    auto scan(Bytes, Range rows) const { return scan_map<S>(*backend, at, collection, std::move(rows)); }
+    std::string stored_key(Bytes cursor_key) const { return collection->rows() + std::string(cursor_key); }
+};
+
+} // namespace kvilt::collections

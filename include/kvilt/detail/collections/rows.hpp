@@ -1,0 +1,196 @@
+// The base of Map and Table: a collection within a store, transaction or snapshot, and its operations on encoded keys.
+// docs/decisions/0062-one-api-for-collections.md
+#pragma once
+
+#include <kvilt/detail/collections/change_value.hpp>
+#include <kvilt/detail/collections/schema/rewrite_rows.hpp>
+#include <kvilt/detail/front/collection_access.hpp>
+#include <kvilt/front/batch_writer.hpp>
+
+#include <memory>
+#include <optional>
+#include <type_traits>
+#include <utility>
+#include <variant>
+
+namespace kvilt::collections {
+
+// Every operation starts with check() or check_write(), before it encodes a key: a moved-from object has no collection.
+// A key is passed as a std::optional of something that converts to Bytes. It is empty if no row can have the key that
+// the caller asked for, such as 300 for a std::uint8_t.
+template <class Value, class S>
+class Rows {
+    using Traits = StoreTraits<S>;
+    using FirstError = std::conditional_t<is_transaction<S>, std::optional<Error>*, std::monostate>;
+
+public:
+    using CollectionTag = void;
+
+    Rows(detail::BackendRef<BackendOf<S>> backend, std::shared_ptr<const Collection> collection,
+         typename Traits::At at = {}, FirstError first_error = {})
+        : backend_(std::move(backend)), collection_(std::move(collection)), at_(std::move(at)),
+          first_error_(first_error) {}
+
+protected:
+    // The return types are deduced, so that these assertions are the first errors that the compiler reports.
+    auto check() const {
+        static_assert(
+            requires { sizeof(S); },
+            "kvilt: a map or table without a store type belongs to a kvilt::Database: include its header, or "
+            "add the type of your store as the last template argument.");
+        return backend_.check();
+    }
+    auto check_write() const {
+        static_cast<void>(sizeof(check()));
+        static_assert(!is_snapshot<S>, "kvilt: a snapshot is read-only: write through the map or table itself.");
+        return guard_.check(backend_);
+    }
+
+    // For queries, which fail when they are read if this object was moved from.
+    Bytes row_prefix() const { return collection_ ? Bytes(collection_->rows()) : row_marker; }
+
+    // ---- reading
+
+    template <class Key>
+    Answer<std::optional<Value>> read_value(const std::optional<Key>& key) const {
+        if (!key) return std::optional<Value>();
+        return read_row<Value>(*backend_, *key, *collection_, at_.at());
+    }
+
+    template <class Key>
+    Result<bool> has_row(const std::optional<Key>& key) const {
+        if (!key) return false;
+        return detail::view_value(*backend_, *key, at_.at(), [](Bytes) {});
+    }
+
+    template <class Key>
+    Result<RemainingTtl> ttl_of(const std::optional<Key>& key) const {
+        static_assert(S::template has<Capability::expires>,
+                      "kvilt: the values of this store have no TTL: add the policy conflict::Expiring, or "
+                      "conflict::ExpiringLastWriteWins on a ring.");
+        if (!key) return RemainingTtl();
+        return backend_->ttl(*key, at_.at());
+    }
+
+    // ---- writing
+
+    // Calls attempt(const Definition&): see Collection::write().
+    template <class Attempt>
+    auto write(Attempt attempt) {
+        if constexpr (is_transaction<S>)
+            return abort_on_error(collection_->write(attempt));
+        else
+            return collection_->write(attempt);
+    }
+
+    // A failed write keeps its transaction from committing, even if the caller ignores the result.
+    template <class Written>
+    Written abort_on_error(Written written) {
+        if constexpr (is_transaction<S>)
+            if (!written.has_value() && backend_.is_open() && !*first_error_) *first_error_ = written.error();
+        return written;
+    }
+
+    Result<std::uint64_t> migrate_rows() {
+        KVILT_TRY(check_write());
+        static_assert(!is_transaction<S>, "kvilt: migrate() commits many times, so call it outside of a transaction.");
+        static_assert(!S::template has<Capability::replicated>,
+                      "kvilt: a ring cannot convert the rows of a collection at once, because it has no "
+                      "compare-and-set. Each row is converted when it is written again.");
+        static_assert(S::template has<Capability::ordered_keys>,
+                      "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
+                      "memtable::Art or remote::Etcd.");
+        return RowConverter(*backend_, *collection_).run();
+    }
+
+    // Calls add(const Definition&), which adds records of this kind to the batch. After an error, the batch cannot be
+    // applied.
+    template <class Add>
+    Result<void> add_to_batch(Batch& batch, Kind kind, Add add) const {
+        static_assert(!is_snapshot<S> && !is_transaction<S>,
+                      "kvilt: this collection is already bound to a snapshot or transaction: pass the map or table "
+                      "itself to batch.in().");
+        static_assert(Provides<BackendOf<S>, Capability::batches>,
+                      "kvilt: this store cannot commit a batch of several keys: write them one by one.");
+        return detail::refuse_on_error(batch, [&]() -> Result<void> {
+            KVILT_TRY(check());
+            KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, kind));
+            return add(*current);
+        }());
+    }
+
+    // For the function of add_to_batch().
+    Result<void> put_in_batch(Batch& batch, Bytes key, Bytes row, const typename Traits::PutOptions& options) const {
+        if (options.sync) return detail::sync_in_batch();
+        if constexpr (Provides<BackendOf<S>, Capability::deadlines>)
+            if (options.has_deadline()) return detail::add_put(*backend_, batch, key, row, options);
+        batch.add_row({.key = key, .cell = {.kind = Kind::put, .value = row}}, detail::identity_of(*backend_));
+        return {};
+    }
+
+    // encode_key() returns the optional key.
+    template <class EncodeKey>
+    Result<void> erase_in_batch(Batch& batch, EncodeKey encode_key) const {
+        return add_to_batch(batch, Kind::tombstone, [&](const Definition&) -> Result<void> {
+            if (const auto key = encode_key())
+                batch.add_row({.key = *key, .cell = {.kind = Kind::tombstone}}, detail::identity_of(*backend_));
+            return {};
+        });
+    }
+
+    // ---- the same collection in another scope
+
+    template <class Transaction>
+    Rows<Value, Transaction> in_transaction(Transaction& transaction, const void* store,
+                                            std::optional<Error>& first_error) const {
+        check_store(store, "transaction");
+        return {detail::BackendAccess::ref(transaction), collection_, {}, &first_error};
+    }
+
+    template <class Backend, class Guard>
+    Rows<Value, SnapshotOf<S>> in_snapshot(const detail::BackendRef<Backend>& backend, const Guard& guard) const {
+        static_assert(std::same_as<Backend, BackendOf<S>>,
+                      "kvilt: this map or table belongs to another type of store than the snapshot.");
+        if (backend.is_open()) check_store(detail::identity_of(*backend), "snapshot");
+        return {backend, collection_, {guard}};
+    }
+
+    template <ConsistencyLevel L>
+    Rows at_level() const {
+        static_assert(S::template has<Capability::replicated>,
+                      "kvilt: only a ring has consistency levels, and this store has no replicas.");
+        static_assert(BackendOf<S>::offers(L),
+                      "kvilt: the replication policy of this ring does not offer this consistency level.");
+        return {backend_, collection_, {L}};
+    }
+
+    // For the converting constructors of Map and Table.
+    template <class Other>
+    static Rows from_same_store(const Rows<Value, Other>& other) {
+        static_assert(std::same_as<S, Other>,
+                      "kvilt: this map or table was opened in another type of store: add that type as the last "
+                      "template argument, as in kvilt::Map<Key, Value, MyStore>, or open it in a kvilt::Database.");
+        if constexpr (std::same_as<S, Other>)
+            return other;
+        else
+            std::unreachable();
+    }
+
+    detail::BackendRef<BackendOf<S>> backend_;
+    std::shared_ptr<const Collection> collection_;
+    [[no_unique_address]] typename Traits::At at_;
+
+private:
+    void check_store(const void* store, const char* scope) const {
+        check().value();
+        if (store != detail::identity_of(*backend_))
+            Result<void>(failure(Errc::invalid_argument, "use collection",
+                                 std::string("it belongs to another store than the ") + scope))
+                .value();
+    }
+
+    WriteGuard<S> guard_{};
+    [[no_unique_address]] FirstError first_error_; // in the Transaction, so valid only while backend_ is open
+};
+
+} // namespace kvilt::collections

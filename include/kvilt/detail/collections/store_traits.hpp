@@ -1,0 +1,100 @@
+// The types that a map or table needs to know about its store in order to declare its members.
+#pragma once
+
+#include <kvilt/core/consistency_level.hpp>
+#include <kvilt/core/policy.hpp>
+#include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/backend/backend.hpp>
+#include <kvilt/detail/front/backend_access.hpp>
+#include <kvilt/front/snapshot.hpp>
+
+#include <memory>
+#include <type_traits>
+#include <utility>
+
+namespace kvilt {
+
+class Database;
+template <class S>
+class Transaction;
+
+struct ExpiringWriteOptions;
+namespace detail {
+class DatabaseBackend;
+}
+
+namespace collections {
+
+// ---- the state that reads see. at() returns the argument for the backend, and pin() fixes it for several reads.
+
+template <class Backend>
+struct AtNewest {
+    static constexpr auto at() noexcept { return ReadAtOf<Backend>(); }
+    static auto pin(const Backend& backend) { return SnapshotGuard<Backend>(backend); }
+};
+
+// On a ring, at the consistency level that Map::at() or Table::at() has chosen.
+template <class Backend>
+struct AtLevel {
+    ReadAtOf<Backend> at() const noexcept { return {.level = level}; }
+    ConsistencyLevel level = ConsistencyLevel::standard;
+};
+
+// Shares the registration of a Snapshot, so collections and queries may outlive the Snapshot object.
+template <class Backend>
+struct AtSnapshot {
+    auto at() const { return (*guard)->at(); }
+    AtSnapshot pin(const Backend&) const { return *this; }
+    std::shared_ptr<const detail::Lease<SnapshotGuard<Backend>>> guard{};
+};
+
+// ---- stores
+
+template <class S>
+struct StoreTraits {
+    using Backend = std::remove_reference_t<decltype(detail::BackendAccess::backend(std::declval<S&>()))>;
+    using PutOptions = typename Backend::PutOptions;
+    using EraseOptions = typename Backend::EraseOptions;
+    using WriteResult = typename Backend::WriteResult;
+    using At = std::conditional_t<Provides<Backend, Capability::replicated>, AtLevel<Backend>, AtNewest<Backend>>;
+};
+
+// Map<K, V>::open(store) instantiates Map<K, V, Database> for every kind of store, so that class must be the same
+// whether or not the header of Database was included.
+template <>
+struct StoreTraits<Database> {
+    using Backend = detail::DatabaseBackend;
+    using PutOptions = ExpiringWriteOptions;
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
+    using At = AtNewest<Backend>;
+};
+
+// The engine, router or other backend of a store. It stays where it is when the store is moved.
+template <class S>
+using BackendOf = typename StoreTraits<S>::Backend;
+
+// Takes the place of the store's type in a collection that reads from a snapshot.
+template <class S>
+struct SnapshotOf {
+    template <Capability one>
+    static constexpr bool has = S::template has<one>;
+};
+template <class S>
+struct StoreTraits<SnapshotOf<S>> : StoreTraits<S> {
+    using At = AtSnapshot<BackendOf<S>>;
+};
+
+template <class S>
+inline constexpr bool is_snapshot = false;
+template <class S>
+inline constexpr bool is_snapshot<SnapshotOf<S>> = true;
+
+template <class S>
+inline constexpr bool is_transaction = false;
+template <class S>
+inline constexpr bool is_transaction<Transaction<S>> = true;
+
+} // namespace collections
+
+} // namespace kvilt

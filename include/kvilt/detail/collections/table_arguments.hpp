@@ -1,0 +1,87 @@
+// Splits the template arguments of a Table that follow its key into the indexes and the type of the store.
+#pragma once
+
+#include <kvilt/collections/secondary_index.hpp>
+#include <kvilt/detail/collections/index_set.hpp>
+#include <kvilt/detail/collections/store_traits.hpp>
+
+#include <string>
+#include <string_view>
+#include <tuple>
+#include <type_traits>
+
+namespace kvilt {
+
+template <class Row, class Key, class... Rest>
+class Table;
+
+namespace collections {
+
+template <class T>
+inline constexpr bool is_index = false;
+template <auto... members>
+inline constexpr bool is_index<Index<members...>> = true;
+template <auto... members>
+inline constexpr bool is_index<UniqueIndex<members...>> = true;
+
+template <class... Indexes>
+struct IndexList {
+    static constexpr std::size_t size = sizeof...(Indexes);
+    template <std::size_t position>
+    using At = std::tuple_element_t<position, std::tuple<Indexes...>>;
+    template <class Row>
+    using SetOf = IndexSet<Row, Indexes...>;
+    template <class Row, class Key, class S>
+    using TableOf =
+        std::conditional_t<std::is_same_v<S, Database>, Table<Row, Key, Indexes...>, Table<Row, Key, Indexes..., S>>;
+
+    // Returns the position of the first index that begins with these members, or `size`.
+    template <auto... members>
+    static consteval std::size_t find() {
+        constexpr bool fits[] = {Indexes::template begins_with<members...>()..., true};
+        std::size_t position = 0;
+        while (!fits[position]) ++position;
+        return position;
+    }
+
+    // Returns the name, the key and the indexes of a table, as the catalogue lists them.
+    template <class Row, class Key>
+    static Result<Declaration> declare(std::string_view name) {
+        Declaration entry{.name = std::string(name), .kind = "table"};
+        bool stored = Key::template append_shape<Row>(entry.key);
+        [[maybe_unused]] const auto add = [&]<class One>(std::type_identity<One>) {
+            CatalogueIndex& index = entry.indexes.emplace_back();
+            index.unique = One::unique;
+            stored = One::template append_shape<Row>(index.members) && stored;
+        };
+        (add(std::type_identity<Indexes>()), ...);
+        if (stored) return entry;
+        return failure(Errc::invalid_argument, "open table",
+                       "a member of the key or of an index is not stored with the row: name it in the description of "
+                       "the struct");
+    }
+};
+
+// `Found` is the IndexList of the arguments before `Rest`.
+template <class Found, class... Rest>
+struct SplitArguments {
+    using Indexes = Found;
+    using Store = Database;
+};
+template <class Found, class Last, class... Rest>
+struct SplitArguments<Found, Last, Rest...> {
+    static_assert(sizeof...(Rest) == 0, "kvilt: after its key, a table takes its indexes and then the type of its "
+                                        "store: kvilt::Table<Order, Key, kvilt::Index<&Order::status>, MyStore>.");
+    using Indexes = Found;
+    using Store = Last;
+};
+template <class... Found, class Next, class... Rest>
+    requires is_index<Next>
+struct SplitArguments<IndexList<Found...>, Next, Rest...> : SplitArguments<IndexList<Found..., Next>, Rest...> {};
+
+template <class... Rest>
+using TableArguments = SplitArguments<IndexList<>, Rest...>;
+
+} // namespace collections
+
+} // namespace kvilt

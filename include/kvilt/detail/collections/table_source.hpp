@@ -1,0 +1,63 @@
+// Where a query of a table reads: its rows, or the entries of one of its indexes.
+#pragma once
+
+#include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/collections/index_cursor.hpp>
+#include <kvilt/detail/collections/present_cursor.hpp>
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <type_traits>
+#include <utility>
+
+namespace kvilt::collections {
+
+// A snapshot may be older than an index, and then lacks some or all of its entries. Errc::incompatible: it is.
+template <class S, class At>
+Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[maybe_unused]] const At& at,
+                            [[maybe_unused]] const Collection& table, [[maybe_unused]] std::size_t position) {
+    if constexpr (is_snapshot<S>) {
+        std::optional<std::string> entry;
+        KVILT_TRY(
+            detail::view_value(backend, table.definition().fence.key, at.at(), [&](Bytes bytes) { entry = bytes; }));
+        return table.check_index_in(entry, position);
+    } else {
+        return {};
+    }
+}
+
+// The source of a Query of a table. It reads one shard, or `all` if the query names no partition. `Index` is void for
+// the rows themselves.
+template <class S, bool all, class Index = void>
+struct TableSource {
+    static constexpr bool is_map = false;
+    static constexpr bool in_all_shards = all;
+
+    detail::BackendRef<BackendOf<S>> backend;
+    [[no_unique_address]] typename StoreTraits<S>::At at;
+    std::shared_ptr<const Collection> collection;
+    std::size_t position = 0; // of `Index` in the table
+
+    Result<void> check() const {
+        KVILT_TRY(backend.check());
+        if constexpr (std::is_void_v<Index>)
+            return {};
+        else
+            return check_index_at<S>(*backend, at, *collection, position);
+    }
+
+    // `placed` is the key of one of the rows, or its beginning and append_placed_bytes().
+    auto scan(Bytes placed, Range range) const {
+        if constexpr (std::is_void_v<Index>)
+            return PresentCursor(scan_placed<all>(*backend, placed, std::move(range), at.at()), collection);
+        else
+            return PresentCursor(
+                scan_index<Index, all>(*backend, at.pin(*backend), collection->rows(), placed, std::move(range)),
+                collection, is_snapshot<S> ? std::nullopt : std::optional(position));
+    }
+
+    static std::string stored_key(Bytes cursor_key) { return std::string(cursor_key); }
+};
+
+} // namespace kvilt::collections

@@ -1,0 +1,43 @@
+// Binds a map or table to a transaction, snapshot, batch or bulk load, none of which include its header.
+#pragma once
+
+#include <kvilt/core/bytes.hpp>
+#include <kvilt/core/result.hpp>
+
+#include <optional>
+
+namespace kvilt::detail {
+
+template <class C>
+concept IsCollection = requires { typename C::CollectionTag; };
+
+// A friend of Map and Table.
+struct CollectionAccess {
+    // `store` is the backend of the transaction's store. The first failed write is kept in `first_error`.
+    template <class C, class Transaction>
+    static auto in_transaction(const C& collection, Transaction& transaction, const void* store,
+                               std::optional<Error>& first_error) {
+        static_assert(IsCollection<C>, "kvilt: the argument of in() must be a kvilt::Map or a kvilt::Table.");
+        return collection.rebind(collection.in_transaction(transaction, store, first_error));
+    }
+
+    template <class C, class BackendRef, class Guard>
+    static auto in_snapshot(const C& collection, const BackendRef& backend, const Guard& guard) {
+        static_assert(IsCollection<C>, "kvilt: the argument of in() must be a kvilt::Map or a kvilt::Table.");
+        return collection.rebind(collection.in_snapshot(backend, guard));
+    }
+
+    // For bulk loads, which may add rows with their index entries because the table is empty.
+    template <class Table, class Batch, class Row>
+    static Result<void> load_row(const Table& table, Batch& batch, const Row& row) {
+        return table.add_row(batch, row, {});
+    }
+    template <class Table>
+    static Bytes row_prefix(const Table& table) {
+        return table.row_prefix();
+    }
+    template <class Table>
+    static constexpr bool has_indexes = Table::indexed;
+};
+
+} // namespace kvilt::detail

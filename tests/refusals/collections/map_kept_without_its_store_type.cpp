@@ -1,0 +1,5 @@
+// expect: kvilt: this map or table was opened in another type of store
+#include <kvilt/map.hpp>
+#include <kvilt/store.hpp>
+
+kvilt::Map<int, int> refused(const kvilt::Map<int, int, kvilt::Store<>>& counts) { return counts; }

@@ -1,0 +1,195 @@
+// Maps and tables in snapshots, transactions and batches, and the queries that both have.
+#include <kvilt/map.hpp>
+#include <kvilt/store.hpp>
+#include <kvilt/table.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <doctest/doctest.h>
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <tuple>
+#include <type_traits>
+#include <utility>
+
+using namespace kvilt;
+
+namespace {
+
+struct Seat {
+    std::uint8_t row = 0;
+    std::uint8_t number = 0;
+    std::string guest{};
+};
+using SeatKey = PrimaryKey<&Seat::row, &Seat::number>;
+using PlainSeats = Table<Seat, SeatKey>;
+using Seats = Table<Seat, SeatKey, UniqueIndex<&Seat::guest>>;
+using Words = Map<std::string, int>;
+
+std::string guests_of(const auto& seats) {
+    std::string all;
+    for (const Seat& seat : seats) all += seat.guest + " ";
+    return all;
+}
+
+std::string values_of(const auto& query) {
+    std::string all;
+    for (const auto& [key, value] : query) all += std::to_string(value);
+    return all;
+}
+
+} // namespace
+
+TEST_CASE("the last template argument of a collection is its store") {
+    Store<> store;
+    Map<std::string, int, Store<>> words = Words::open(store, "words").value();
+    Table<Seat, SeatKey, UniqueIndex<&Seat::guest>, Store<>> seats = Seats::open(store, "seats").value();
+    words.put("a", 1).value();
+    seats.put({1, 1, "ann"}).value();
+    static_assert(std::is_same_v<Words, Map<std::string, int, Database>>);
+    CHECK(decltype(words)::open(store, "words").value().get("a").value() == 1);
+    CHECK(decltype(seats)::open(store, "seats").value().contains(1, 1).value());
+}
+
+TEST_CASE("a snapshot shows maps, tables and indexes as they were") {
+    Store<> store;
+    auto words = Words::open(store, "words").value();
+    auto seats = Seats::open(store, "seats").value();
+    words.put("a", 1).value();
+    seats.put({1, 1, "bob"}).value();
+    seats.put({1, 2, "ann"}).value();
+    const auto old_words = store.snapshot().in(words);
+    const auto old_seats = store.snapshot().in(seats);
+    const auto by_guest = store.snapshot().in(seats).by<&Seat::guest>();
+    words.clear().value();
+    words.put("b", 2).value();
+    seats.put({1, 1, "carl"}).value();
+    seats.erase(1, 2).value();
+    store.compact().value();
+
+    CHECK(old_words.get("a").value() == 1);
+    CHECK(!old_words.contains("b").value());
+    CHECK(values_of(old_words.query()) == "1");
+    CHECK((*old_words.scan().begin()).first == "a");
+    CHECK(old_seats.get(1, 1).value()->guest == "bob");
+    CHECK(guests_of(old_seats.query(1)) == "bob ann ");
+    CHECK(guests_of(by_guest) == "ann bob ");
+    CHECK(old_seats.verify().value() == 2);
+
+    Store<> other;
+    CHECK_THROWS_AS((void)other.snapshot().in(words), Exception);
+    store.close().value();
+    CHECK(old_words.get("a").error() == Errc::closed);
+    CHECK(by_guest.count().error() == Errc::closed);
+}
+
+TEST_CASE("a snapshot that is older than an index does not answer queries by it") {
+    Store<> store;
+    PlainSeats::open(store, "seats").value().put({1, 1, "ann"}).value();
+    const auto before = store.snapshot();
+    const auto seats = Seats::open(store, "seats").value();
+    CHECK(before.in(seats).by<&Seat::guest>().count().error() == Errc::incompatible);
+    CHECK(before.in(seats).query().count().value() == 1);
+    CHECK(store.snapshot().in(seats).by<&Seat::guest>().count().value() == 1);
+}
+
+TEST_CASE("an ignored failure of a write commits nothing") {
+    Store<> store;
+    auto bytes = Map<std::uint8_t, int>::open(store, "bytes").value();
+    auto seats = Seats::open(store, "seats").value();
+    seats.put({1, 1, "ann"}).value();
+    const auto error_after = [&](const std::function<void(Transaction<Store<>>&)>& fail) {
+        const auto done = transact(store, [&](Transaction<Store<>>& t) {
+            t.in(bytes).put(1, 1);
+            fail(t);
+            t.in(bytes).put(2, 2);
+        });
+        return done ? std::nullopt : std::optional(done.error().code);
+    };
+    CHECK(error_after([&](auto& t) { t.in(bytes).put(256, 1); }) == Errc::invalid_argument);
+    CHECK(error_after([&](auto& t) { (void)t.in(bytes).put_if_absent(-1, 1); }) == Errc::invalid_argument);
+    CHECK(error_after([&](auto& t) { t.in(seats).put({2, 2, "ann"}); }) == Errc::exists);
+    CHECK(error_after([&](auto& t) { (void)t.in(seats).update(1, 1, [](Seat& seat) { ++seat.row; }); }) ==
+          Errc::invalid_argument);
+    CHECK(error_after([&](auto& t) { (void)t.in(bytes).erase(bytes.query()); }) == Errc::invalid_argument);
+
+    Batch batch;
+    batch.in(bytes).put(1, 1);
+    batch.in(bytes).put(256, 1);
+    CHECK(store.apply(batch).error() == Errc::invalid_argument);
+    batch.clear();
+    batch.in(bytes).put(1, 1, {.sync = true});
+    CHECK(store.apply(batch).error() == Errc::invalid_argument);
+    CHECK(bytes.query().count().value() == 0);
+}
+
+TEST_CASE("a range has the same bounds in a store and in a map") {
+    Store<> store;
+    auto words = Words::open(store, "words").value();
+    int number = 0;
+    for (const char* word : {"", "a", "ab", "abc", "b"}) {
+        words.put(word, number).value();
+        store.put(word, number++).value();
+    }
+    const auto check = [&](const auto& query, Range keys, const char* expected) {
+        std::string own;
+        for (const auto& [key, value] : store.scan<Bytes, int>(std::move(keys))) own += std::to_string(value);
+        CHECK(own == expected);
+        CHECK(values_of(query) == expected);
+    };
+    check(words.query(), all(), "01234");
+    check(words.query().from("ab"), from("ab"), "234");
+    check(words.query().below("ab"), below("ab"), "01");
+    check(words.query().range("a", "abc"), range("a", "abc"), "12");
+    check(words.query().between("a", "ab"), between("a", "ab"), "12");
+    check(words.query().prefix("ab"), prefix("ab"), "23");
+    check(words.query("ab"), between("ab", "ab"), "2");
+}
+
+TEST_CASE("a query of a map has pages, and can be erased") {
+    Store<> store;
+    auto words = Words::open(store, "words").value();
+    for (int n = 1; n <= 5; ++n) words.put(std::string(static_cast<std::size_t>(n), 'a'), n).value();
+    for (const bool reversed : {false, true}) {
+        std::string pages;
+        std::string token;
+        do {
+            auto query = words.query().limit(2).after(token);
+            const auto page = (reversed ? query.reverse() : query).page().value();
+            pages += values_of(page.rows) + " ";
+            token = page.next;
+        } while (!token.empty());
+        CHECK(pages == (reversed ? "54 32 1 " : "12 34 5 "));
+    }
+    CHECK(words.query().from("aa").first().value() == std::pair<std::string, int>("aa", 2));
+
+    words.erase(words.query().reverse().limit(1)).value();
+    words.erase(words.query("aa")).value();
+    CHECK(values_of(words.query()) == "134");
+    transact(store, [&](auto& t) { return t.in(words).erase(t.in(words).query().below("aaaa")); }).value();
+    CHECK(values_of(words.query()) == "4");
+    CHECK(Words::open(store, "other").value().erase(words.query()).error() == Errc::invalid_argument);
+}
+
+TEST_CASE("integers in tuples and braces do not wrap around") {
+    Store<> store;
+    auto grid = Map<std::pair<std::uint8_t, std::uint8_t>, int>::open(store, "grid").value();
+    auto seats = PlainSeats::open(store, "seats").value();
+    int value = 0;
+    for (const auto& [row, number] : {std::pair<std::uint8_t, std::uint8_t>{1, 0}, {1, 44}, {1, 255}, {2, 0}}) {
+        grid.put({row, number}, ++value).value();
+        seats.put({row, number, std::to_string(value)}).value();
+    }
+    CHECK(grid.get({1, 44}).value() == 2);
+    CHECK(grid.get({1, 300}).value() == std::nullopt);
+    CHECK(grid.put({1, 300}, 9).error() == Errc::invalid_argument);
+    CHECK(values_of(grid.query().from({1, 300})) == "4");
+    CHECK(values_of(grid.query().between({1, -1}, {1, 44})) == "12");
+    CHECK(values_of(grid.query().between(-1, 1)) == "123");
+    CHECK(values_of(grid.query(1).below(300)) == "123");
+    CHECK(values_of(grid.query(257).below(300)) == "");
+    CHECK(guests_of(seats.query().from({1, 300})) == "4 ");
+    CHECK(guests_of(seats.query().range(std::pair(1, 1), std::tuple(2, -1))) == "2 3 ");
+}
