@@ -12,7 +12,7 @@
 #pragma once
 
 #include <kvilt/changes.hpp>
-#include <kvilt/detail/transfer/copy_rows.hpp>
+#include <kvilt/detail/transfer/copy_in_parts.hpp>
 
 #include <optional>
 #include <string>
@@ -20,106 +20,6 @@
 #include <vector>
 
 namespace kvilt {
-
-namespace detail {
-
-// Checked before all else, so that the compiler begins with the sentence.
-template <class From>
-struct CanBeCopied {
-    static_assert(collections::StoreKeys<From>::can_be_found,
-                  "kvilt: this store keeps its keys in no order, so it cannot be copied piece by piece. Open it with "
-                  "memtable::Art.");
-};
-
-// What copy() and LiveCopy have in common: reads parts of the source, and keeps the state in the target.
-template <class From, class To>
-class CopyInParts : CanBeCopied<From> {
-public:
-    CopyInParts(From& from, To& to, const CopyOptions& options)
-        : from_(BackendAccess::borrow(from)), to_(BackendAccess::borrow(to)), options_(options) {}
-
-    // Errc::closed: one of the stores was closed, or belongs to the parent process.
-    Result<void> check() const {
-        KVILT_TRY(from_.check());
-        KVILT_TRY(to_.check());
-        KVILT_TRY(BackendAccess::check(*from_));
-        return BackendAccess::check(*to_);
-    }
-
-    // Reads where an earlier attempt has stopped. If there was none, calls begin(), which returns the position in the
-    // changes of the source, before anything is written to the target.
-    template <class Begin>
-    Result<void> resume(const char* kind, Begin begin) {
-        KVILT_TRY(check());
-        collections::CopyTarget<To> target(*to_);
-        KVILT_TRY_ASSIGN(known, target.find_state(kind));
-        if (!known || !known->complete) KVILT_TRY(collections::verify_source(*from_));
-        if (known) {
-            state = std::move(*known);
-            return {};
-        }
-        KVILT_TRY_ASSIGN(position, begin());
-        state = {.kind = kind, .position = std::move(position)};
-        return target.write_state(state);
-    }
-
-    // Copies a store that only lists its keys. An error makes it begin again.
-    Result<void> copy_list() {
-        constexpr std::size_t keys_max = 256;
-        std::vector<std::string> keys;
-        const auto copy_keys = [&]() -> Result<void> {
-            KVILT_TRY_ASSIGN(values, collections::read_present(*from_, keys));
-            Batch records;
-            for (std::size_t n = 0; n < keys.size(); ++n) {
-                if (!values[n].value) continue; // it has expired
-                values[n].add_to(records, keys[n]);
-                state.pairs += !collections::is_catalogue_key(keys[n]);
-                state.bytes += keys[n].size() + values[n].value->size();
-            }
-            keys.clear();
-            return write(records);
-        };
-        state.pairs = state.bytes = 0;
-        Result<void> copied;
-        KVILT_TRY(collections::StoreKeys<From>::visit(*from_, {}, [&](Bytes key) {
-            if (key != collections::copy_state_key) keys.emplace_back(key);
-            if (keys.size() == keys_max) copied = copy_keys();
-            return copied ? Visit::more : Visit::stop;
-        }));
-        KVILT_TRY(copied);
-        KVILT_TRY(copy_keys());
-        state.complete = true;
-        return {};
-    }
-
-    Result<void> copy_part() {
-        Batch records;
-        KVILT_TRY(collections::read_part(*from_, state, records, options_.memory_bytes_max));
-        if (state.complete) KVILT_TRY(collections::verify_copied(*from_));
-        return write(records);
-    }
-    Result<void> write(Batch& records) {
-        KVILT_TRY(collections::CopyTarget<To>(*to_).write(records, state));
-        if (options_.on_progress) options_.on_progress(progress());
-        return check(); // on_progress may have closed a store
-    }
-
-    Result<void> make_durable() { return collections::CopyTarget<To>(*to_).make_durable(); }
-    Result<void> finish() { return collections::CopyTarget<To>(*to_).finish(state); }
-
-    CopyProgress progress() const { return {state.pairs, state.bytes, state.changes}; }
-    From& from() const { return *from_; }
-    std::size_t memory_bytes_max() const noexcept { return options_.memory_bytes_max; }
-
-    collections::CopyState state{};
-
-private:
-    Lease<From> from_;
-    Lease<To> to_;
-    CopyOptions options_;
-};
-
-} // namespace detail
 
 // Copies all pairs, maps, tables and deadlines of a store to an empty one. Nobody may write to `from` meanwhile, nor to
 // `to`. After an error or a crash, call it again: it goes on where it has stopped, or from the beginning if `from` is

@@ -302,7 +302,7 @@ TEST_CASE("a table shows its changed rows") {
     struct {
         bool& erased;
         void operator()(const std::string&, std::optional<int>) const {}
-        void operator()(const collections::ErasedRows<std::string>& rows) const { erased = rows.contains("ann"); }
+        void operator()(const ErasedRows<std::string>& rows) const { erased = rows.contains("ann"); }
     } visitor{erased};
     names.visit_changes(*commit, visitor).value();
     CHECK(erased);
@@ -313,7 +313,7 @@ TEST_CASE("a table shows its changed rows") {
     struct {
         std::string& found;
         void operator()(const std::tuple<std::string, int>&, const std::optional<Order>&) const {}
-        void operator()(const collections::ErasedRows<std::tuple<std::string, int>>& rows) const {
+        void operator()(const ErasedRows<std::tuple<std::string, int>>& rows) const {
             for (int id = 5; id < 9; ++id)
                 if (rows.contains({"ann", id}) && !rows.contains({"bob", id})) found += std::to_string(id);
         }

@@ -2,6 +2,7 @@
 // docs/changes.md
 #pragma once
 
+#include <kvilt/collections/erased_rows.hpp>
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/collection.hpp>
@@ -23,29 +24,6 @@ struct RowsOfCollection {
     const Collection* collection = nullptr;
 };
 
-// Rows that were erased together, as by links.clear().
-template <class Key>
-class ErasedRows {
-public:
-    ErasedRows(const LogRecord& range, const RowsOfCollection& rows) : range_(range), rows_(rows) {}
-
-    bool contains(const Key& key) const {
-        std::string row(rows_.prefix);
-        typed::append_key_as<Key>(row, key);
-        if constexpr (requires { std::get<0>(key); })
-            if (rows_.placed_bytes != 0) {
-                std::string placed(rows_.prefix);
-                typed::append_key_part(placed, std::get<0>(key));
-                append_placed_bytes(row, placed.size());
-            }
-        return range_.contains(row);
-    }
-
-private:
-    RangeTombstone range_;
-    RowsOfCollection rows_;
-};
-
 // Calls visit(const Key&, std::optional<Value>) for each changed row; without a value, it was erased. If a range was
 // erased, calls visit(ErasedRows<Key>), or returns an error if there is no such function.
 template <class Key, class Value, class Commit, class Visitor>
@@ -53,7 +31,7 @@ Result<void> visit_rows(const Commit& commit, const RowsOfCollection& rows, Visi
     const auto pass_on = [&](Bytes bytes, const LogRecord& record) -> Result<void> {
         if (record.kind() == Kind::range_tombstone) {
             if constexpr (std::is_invocable_v<Visitor&, ErasedRows<Key>>)
-                return visit(ErasedRows<Key>(record, rows)), Result<void>();
+                return visit(ErasedRows<Key>(record, rows.prefix, rows.placed_bytes)), Result<void>();
             else
                 return failure(
                     Errc::invalid_argument, "visit changes",

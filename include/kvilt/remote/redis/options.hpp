@@ -49,4 +49,14 @@ struct Options {
     Timeout refresh_interval = 3s;
 };
 
+// Counters of a client since it was opened.
+struct Stats {
+    std::uint64_t requests = 0; // without those that were tried again
+    std::uint64_t retries = 0;
+    std::uint64_t redirections = 0;        // to another server, because slots have moved
+    std::uint64_t errors = 0;              // requests that have failed
+    std::chrono::microseconds wait_time{}; // that threads have waited for all requests
+    std::uint64_t connections = 0;         // that were opened
+};
+
 } // namespace kvilt::remote::redis
