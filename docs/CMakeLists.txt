@@ -21,7 +21,7 @@ set(DOXYGEN_STRIP_FROM_PATH include .)
 set(DOXYGEN_STRIP_FROM_INC_PATH include)
 set(DOXYGEN_EXCLUDE_SYMBOLS # what only the engine, or the author of a policy, uses
     detail *::detail kvilt::cluster kvilt::collections kvilt::engine kvilt::memory kvilt::table_file
-    kvilt::read_value* kvilt::view_values kvilt::filter::None::* kvilt::log::None::Log kvilt::memtable::*::Index*
+    kvilt::filter::None::* kvilt::log::None::Log kvilt::memtable::*::Index*
     kvilt::partition::*::Map kvilt::threads::One::* kvilt::table::CompactionP* kvilt::table::RunBounds
     kvilt::table::Shape kvilt::table::overlap kvilt::table::run_order)
 set(DOXYGEN_WARN_AS_ERROR FAIL_ON_WARNINGS)

@@ -1,6 +1,7 @@
 # Every test is found by its place:
 #   quick/*_test.cpp            every policy and preset, briefly: the core of the quick suite
 #   unit/<area>/**/*_test.cpp   mirrors include/kvilt/; one executable and one test per area, but see `unit_groups`
+#   conformance/                one suite for all front ends; unit/front, unit/ring and remote/ run it
 #   golden/                     stores of each format version, and an independent reader of them
 #   compositions/**/*_test.cpp  one executable for each first word of their names, one test each
 #   simulation/**/*_test.cpp    the same
@@ -33,6 +34,7 @@ function(kvilt_test_executable name)
     add_executable(${name} ${units})
     set(test_units ${test_units} ${units} PARENT_SCOPE)
     target_link_libraries(${name} PRIVATE kvilt::kvilt kvilt_test_main kvilt_warnings)
+    target_compile_definitions(${name} PRIVATE KVILT_SOURCE_DIR="${CMAKE_SOURCE_DIR}") # for tests that read pages
     set(components lz4 zstd)
     if(name MATCHES "^remote_")
         list(APPEND components etcd redis)
@@ -115,9 +117,6 @@ if(TARGET unit_allocations)
 endif()
 if(TARGET unit_golden)
     target_compile_definitions(unit_golden PRIVATE KVILT_GOLDEN_DIR="${CMAKE_CURRENT_SOURCE_DIR}/golden")
-endif()
-if(TARGET unit_compose)
-    target_compile_definitions(unit_compose PRIVATE KVILT_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 endif()
 
 # Removes the sources that need a component which is missing here.

@@ -71,14 +71,14 @@ public:
         return {};
     }
     Result<void> apply(const Batch& batch, const WriteOptions& options) override {
-        if constexpr (requires(S& store) { store.apply(batch, options); })
+        if constexpr (S::template has<Capability::batches>)
             return store_.apply(batch, options);
         else
             return lacks("apply batch");
     }
     Result<bool> compare_and_set(Bytes key, std::optional<Bytes> expected, Bytes desired,
                                  const WriteOptions& options) override {
-        if constexpr (requires(S& store) { store.put_if_absent(key, desired); })
+        if constexpr (S::template has<Capability::conditional_writes>)
             return expected ? store_.compare_and_set(key, *expected, desired, {.sync = options.sync})
                             : store_.put_if_absent(key, desired, {.sync = options.sync});
         else
@@ -88,7 +88,7 @@ public:
         return store_.view(key, [&](Bytes value) { use(context, value); });
     }
     Result<std::unique_ptr<AnyCursor>> scan(Range range) const override {
-        if constexpr (requires(const S& store) { store.scan(range); }) {
+        if constexpr (Provides<S, Capability::ordered_keys, Capability::ordered_placement>) {
             auto cursor = store_.scan(std::move(range)).release();
             return std::make_unique<CursorOf<decltype(cursor)>>(std::move(cursor));
         } else {
@@ -96,7 +96,7 @@ public:
         }
     }
     Result<void> sync() override {
-        if constexpr (requires(S& store) { store.sync(); })
+        if constexpr (S::template has<Capability::syncs>)
             return store_.sync();
         else
             return lacks("sync");
@@ -146,15 +146,14 @@ public:
     [[nodiscard]] Answer<bool> compare_and_set(const Key& key, const Expected& expected, const Value& desired,
                                                const WriteOptions& options = {}) {
         KVILT_TRY(check_usable());
-        return detail::compare_encodings(expected, [&](Bytes present) {
-            return calls_->compare_and_set(KeyView(key), present, ValueBytes<Value>(desired), options);
-        });
+        return calls_->compare_and_set(KeyView(key), Bytes(ValueBytes<Expected>(expected)), ValueBytes<Value>(desired),
+                                       options);
     }
 
     template <class Value = std::string, class Key>
     [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) const {
         KVILT_TRY(check_usable());
-        return read_value<Value>(Reads{*calls_}, KeyView(key), {});
+        return detail::read_value<Value>(Reads{*calls_}, KeyView(key), {});
     }
     template <class Key, class Use>
     [[nodiscard]] Answer<bool> view(const Key& key, Use&& use) const {

@@ -10,8 +10,9 @@
 // docs/moving.md
 #pragma once
 
-#include <kvilt/detail/front/single_key_calls.hpp>
 #include <kvilt/detail/transfer/dual_backend.hpp>
+#include <kvilt/front/snapshot.hpp>
+#include <kvilt/front/writes.hpp>
 
 #include <memory>
 #include <utility>
@@ -20,22 +21,22 @@ namespace kvilt {
 
 // Writes to two stores, and copies to the second one what was there before. Reads come from the first one.
 // A write succeeds if the first store has it. If the second one cannot be reached, copy() and finish() write again.
-// Threads: any thread may call put(), erase(), put_if_absent() and compare_and_set(), if both stores allow that, while
-// one calls copy(). Both stores may be moved. Once one is closed or destroyed, calls fail with Errc::closed.
+// It has the operations of Reads, and those of Writes for single keys.
+// Threads: any thread may read and write, if both stores allow that, while one calls copy().
+// Both stores may be moved. Once one is closed or destroyed, calls fail with Errc::closed.
 template <class From, class To>
-class DualStore : collections::CanWriteToBoth<From, To>, public detail::SingleKeyCalls<DualStore<From, To>> {
+class DualStore : collections::CanWriteToBoth<From, To>,
+                  public Reads<DualStore<From, To>>,
+                  public Writes<DualStore<From, To>> {
     using Backend = collections::DualBackend<From, To>;
 
 public:
     using PutOptions = typename From::PutOptions;
     using EraseOptions = typename From::EraseOptions;
     using PutResult = typename From::PutResult;
-    static constexpr Capabilities provides = From::provides;
+    static constexpr Capabilities provides = Backend::provides;
     template <Capability one>
     static constexpr bool has = provides.has(one);
-
-    // put(), erase(), put_if_absent(), compare_and_set() and get() are in the base class, and do what they do in the
-    // first store. Ask that one for scans and all else.
 
     // ---- moving
 
@@ -77,6 +78,7 @@ private:
         return {detail::BackendAccess::ref(store).lifetime(), [this] { return EndsHandles{backend_.lifetime()}; }};
     }
 
+    Result<void> check_usable() const { return check_not_forked(); }
     Result<void> check_not_forked() const {
         KVILT_TRY(from_.check());
         KVILT_TRY(to_.check());

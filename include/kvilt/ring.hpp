@@ -25,9 +25,6 @@ struct ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict> {
     using type = cluster::Cluster<Ring>;
     using Options = RingPutOptions<Conflict>;
     using Put = Result<WriteSummary>;
-    using Scan = RingReadOptions;
-    static constexpr Scan newest{};
-    static ReadAtOf<type> read_at(const Scan& options) { return {.level = options.level}; }
 };
 
 } // namespace kvilt::detail

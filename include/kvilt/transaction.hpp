@@ -8,8 +8,8 @@
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
 #include <kvilt/detail/txn/transaction_outcome.hpp>
-#include <kvilt/front/scan_range.hpp>
 #include <kvilt/front/snapshot.hpp>
+#include <kvilt/front/writes.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -44,10 +44,15 @@ struct CanHoldTransactions {
                   "belongs together into one value, and change it with compare_and_set(), or use remote::Etcd.");
 };
 
-// What the function of transact() gets. Reads show the store as of the first of them, changed by the function's own
-// writes. For one thread. Its scans and collections fail with Errc::closed once the attempt has ended.
+/// The argument of the function of transact(). For one thread.
+///
+/// It inherits its operations from Reads and Writes. Reads show the store as of the first of them, changed by the
+/// function's own writes. Its scans, snapshots and collections fail with Errc::closed once the attempt has ended.
+///
+/// To call `t.get<long>("count")`, let the function take a `kvilt::Transaction<Bank>& t`: with `auto& t`, C++ wants
+/// the word `template` before `get`.
 template <class S>
-class Transaction : CanHoldTransactions<S> {
+class Transaction : CanHoldTransactions<S>, public Reads<Transaction<S>>, public Writes<Transaction<S>> {
     using Backend = typename collections::BackendOf<S>::Transaction;
 
 public:
@@ -73,41 +78,16 @@ public:
         return detail::CollectionAccess::in_transaction(collection, *this, kept_.store(), error_);
     }
 
-    // ---- the store's own keys: see Store. To call t.get<long>("count"), let the function take a
-    // kvilt::Transaction<Bank>& t instead of an auto& t: else C++ wants the word `template` before `get`.
+    // ---- the store's own keys
 
-    template <class Value = std::string, class Key>
-    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key) {
-        const KeyView bytes(key);
-        KVILT_TRY(check_no_row_key(bytes));
-        return read_value<Value>(kept_, bytes, {});
+    /// As Writes::put(), but the result may be ignored: after an error, transact() commits nothing and returns it.
+    template <class Value>
+    Result<void> put(KeyView key, const Value& value, const PutOptions& options = {}) {
+        return Writes<Transaction>::put(key, value, options);
     }
-    template <class Key, class Value>
-    void put(const Key& key, const Value& value) {
-        const KeyView bytes(key);
-        keep_error(check_no_row_key(bytes));
-        keep_error(kept_.write(bytes, Bytes(ValueBytes<Value>(value)), Always(), WriteOptions()));
-    }
-    template <class Key, class Value>
-        requires(has<Capability::expires>)
-    void put(const Key& key, const Value& value, const PutOptions& options) { // see <kvilt/expiry.hpp>
-        const KeyView bytes(key);
-        keep_error(check_no_row_key(bytes));
-        keep_error(kept_.write(bytes, Bytes(ValueBytes<Value>(value)), Always(), options));
-    }
-    template <class Key>
-    void erase(const Key& key) {
-        const KeyView bytes(key);
-        keep_error(check_no_row_key(bytes));
-        keep_error(kept_.write(bytes, std::nullopt, Always(), WriteOptions()));
-    }
-    template <class Key = Bytes, class Value = Bytes>
-    [[nodiscard]] auto scan(Range range) {
-        static_assert(collections::ordered<S>,
-                      "kvilt: this store keeps its keys in no order, so its transactions have no scans. Use "
-                      "memtable::Art, and for hashed shards partition::ScatterGather.");
-        return detail::make_scan_range<Key, Value>(backend_.lifetime(),
-                                                   [&] { return kept_.cursor(std::move(range), {}, KeySpace::user); });
+    /// As Writes::erase(), but the result may be ignored, as that of put().
+    Result<void> erase(KeyView key, const EraseOptions& options = {}) {
+        return Writes<Transaction>::erase(key, options);
     }
 
     // For transact(): whether everything was written. If not, another commit has changed what was read here.
@@ -118,10 +98,16 @@ public:
 
 private:
     friend struct detail::BackendAccess;
+    friend class Writes<Transaction>;
+
+    // The store cannot be closed while its transaction runs, and transact() has checked the process.
+    static Result<void> check_usable() { return {}; }
+    static Result<void> check_not_forked() { return {}; }
 
     template <class T>
-    void keep_error(Result<T> result) {
-        if (!result && !error_) error_ = std::move(result).error();
+    Result<T> keep_error(Result<T> result) {
+        if (!result && !error_) error_ = result.error();
+        return result;
     }
 
     Backend kept_;

@@ -103,7 +103,7 @@ public:
     }
     Result<std::uint64_t> erase_range(const kvilt::Range& range, const kvilt::Batch& erases) override {
         const std::uint64_t before = store_->stats().sequence;
-        if constexpr (kvilt::detail::can_erase_ranges<Store>)
+        if constexpr (Store::template has<kvilt::Capability::range_erase>)
             KVILT_TRY(store_->erase_range(range));
         else
             KVILT_TRY(store_->apply(erases));

@@ -34,10 +34,10 @@ void run_on_disk(const std::string& name, const std::string& directory, const Ke
     {
         auto store = S::open(path).value();
         write_and_read(name, store, keys);
-        if constexpr (requires { store.scan(all()); }) scan(name, store);
+        if constexpr (S::template has<Capability::ordered_keys>) scan(name, store);
     } // not closed, so that opening it replays the log
     phase(name + " recovery", [&] { (void)S::open(path).value(); });
-    if constexpr (requires(S& store) { store.flush(); }) {
+    if constexpr (S::template has<Capability::tables>) {
         auto store = S::open(path).value();
         store.flush().value();
         store.compact().value();

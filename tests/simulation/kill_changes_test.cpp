@@ -112,7 +112,7 @@ private:
             if (!source_.failed()) history_.mark_durable();
             break;
         case Kind::flush:
-            if constexpr (requires { store.flush(); }) store.flush().value();
+            if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::tables>) store.flush().value();
             break;
         case Kind::compact:
             store.compact().value();

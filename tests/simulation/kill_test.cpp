@@ -32,7 +32,7 @@ Result<void> perform(Store& store, const sim::Action& action) {
     case sim::Action::Kind::sync:
         return store.sync();
     case sim::Action::Kind::flush:
-        if constexpr (requires { store.flush(); }) return store.flush();
+        if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::tables>) return store.flush();
         return {};
     case sim::Action::Kind::compact:
         return store.compact();

@@ -120,6 +120,8 @@ public:
     KVILT_DECL void refuse(const Error& error);
 
     // For the store that applies the batch. In another store, the number of a map would stand for another map.
+    KVILT_DECL Result<void> check_entries(const void* store) const;
+    // Also fails if the batch changes maps while this thread runs a transaction of `store`, which would miss them.
     KVILT_DECL Result<void> check_rows(const void* store) const;
 
     /// Adds a record with its stamp. If the record exceeds the size limits, the batch can no longer be committed.

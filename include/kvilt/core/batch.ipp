@@ -24,14 +24,19 @@ KVILT_DECL void Batch::refuse(const Error& error) {
     if (refusal_ == nullptr) refusal_ = std::make_shared<const Error>(error);
 }
 
-KVILT_DECL Result<void> Batch::check_rows(const void* store) const {
+KVILT_DECL Result<void> Batch::check_entries(const void* store) const {
     KVILT_TRY(check_sizes(rejected_key_bytes_, rejected_value_bytes_));
     if (has_row_key_) return refuse_row_key();
     if (refusal_ != nullptr) return std::unexpected(*refusal_);
-    if (maps_of_ == nullptr) return {};
-    if (mixes_stores_ || maps_of_ != store)
+    if (maps_of_ != nullptr && (mixes_stores_ || maps_of_ != store))
         return failure(Errc::invalid_argument, "apply batch",
                        "it changes maps of another store: use a batch for each store");
+    return {};
+}
+
+KVILT_DECL Result<void> Batch::check_rows(const void* store) const {
+    KVILT_TRY(check_entries(store));
+    if (maps_of_ == nullptr) return {};
     return RunningTransaction::check_none(store, "apply batch", "write through the argument of the function");
 }
 

@@ -140,23 +140,4 @@ private:
     Bytes bytes_;
 };
 
-namespace detail {
-
-// Calls compare_and_set(Bytes) with each encoding that a value equal to `expected` may be stored in, until one matches.
-// There are two for a variant with named alternatives, whose schema hash has changed after kvilt 0.6.
-template <class T, class CompareAndSet>
-Result<bool> compare_encodings(const T& expected, CompareAndSet compare_and_set) {
-    const ValueBytes<T> bytes(expected);
-    Result<bool> written = compare_and_set(Bytes(bytes));
-    if constexpr (requires { requires ValueCodec<T>::unnamed_schema != ValueCodec<T>::schema; }) {
-        if (!written || *written) return written;
-        std::string older(Bytes{bytes});
-        coding::store(older.data(), ValueCodec<T>::unnamed_schema);
-        written = compare_and_set(Bytes(older));
-    }
-    return written;
-}
-
-} // namespace detail
-
 } // namespace kvilt

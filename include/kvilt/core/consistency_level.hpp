@@ -36,6 +36,11 @@ constexpr std::size_t required_answers(ConsistencyLevel level, std::size_t repli
     return standard;
 }
 
+/// Options of a read from a store with replicas.
+struct ReadOptions {
+    ConsistencyLevel level = ConsistencyLevel::standard; ///< How many replicas must answer.
+};
+
 // The levels as types, so that the compiler checks store.get(key, level::quorum).
 template <ConsistencyLevel L>
 struct LevelTag {

@@ -2,8 +2,6 @@
 // docs/beyond_one_machine.md
 #pragma once
 
-#include <kvilt/core/consistency_level.hpp>
-
 #include <cstdint>
 #include <string>
 
@@ -34,11 +32,6 @@ enum class KeyLayout : std::uint8_t {
     plain,
     /// The prefix, "#kvilt:keys/", then the key. The store shares no key with a store that has another prefix.
     terminated,
-};
-
-// How many replicas a read asks. ConsistencyLevel::standard is what the engine promises by default.
-struct ReadOptions {
-    ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
 } // namespace kvilt::remote

@@ -4,7 +4,7 @@
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 #include <kvilt/detail/ring/cluster.hpp>
-#include <kvilt/front/scan_range.hpp>
+#include <kvilt/front/writes.hpp>
 
 #include <optional>
 #include <string>
@@ -43,75 +43,90 @@ struct RingRequests {
         return cluster->read(key, level, via, std::move(use));
     }
 
+    const BackendRef<cluster::Cluster<Ring>>& ring() const noexcept { return cluster; }
+
     BackendRef<cluster::Cluster<Ring>> cluster;
     NodeId via;
 };
 
+// The Backend of a client or session: the single-key operations of its ring, which `Requests` carries out.
+template <class Ring, class Requests>
+struct ClientBackend {
+    using Cluster = cluster::Cluster<Ring>;
+    using Conflict = typename Ring::Conflict;
+    using ReadPoint = NoReadPoint;
+    using PutOptions = RingPutOptions<Conflict>;
+    using EraseOptions = RingWriteOptions;
+    using WriteResult = Result<WriteSummary>;
+    static constexpr Capabilities provides =
+        Cluster::provides -
+        Capabilities{Capability::ordered_keys, Capability::ordered_placement, Capability::sharded, Capability::syncs,
+                     Capability::tables,       Capability::embedded,          Capability::files};
+
+    static constexpr bool offers(ConsistencyLevel level) noexcept { return Cluster::offers(level); }
+
+    template <class Options>
+    WriteResult write(Bytes key, std::optional<Bytes> value, Always, const Options& options) const {
+        if (value) return requests.put(key, *value, as_ring_options<PutOptions>(options));
+        return requests.erase(key, as_ring_options<EraseOptions>(options));
+    }
+
+    template <class Use>
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        Result<bool> used = false;
+        const auto use_record = [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); };
+        KVILT_TRY(requests.read(key, at.level, [&](const std::optional<Cell>& cell, const auto&) {
+            if (cell) used = cluster::use_value<Conflict>(*cell, use_record);
+        }));
+        return used;
+    }
+
+    // `summary` gets the number of replicas that have answered and that were repaired.
+    template <class Use>
+    Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use,
+                                      cluster::ReadSummary* summary = nullptr) const {
+        std::string context;
+        KVILT_TRY(requests.read(key, at.level, [&](const std::optional<Cell>& cell, const auto& replies) {
+            if (summary != nullptr) *summary = replies;
+            if (!cell) return;
+            context = Conflict::context(*cell);
+            cluster::for_each_sibling<Conflict>(*cell, use);
+        }));
+        return context;
+    }
+
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const
+        requires has_deadlines<Conflict>
+    {
+        RemainingTtl left;
+        KVILT_TRY(requests.read(key, at.level, [&](const std::optional<Cell>& cell, const auto&) {
+            if (cell && Conflict::values(*cell) != 0)
+                left = Conflict::ttl(Conflict::deadline(*cell), requests.ring()->front_coordinator().wall_us());
+        }));
+        return left;
+    }
+
+    std::shared_ptr<void>& collections_in_use() const { return requests.ring()->collections_in_use(); }
+
+    // A client holds its backend by value, where a store holds a pointer.
+    const ClientBackend& operator*() const noexcept { return *this; }
+
+    Requests requests;
+};
+
 } // namespace detail
 
-// The calls of a client or session. `Requests` carries them out.
+/// The operations of a RingClient or Session: those of Reads and Writes for single keys, and fetch().
 template <class Ring, class Requests>
-class RingCalls {
+class RingCalls : public Reads<RingCalls<Ring, Requests>>, public Writes<RingCalls<Ring, Requests>> {
 public:
-    using Conflict = typename Ring::Conflict;
-    using Replication = typename Ring::Replication;
-    using PutOptions = RingPutOptions<Conflict>;
+    using PutOptions = RingPutOptions<typename Ring::Conflict>;
+    using EraseOptions = RingWriteOptions;
+    using PutResult = Result<WriteSummary>;
 
-    // Errc: unavailable if nothing was written; unknown if the write may have happened or may still happen; conflict if
-    // the context is not that of the present version.
-    template <class Key, class Value>
-    [[nodiscard]] Result<WriteSummary> put(const Key& key, const Value& value, const PutOptions& options = {}) {
-        const KeyView bytes(key);
-        KVILT_TRY(check_no_row_key(bytes));
-        return requests_.put(bytes, ValueBytes<Value>(value), options);
-    }
-    template <class Key, class Value, ConsistencyLevel L>
-    [[nodiscard]] Result<WriteSummary> put(const Key& key, const Value& value, LevelTag<L>)
-        requires(Replication::template offers<L>)
-    {
-        return put(key, value, {.level = L});
-    }
-
-    template <class Key>
-    [[nodiscard]] Result<WriteSummary> erase(const Key& key, const RingWriteOptions& options = {}) {
-        const KeyView bytes(key);
-        KVILT_TRY(check_no_row_key(bytes));
-        return requests_.erase(bytes, options);
-    }
-
-    // Returns an empty optional if the key is absent. Errc::siblings: there are several concurrent values, so call
-    // fetch().
-    template <class Value = std::string, class Key>
-    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, const RingReadOptions& options = {}) const {
-        std::optional<Value> value;
-        Result<void> result;
-        const auto take = [&](Bytes bytes) {
-            auto decoded = decode_value<Value>(bytes);
-            if (decoded)
-                value.emplace(std::move(*decoded));
-            else
-                result = std::unexpected(std::move(decoded).error());
-        };
-        const KeyView key_bytes(key);
-        KVILT_TRY(check_no_row_key(key_bytes));
-        KVILT_TRY(requests_.read(key_bytes, options.level, [&](const auto& cell, const auto&) {
-            if (!cell) return;
-            if (auto used = cluster::use_value<Conflict>(*cell, take); !used)
-                result = std::unexpected(std::move(used).error());
-        }));
-        if (!result) return std::unexpected(std::move(result).error());
-        return value;
-    }
-    template <class Value = std::string, class Key, ConsistencyLevel L>
-    [[nodiscard]] Answer<std::optional<Value>> get(const Key& key, LevelTag<L>) const
-        requires(Replication::template offers<L>)
-    {
-        return get<Value>(key, {.level = L});
-    }
-
-    // Returns all concurrent values, and the context for the write that replaces them.
-    template <class Value = std::string, class Key>
-    [[nodiscard]] OwningResult<Fetched<Value>> fetch(const Key& key, const RingReadOptions& options = {}) const {
+    /// Returns all concurrent values of `key`, and the context for the write that replaces them.
+    template <class Value = std::string>
+    [[nodiscard]] OwningResult<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const {
         Fetched<Value> fetched;
         Result<void> result;
         const auto add = [&](Bytes bytes) {
@@ -121,26 +136,28 @@ public:
             else
                 result = std::unexpected(std::move(decoded).error());
         };
-        const KeyView key_bytes(key);
-        KVILT_TRY(check_no_row_key(key_bytes));
-        KVILT_TRY(requests_.read(key_bytes, options.level, [&](const auto& cell, const auto& summary) {
-            fetched.replies = summary.replies;
-            fetched.repaired = summary.repaired;
-            if (!cell) return;
-            fetched.context = Conflict::context(*cell);
-            cluster::for_each_sibling<Conflict>(*cell, add);
-        }));
-        if (!result) return std::unexpected(std::move(result).error());
+        KVILT_TRY(check_no_row_key(key));
+        cluster::ReadSummary summary;
+        KVILT_TRY_ASSIGN(context, backend_.read_siblings(key, {.level = options.level}, add, &summary));
+        KVILT_TRY(result);
+        fetched.context = std::move(context);
+        fetched.replies = summary.replies;
+        fetched.repaired = summary.repaired;
         return fetched;
     }
 
 protected:
-    explicit RingCalls(Requests requests) : requests_(std::move(requests)) {}
+    explicit RingCalls(Requests requests) : backend_{std::move(requests)} {
+        static_assert(Backend<detail::ClientBackend<Ring, Requests>>);
+    }
 
 private:
-    friend struct detail::BackendAccess; // for counters, sets and sessions
+    friend struct detail::BackendAccess;
 
-    Requests requests_;
+    Result<void> check_usable() const { return backend_.requests.ring().check(); }
+    Result<void> check_not_forked() const { return check_usable(); }
+
+    detail::ClientBackend<Ring, Requests> backend_;
 };
 
 // The client of a coordinator: either the store's own one, which reaches every node, or the node `via`, which reaches

@@ -27,7 +27,7 @@ public:
     }
 
     // The sum of all additions, modulo 2^64. Errc::incompatible: the key has a set.
-    [[nodiscard]] Result<std::int64_t> get(KeyView key, const RingReadOptions& options = {}) const {
+    [[nodiscard]] Result<std::int64_t> get(KeyView key, const ReadOptions& options = {}) const {
         std::int64_t sum = 0;
         KVILT_TRY(client_.read(key, options.level, [&sum](const Cell& cell) {
             sum = Ring::Conflict::count(cell);

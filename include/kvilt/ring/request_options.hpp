@@ -1,4 +1,4 @@
-// Options of each write and read of a replicated store.
+// Options of each write of a replicated store.
 #pragma once
 
 #include <kvilt/core/consistency_level.hpp>
@@ -33,10 +33,6 @@ struct RingWriteOptions {
     bool sync = false; // each copy that counts survives power loss
 };
 
-struct RingReadOptions {
-    ConsistencyLevel level = ConsistencyLevel::standard;
-};
-
 namespace detail {
 template <class Conflict>
 struct RingPutOptionsOf {
@@ -47,6 +43,15 @@ template <class Conflict>
 struct RingPutOptionsOf<Conflict> {
     using type = typename Conflict::PutOptions;
 };
+
+// A backend accepts its put options and its erase options for either call.
+template <class Wanted, class Given>
+decltype(auto) as_ring_options(const Given& options) {
+    if constexpr (std::is_same_v<Wanted, Given>)
+        return (options);
+    else
+        return Wanted{.level = options.level, .sync = options.sync};
+}
 } // namespace detail
 
 // The options of a put: RingWriteOptions, or those of a conflict policy whose values may expire.

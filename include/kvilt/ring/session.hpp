@@ -84,6 +84,8 @@ public:
         }
     }
 
+    const auto& ring() const noexcept { return requests_.cluster; }
+
 private:
     // Cells that the session has seen. A read must not return less than all of them.
     struct Seen {
@@ -178,7 +180,7 @@ private:
 
 } // namespace detail
 
-// Has the calls of RingClient: put, erase, get and fetch. At every level, a read returns no older data of a key than
+// Has the calls of RingClient. At every level, a read returns no older data of a key than
 // the session has written (read your writes) or read before (monotonic reads). If the replicas that answer are older,
 // it asks more of them, and if none has the data, it fails with Errc::unavailable. A write that failed does not count.
 // Movable, for one thread at a time. Errc::closed: the store was closed or destroyed.

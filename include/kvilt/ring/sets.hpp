@@ -54,7 +54,7 @@ public:
 
     // All items, sorted. Errc::incompatible: the key has a counter.
     template <class Item = std::string>
-    [[nodiscard]] OwningResult<std::vector<Item>> get(KeyView key, const RingReadOptions& options = {}) const {
+    [[nodiscard]] OwningResult<std::vector<Item>> get(KeyView key, const ReadOptions& options = {}) const {
         std::vector<Item> items;
         KVILT_TRY(client_.read(key, options.level, [&](const Cell& cell) -> Result<void> {
             for (const Bytes bytes : Ring::Conflict::items(cell)) {

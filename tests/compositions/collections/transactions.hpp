@@ -60,7 +60,9 @@ public:
         if constexpr (planted == Anomaly::phantom) reads_.add(kvilt::key<std::uint64_t>(key));
         if constexpr (planted == Anomaly::dirty_read)
             return store_.template get<Version>(kvilt::key<std::uint64_t>(key)).value();
-        return read_value<Version>(commit_.backend(), kvilt::key<std::uint64_t>(key), {&commit_.snapshot()}).value();
+        return kvilt::detail::read_value<Version>(commit_.backend(), kvilt::key<std::uint64_t>(key),
+                                                  {&commit_.snapshot()})
+            .value();
     }
     void put(std::uint64_t key, Version version) {
         own_[key] = version;

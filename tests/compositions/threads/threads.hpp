@@ -125,7 +125,7 @@ private:
             if (n % 8 == 0) failures_.check(got(mine, store_.get(mine)) == n, "a writer does not see its own write");
             write_pair(draw % pairs);
             write_churn(draw / pairs);
-            if constexpr (kvilt::detail::can_erase_ranges<Store>) erase_range(name("erased ", writer), n);
+            if constexpr (Store::template has<kvilt::Capability::range_erase>) erase_range(name("erased ", writer), n);
             if (n % 4 == 0) increment_sum();
             if (n % 4 == 1)
                 if (const auto won = failures_.take(store_.put_if_absent(name("once ", n), "")); won && *won) ++won_;

@@ -1,4 +1,4 @@
-// expect: Use a remote::TaggedBatch
+// expect: on Redis use a remote::TaggedBatch
 #include <kvilt/redis.hpp>
 
 using namespace kvilt;

@@ -1,4 +1,4 @@
-// expect: it has no scans
+// expect: kvilt: there are no scans here
 #include <kvilt/redis.hpp>
 
 using namespace kvilt;

@@ -1,4 +1,4 @@
-// expect: it has no snapshots
+// expect: kvilt: this store has no snapshots
 #include <kvilt/redis.hpp>
 
 using namespace kvilt;

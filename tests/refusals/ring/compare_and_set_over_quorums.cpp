@@ -1,4 +1,4 @@
-// expect: replicated
+// expect: kvilt: a store with replicas has no conditional writes
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

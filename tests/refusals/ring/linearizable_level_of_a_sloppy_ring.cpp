@@ -1,4 +1,4 @@
-// expect: offers
+// expect: kvilt: this store does not offer this consistency level
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

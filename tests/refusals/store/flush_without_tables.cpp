@@ -1,4 +1,4 @@
-// expect: has<Capability::tables>
+// expect: kvilt: this store has no SSTables
 #include <kvilt/store.hpp>
 
 using namespace kvilt;

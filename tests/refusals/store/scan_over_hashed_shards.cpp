@@ -1,4 +1,4 @@
-// expect: has<Capability::ordered_placement>
+// expect: kvilt: there are no scans here
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/store.hpp>
 

@@ -1,4 +1,4 @@
-// expect: has<Capability::ordered_keys>
+// expect: kvilt: there are no scans here
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
 

@@ -1,4 +1,4 @@
-// expect: has<Capability::snapshots>
+// expect: kvilt: this store has no snapshots
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/store.hpp>
 

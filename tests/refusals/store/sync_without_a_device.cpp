@@ -1,4 +1,4 @@
-// expect: has<Capability::syncs>
+// expect: kvilt: there is nothing to sync here
 #include <kvilt/store.hpp>
 
 using namespace kvilt;

@@ -1,4 +1,4 @@
-// expect: kvilt: this store keeps its keys in no order, so its transactions have no scans
+// expect: kvilt: there are no scans here
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/transaction.hpp>

@@ -27,7 +27,7 @@ void check_all_calls(Sessions& sessions) {
     for (int n = 0; n < 600; ++n) keys.push_back("user " + std::to_string(n));
     for (int n = 0; n < 300; ++n) sessions.put(keys[static_cast<std::size_t>(n)], n).value();
     CHECK(sessions.get<int>(keys[299]).value() == 299);
-    const auto many = sessions.get_many<int, std::string>(keys).value();
+    const auto many = sessions.get_many<int>(keys).value();
     for (std::size_t n = 0; n < keys.size(); ++n)
         REQUIRE(many[n] == (n < 300 ? std::optional(static_cast<int>(n)) : std::nullopt));
 

@@ -76,7 +76,7 @@ void play(S& store, std::uint64_t seed) {
             for (std::uint64_t key = at; key < at + 400; ++key) store.erase(key_of(key)).value();
             model.erase(model.lower_bound(key_of(at)), model.lower_bound(key_of(at + 400)));
         } else if (action < 312) {
-            if constexpr (requires { store.flush(); }) store.flush().value();
+            if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::tables>) store.flush().value();
         } else if (action < 313) {
             store.compact().value();
         } else if (action < 316) {

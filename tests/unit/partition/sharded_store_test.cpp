@@ -104,7 +104,8 @@ void matches_a_map(const typename Partition::Options& partition, std::size_t eng
         for (int n = 60; n < 100; ++n) write(store, pairs, draw, round * 100 + n);
         agrees(store, pairs, draw);
         agrees(snapshot, then, draw);
-        if constexpr (requires { store.scan(all()); }) {
+        if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::ordered_keys,
+                               Capability::ordered_placement>) {
             scans_agree(store, pairs, draw);
             scans_agree(snapshot, then, draw);
         } else {

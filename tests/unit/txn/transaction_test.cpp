@@ -256,7 +256,7 @@ TEST_CASE("a long transaction beside many writes succeeds if they change nothing
                 for (int n = 0; n < 5'000; ++n)
                     store.put("other" + std::to_string(n % 500), std::string(200, 'x')).value();
                 if (runs == 1) store.put(changed, 7).value();
-                if constexpr (requires { store.flush(); }) store.flush().value();
+                if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::tables>) store.flush().value();
                 t.put("written", runs);
             }).value();
             return runs;
@@ -806,7 +806,7 @@ TEST_CASE("scans that skip what a transaction has erased are those of a std::map
         transact(store, [&](auto& t) {
             const auto change = [&](int value) {
                 const int key = below(keys);
-                if (below(5) != 0) return t.put(kvilt::key<int>(key), model[key] = value);
+                if (below(5) != 0) return t.put(kvilt::key<int>(key), model[key] = value).value();
                 for (int erased = key; erased < key + 40; ++erased)
                     t.erase(kvilt::key<int>(erased)), model.erase(erased);
             };

@@ -4,17 +4,38 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 
+#include <type_traits>
+#include <utility>
+
 namespace kvilt::detail {
 
-// A friend of Store and of RingClient.
+[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> store_is_closed() {
+    return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");
+}
+
+// A friend of every front end.
 struct BackendAccess {
+    // Before a read.
     template <class S>
-    static Result<void> check(const S& store) {
+    [[gnu::always_inline]] static Result<void> check_usable(const S& store) {
+        return store.check_usable();
+    }
+    // Before a call that writes or waits for a thread, which a forked child must not make.
+    template <class S>
+    [[gnu::always_inline]] static Result<void> check(const S& store) {
         return store.check_not_forked();
     }
     template <class S>
-    static auto& backend(S& store) {
+    [[gnu::always_inline]] static auto& backend(S& store) {
         return *store.backend_;
+    }
+    template <class S>
+    static const std::shared_ptr<Lifetime>& lifetime(const S& store) noexcept {
+        return store.backend_.lifetime();
+    }
+    template <class S>
+    static Result<void> close(S& store) {
+        return store.backend_.close();
     }
     // For handles that may outlive the store. Not open if the store was closed or moved from.
     template <class S>
@@ -28,7 +49,11 @@ struct BackendAccess {
         return {store.backend_.lifetime(), [&] { return S(decltype(store.backend_)(*store.backend_)); }};
     }
 
-    static const auto& requests(const auto& client) { return client.requests_; }
+    static const auto& requests(const auto& client) { return client.backend_.requests; }
 };
+
+// The type of the backend behind a front end, which must be complete.
+template <class S>
+using BackendIn = std::remove_cvref_t<decltype(BackendAccess::backend(std::declval<S&>()))>;
 
 } // namespace kvilt::detail

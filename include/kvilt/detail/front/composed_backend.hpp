@@ -29,9 +29,6 @@ struct ComposedBackend : ReplicationNeedsRingHeader<Replication::kind> {
                                     cluster::Router<EnginePolicies, Partition>, engine::Engine<EnginePolicies>>;
     using Options = typename engine::Expiry<EnginePolicies>::PutOptions;
     using Put = Result<void>;
-    using Scan = std::nullopt_t; // scans have no options
-    static constexpr Scan newest = std::nullopt;
-    static ReadAtOf<type> read_at(Scan) { return {}; }
 };
 
 // `Backend`, or what a store with a monitor has in its place: see <kvilt/monitoring.hpp>.

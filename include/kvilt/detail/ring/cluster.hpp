@@ -121,8 +121,8 @@ public:
 
     template <class Options = PutOptions>
     [[gnu::always_inline]] WriteResult write(Bytes key, std::optional<Bytes> value, Always, const Options& options) {
-        if (value) return put(key, *value, converted<PutOptions>(options), front());
-        return erase(key, converted<EraseOptions>(options), front());
+        if (value) return put(key, *value, kvilt::detail::as_ring_options<PutOptions>(options), front());
+        return erase(key, kvilt::detail::as_ring_options<EraseOptions>(options), front());
     }
 
     // Errc::siblings: the key has concurrent values, and the conflict policy cannot merge them.
@@ -532,15 +532,6 @@ public:
 private:
     Cluster(Options options, const Environment& environment)
         : options_(std::move(options)), environment_(environment), nodes_(options_.partition, *environment_.clock) {}
-
-    // The two option types differ only if values can expire. Then a put has no context, and an erase has no TTL.
-    template <class Wanted, class Given>
-    static decltype(auto) converted(const Given& options) {
-        if constexpr (std::same_as<Wanted, Given>)
-            return (options);
-        else
-            return Wanted{.level = options.level, .sync = options.sync};
-    }
 
     RingContext<Ring> context() {
         return {nodes_.placement(), nodes_.network(), environment_,      options_.replication,

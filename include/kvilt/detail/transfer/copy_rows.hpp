@@ -266,7 +266,7 @@ public:
     }
     // Returns the state of a copy that was begun, or an empty optional if the store is empty. Errc::exists: otherwise.
     Result<std::optional<CopyState>> find_state(Bytes kind) const {
-        KVILT_TRY_ASSIGN(state, read_value<CopyState>(backend_, copy_state_key, {}));
+        KVILT_TRY_ASSIGN(state, detail::read_value<CopyState>(backend_, copy_state_key, {}));
         const char* reason = nullptr;
         if (!state) {
             KVILT_TRY_ASSIGN(empty, is_empty());

@@ -99,10 +99,12 @@ public:
 
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        const detail::RunningCallback running(detail::identity_of(first_)); // `use` must not close the first store
         return first_.read(key, at, std::forward<Use>(use));
     }
     template <class Use>
     Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
+        const detail::RunningCallback running(detail::identity_of(first_));
         return first_.read_many(keys, at, std::forward<Use>(use));
     }
     template <class Use>

@@ -238,10 +238,7 @@ std::string check_cursor(Open open, std::function<void(Bytes, std::optional<Byte
 template <class Store>
 std::string check_scans(Store& store, const CursorTest& test = {}) {
     const auto write = [&](Bytes key, std::optional<Bytes> value) {
-        if constexpr (std::is_void_v<decltype(store.erase(key))>)
-            value ? store.put(key, *value) : store.erase(key);
-        else
-            (void)(value ? store.put(key, *value) : store.erase(key)).value();
+        (void)(value ? store.put(key, *value) : store.erase(key)).value();
     };
     return check_cursor([&](const Range& range) { return store.scan(range).release(); }, write, test);
 }

@@ -1,0 +1,67 @@
+// Fixtures of the conformance suite: each opens a store and presents one front end of it.
+//
+// writer() is where a test writes, reader() the front end under test as of now, and in() binds a collection of `store`
+// to reader(). Except for a snapshot, writer() and reader() are the same object.
+#pragma once
+
+#include <kvilt/front/snapshot.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <functional>
+
+namespace conformance {
+
+template <class S>
+using Open = std::function<S()>;
+
+// The defaults of a fixture whose front end has the type F.
+template <class S, class F>
+struct Fixture {
+    using Store = S;
+    static constexpr kvilt::Capabilities provides = kvilt::detail::BackendIn<F>::provides;
+    static constexpr bool writes = true;
+    static constexpr bool is_store = false; // it can be moved and closed, and sees time pass
+    static constexpr bool holds_collections = true;
+    static constexpr bool thread_safe = provides.has(kvilt::Capability::threads_many);
+
+    explicit Fixture(const Open<S>& open) : store(open()) {}
+
+    S store;
+};
+
+template <class S>
+struct OfStore : Fixture<S, S> {
+    using Fixture<S, S>::Fixture;
+    static constexpr bool is_store = true;
+
+    S& writer() { return this->store; }
+    const S& reader() { return this->store; }
+    S& owner_of_collections() { return this->store; }
+    auto in(const auto& collection) { return collection; }
+};
+
+template <class S>
+struct OfSnapshot : Fixture<S, decltype(std::declval<S&>().snapshot())> {
+    using OfSnapshot::Fixture::Fixture;
+    static constexpr bool writes = false;
+
+    S& writer() { return this->store; }
+    auto reader() { return this->store.snapshot(); }
+    S& owner_of_collections() { return this->store; }
+    auto in(const auto& collection) { return reader().in(collection); }
+};
+
+template <class S>
+struct OfTransaction : Fixture<S, kvilt::Transaction<S>> {
+    using OfTransaction::Fixture::Fixture;
+    static constexpr bool thread_safe = false;
+
+    kvilt::Transaction<S>& writer() { return transaction; }
+    const kvilt::Transaction<S>& reader() { return transaction; }
+    S& owner_of_collections() { return this->store; }
+    auto in(const auto& collection) { return transaction.in(collection); }
+
+    kvilt::Transaction<S> transaction{this->store};
+};
+
+} // namespace conformance

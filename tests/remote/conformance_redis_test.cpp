@@ -1,0 +1,27 @@
+#include <kvilt/redis.hpp>
+
+#include "../conformance/conformance.hpp"
+#include "redis/redis_servers.hpp"
+
+using namespace kvilt;
+using namespace conformance;
+
+TEST_CASE("a store on a Redis Cluster passes the conformance suite") {
+    if (!RedisServers::installed()) return;
+    const RedisServers servers;
+    int number = 0;
+    using Store = assemble<remote::Redis>;
+    const auto open = [&] {
+        return Store::open({.endpoints = servers.endpoints(),
+                            .prefix = std::to_string(++number) + "/",
+                            .call_time_max = patience})
+            .value();
+    };
+    test_all(Suite<OfStore<Store>>("`RemoteStore`: Redis", open,
+                                   {{Operation::scan, hashed_servers},
+                                    {Operation::snapshot, hashed_servers},
+                                    {Operation::apply, hashed_servers},
+                                    {Operation::erase_range, hashed_servers},
+                                    {Operation::sync, volatile_servers},
+                                    {Operation::transact, hashed_servers}}));
+}

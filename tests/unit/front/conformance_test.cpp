@@ -1,0 +1,93 @@
+// The conformance suite on an engine and on shards, and on the front ends that are built on a store.
+#include <kvilt/dual_store.hpp>
+#include <kvilt/kvilt.hpp>
+#include <kvilt/monitoring.hpp>
+#include <kvilt/partition/hash_mod.hpp>
+#include <kvilt/partition/scatter_gather.hpp>
+
+#include "../../conformance/conformance.hpp"
+#include "../env/temporary_directory.hpp"
+
+using namespace kvilt;
+using conformance::Operation;
+using conformance::Suite;
+
+namespace {
+
+using Engine = assemble<memtable::Art<threads::Many>, log::Mapped, conflict::Expiring>;
+using Shards = Monitored<assemble<memtable::Art<threads::Many>, log::Mapped,
+                                  partition::ScatterGather<partition::HashMod>, conflict::Expiring>>;
+
+// Returns a function that opens a new store each time.
+template <class S>
+conformance::Open<S> opener(const TemporaryDirectory& directory, typename S::Options options = {}) {
+    return [&directory, options, number = 0]() mutable {
+        return S::open(directory / std::to_string(++number).c_str(), options).value();
+    };
+}
+
+struct OfDualStore : conformance::Fixture<Engine, DualStore<Engine, Engine>> {
+    explicit OfDualStore(const conformance::Open<Engine>& open) : Fixture(open), second(open()) {}
+
+    auto& writer() { return both; }
+    const auto& reader() { return both; }
+    auto& owner_of_collections() { return both; }
+    auto in(const auto& collection) { return collection; }
+
+    Engine second;
+    DualStore<Engine, Engine> both = write_to_both(store, second).value();
+};
+
+} // namespace
+
+TEST_CASE("one engine passes the conformance suite") {
+    const TemporaryDirectory directory;
+    test_all(Suite<conformance::OfStore<Engine>>("`Store`: one engine", opener<Engine>(directory)));
+}
+
+TEST_CASE("shards with a monitor pass the conformance suite") {
+    const TemporaryDirectory directory;
+    test_all(Suite<conformance::OfStore<Shards>>("`Store`: shards, monitored",
+                                                 opener<Shards>(directory, {.partition = {.shards = 3}})));
+}
+
+TEST_CASE("a snapshot passes the conformance suite") {
+    const TemporaryDirectory directory;
+    using conformance::read_only;
+    test_all(Suite<conformance::OfSnapshot<Engine>>("`Snapshot`", opener<Engine>(directory),
+                                                    {{Operation::put, read_only},
+                                                     {Operation::compare_and_set, read_only},
+                                                     {Operation::apply, read_only},
+                                                     {Operation::erase_range, read_only},
+                                                     {Operation::sync, read_only},
+                                                     {Operation::transact, read_only}}));
+}
+
+TEST_CASE("a transaction passes the conformance suite") {
+    const TemporaryDirectory directory;
+    using conformance::in_transaction;
+    test_all(Suite<conformance::OfTransaction<Engine>>(
+        "`Transaction`", opener<Engine>(directory),
+        {{Operation::sync, in_transaction}, {Operation::transact, in_transaction}}));
+}
+
+TEST_CASE("a dual store passes the conformance suite") {
+    const TemporaryDirectory directory;
+    using conformance::one_key_at_a_time;
+    test_all(Suite<OfDualStore>("`DualStore`", opener<Engine>(directory),
+                                {{Operation::apply, one_key_at_a_time},
+                                 {Operation::erase_range, one_key_at_a_time},
+                                 {Operation::transact, one_key_at_a_time}}));
+}
+
+TEST_CASE("the conformance suite notices an unexplained hole, a needless reason and an outdated table") {
+    const auto row_without = [](Operation missing, std::vector<conformance::Hole> holes) {
+        conformance::Row row("`Store`: one engine", std::move(holes));
+        for (std::size_t n = 0; n < conformance::columns.size(); ++n)
+            if (static_cast<Operation>(n) != missing) row.count(static_cast<Operation>(n));
+        return row.compare_with(conformance::backend_page());
+    };
+    CHECK(row_without(Operation::scan, {}).contains("lacks `scan` without a reason"));
+    CHECK(row_without(Operation::scan, {{Operation::get, conformance::read_only}}).contains("remove the reason"));
+    CHECK(row_without(Operation::scan, {{Operation::scan, conformance::read_only}}).contains("lacks this line"));
+}
