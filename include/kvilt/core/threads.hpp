@@ -8,7 +8,9 @@
 
 namespace kvilt::threads {
 
-// Only one thread uses the store. Locks do nothing, atomics are plain variables, and maintenance runs inside the calls.
+/// One thread at a time uses the store. Locks do nothing, atomics are plain variables, and maintenance runs inside the
+/// calls. The store may be handed from one thread to another. Unless NDEBUG is defined, the program aborts if two
+/// threads are inside the store at the same time.
 struct One {
     static constexpr bool many = false;
 

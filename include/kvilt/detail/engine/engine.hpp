@@ -194,6 +194,7 @@ public:
     Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options)
         requires P::erases_ranges
     {
+        const auto entered = state_->exclusive_use.enter();
         return engine::erase_ranges(*this, ranges, options);
     }
 
@@ -202,6 +203,7 @@ public:
     // `use` may write to this engine.
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        const auto entered = state_->exclusive_use.enter();
         const Pin pin(state_->epochs);
         const ReadPoint* const snapshot = at.snapshot;
         bool live = false;
@@ -223,6 +225,7 @@ public:
     // Without a snapshot, it overlaps the cache misses of several lookups.
     template <class Use>
     Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
+        const auto entered = state_->exclusive_use.enter();
         if (at.snapshot != nullptr) return kvilt::detail::read_one_by_one(*this, keys, at, use);
         for (std::size_t done = 0; done < keys.size(); done += interleaved_lookups_max) {
             const auto some = keys.subspan(done, std::min(interleaved_lookups_max, keys.size() - done));
@@ -240,6 +243,7 @@ public:
     [[gnu::always_inline]] Result<bool> read_newest(Bytes key, Use&& use) const
         requires(!expires)
     {
+        const auto entered = state_->exclusive_use.enter();
         const Pin pin(state_->epochs);
         bool live = false;
         KVILT_TRY(reader_.find_newest(pin, key, [&](const Record& record) {
@@ -251,13 +255,18 @@ public:
     }
 
     Scan<P> cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
+        const auto entered = state_->exclusive_use.enter();
         if constexpr (counts_reads<P>) maintenance_.after_read(Pin(state_->epochs)); // counts the scans before this one
         return Scan<P>(*state_, std::move(range), at.snapshot != nullptr ? std::optional(*at.snapshot) : std::nullopt,
                        keys);
     }
 
-    ReadPoint take_snapshot() const { return state_->snapshots.take(state_->published); }
+    ReadPoint take_snapshot() const {
+        const auto entered = state_->exclusive_use.enter();
+        return state_->snapshots.take(state_->published);
+    }
     void release_snapshot(const ReadPoint& at) const noexcept {
+        const auto entered = state_->exclusive_use.enter();
         state_->snapshots.release(at);
         state_->epochs.collect();
     }
@@ -303,6 +312,7 @@ public:
     Result<void> sync()
         requires P::durable
     {
+        const auto entered = state_->exclusive_use.enter();
         KVILT_TRY(sync_to(state_->log->end()));
         return state_->check_present();
     }
@@ -311,6 +321,7 @@ public:
     Result<void> flush()
         requires P::tables
     {
+        const auto entered = state_->exclusive_use.enter();
         KVILT_TRY(state_->health.check_no_failure());
         {
             const std::lock_guard lock(state_->maintainer);
@@ -323,6 +334,7 @@ public:
 
     // Compacts all tables into one run. Without tables: cleans every segment. Drops what has expired before the call.
     Result<void> compact() {
+        const auto entered = state_->exclusive_use.enter();
         if constexpr (expires) {
             const auto held = expiry_.hold_time();
             return compact_all();
@@ -334,6 +346,7 @@ public:
     Result<void> checkpoint(const std::string& directory)
         requires P::on_disk
     {
+        const auto entered = state_->exclusive_use.enter();
         KVILT_TRY(checkpoint_data(directory));
         if constexpr (expires)
             if (!is_shard()) return expiry_.copy_clock(directory);
@@ -344,6 +357,7 @@ public:
     Result<std::uint64_t> verify() const
         requires P::on_disk
     {
+        const auto entered = state_->exclusive_use.enter();
         std::uint64_t bytes = 0;
         {
             const std::lock_guard lock(state_->maintainer); // its holder may replace the manifest file
@@ -364,6 +378,7 @@ public:
     }
 
     Stats stats() const {
+        const auto entered = state_->exclusive_use.enter();
         const std::optional<Error> last_error = maintenance_.last_error();
         Stats result;
         const Pin pin(state_->epochs);
@@ -414,6 +429,7 @@ public:
     Result<void> resume()
         requires P::on_disk
     {
+        const auto entered = state_->exclusive_use.enter();
         if (state_->options.read_only) return state_->health.check_writable();
         if (const std::lock_guard lock(state_->maintainer); !state_->health.check_no_failure()) {
             KVILT_TRY(state_->check_present());
@@ -434,6 +450,7 @@ public:
 
     // If it succeeds, everything acknowledged is durable. No member may be called afterwards.
     Result<void> close() {
+        const auto entered = state_->exclusive_use.enter();
         if constexpr (expires) expiry_.stop();
         auto closed = close_files();
         if constexpr (expires)
@@ -513,6 +530,7 @@ public:
     template <SyncBy sync_by = SyncBy::commit, class Check, class Append>
     Result<void> commit_frame(std::size_t body_bytes, bool grows, Check check, Append append,
                               const WriteOptions& options) {
+        const auto entered = state_->exclusive_use.enter();
         const auto prepare = [&]() __attribute__((always_inline)) { return writer_.prepare(body_bytes, grows); };
         if constexpr (expires)
             return expiry_.write(body_bytes,
@@ -539,6 +557,7 @@ public:
     [[gnu::always_inline]] Result<void> commit_loop(const std::size_t& body_bytes, const Prepare& prepare,
                                                     [[maybe_unused]] const Check& check, const Append& append,
                                                     const WriteOptions& options, SyncBy sync_by) {
+        const auto entered = state_->exclusive_use.enter();
         KVILT_TRY(check_sync(options));
         for (;;) {
             {

@@ -15,6 +15,7 @@
 #include <kvilt/detail/engine/write/version_copies.hpp>
 #include <kvilt/detail/engine/write/waiter_counting_mutex.hpp>
 #include <kvilt/detail/engine/write/write_gate.hpp>
+#include <kvilt/detail/env/exclusive_use.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 
 #include <memory>
@@ -184,6 +185,7 @@ struct State {
     MemTableInstance<P>* active = nullptr;   // for the writer only
     std::size_t live_bytes = 0;              // of live records with their frames, without tables; for the writer only
     SegmentNumber stale_until = 0;           // up to here, a version may follow the tombstone that hides it
+    [[no_unique_address]] kvilt::detail::ExclusiveUse<Threads> exclusive_use{};
 
     // Makes the store read-only if its files were deleted.
     Result<void> check_present() {

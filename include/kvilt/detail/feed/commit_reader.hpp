@@ -51,6 +51,7 @@ public:
     // Returns the next frame with commits up to `last`, or null if this reader has passed them all. The frame stays
     // valid until advance().
     Result<const Frame*> peek(Sequence last) {
+        const auto entered = state_->exclusive_use.enter();
         while (!frame_ && position_.seen < last) {
             if (part_.number == 0 || position_.log.offset >= part_.bytes().size()) {
                 KVILT_TRY(enter_next_part());

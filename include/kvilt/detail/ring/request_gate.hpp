@@ -3,6 +3,7 @@
 
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/epoch.hpp>
+#include <kvilt/detail/env/exclusive_use.hpp>
 
 #include <atomic>
 #include <cstdint>
@@ -109,14 +110,20 @@ private:
     std::atomic<std::uint64_t> receptions_{0}; // how many have begun and ended: odd while nodes receive shards
 };
 
-// With a single thread no request can be under way.
+// With a single thread no other request can be under way; a debug build checks that. Each node keeps its own check,
+// because helper threads open, sync and close the nodes in parallel.
 template <ThreadsTag Threads>
     requires(!Threads::many)
 class RequestGate<Threads> {
 public:
-    struct Pass {
-        explicit Pass(RequestGate&) noexcept {}
+    class [[nodiscard]] Pass {
+    public:
+        [[gnu::always_inline]] explicit Pass(RequestGate& gate) noexcept : entered_(gate.exclusive_use_.enter()) {}
+        [[gnu::always_inline]] ~Pass() {}
         void end() noexcept {}
+
+    private:
+        typename kvilt::detail::ExclusiveUse<Threads>::Scope entered_;
     };
     struct Closed {
         explicit Closed(RequestGate&) noexcept {}
@@ -130,6 +137,9 @@ public:
         explicit Attempts(RequestGate&) noexcept {}
         static bool again() noexcept { return false; }
     };
+
+private:
+    kvilt::detail::ExclusiveUse<Threads> exclusive_use_{};
 };
 
 } // namespace kvilt::cluster

@@ -74,7 +74,10 @@ public:
 
     Router(Map map, std::vector<std::unique_ptr<Engine>> shards, StoreDirectory disk)
         : disk_(std::move(disk)), map_(std::move(map)), shards_(std::move(shards)) {
-        for (auto& shard : shards_) shard->state().shard_group = this;
+        for (auto& shard : shards_) {
+            shard->state().shard_group = this;
+            shard->state().exclusive_use.share_with(exclusive_use_);
+        }
     }
     // A shard's maintenance calls the other shards, so it stops in all of them before the first one is destroyed.
     ~Router() {
@@ -114,6 +117,7 @@ public:
     template <class Check>
     Result<bool> commit_if(const Batch& batch, Check&& check, const WriteOptions& options,
                            std::vector<std::size_t> read) {
+        const auto entered = exclusive_use_.enter();
         KVILT_TRY(batch.check());
         KVILT_TRY(Engine::check_sync(options));
         KVILT_TRY(begin_range_tombstones(batch));
@@ -140,6 +144,7 @@ public:
     Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options)
         requires P::erases_ranges
     {
+        const auto entered = exclusive_use_.enter();
         return engine::erase_ranges(*this, ranges, options);
     }
     Result<void> erase_ranges_in_shard(std::size_t shard, const Batch& ranges, const WriteOptions& options)
@@ -181,6 +186,7 @@ public:
 
     // One sequence for each shard, taken while no thread writes to any shard. All check TTLs against the same time.
     ReadPoint take_snapshot() const {
+        const auto entered = exclusive_use_.enter();
         const auto locks = lock_all();
         ReadPoint marks;
         for (const auto& shard : shards_) marks.push_back(shard->take_snapshot());
@@ -227,6 +233,7 @@ public:
     Result<void> sync()
         requires P::durable
     {
+        const auto entered = exclusive_use_.enter();
         KVILT_TRY(make_durable());
         return check_present();
     }
@@ -422,6 +429,7 @@ private:
 
     [[no_unique_address]] StoreDirectory disk_;
     Map map_;
+    [[no_unique_address]] kvilt::detail::ExclusiveUse<typename P::Threads> exclusive_use_{}; // shared by all shards
     std::vector<std::unique_ptr<Engine>> shards_;
     BatchWriter<P> batches_{shards_};
 };

@@ -246,6 +246,7 @@ private:
     }
 
     bool start(Direction direction, std::optional<Bytes> gap) {
+        const auto entered = state_->exclusive_use.enter();
         if (opened_)
             reads_.seek_again();
         else
@@ -259,6 +260,7 @@ private:
     // The functions that each forward step calls are always inlined: in a file with several stores the compiler would
     // otherwise run out of its budget for inlining.
     [[gnu::always_inline]] bool advance(Direction direction) {
+        const auto entered = state_->exclusive_use.enter();
         reads_.step();
         if (direction == Direction::backward) return next_backwards();
         return pass(record_->key) && find_visible() && (shows(record_->cell) || skip_erased_keys());
