@@ -124,7 +124,7 @@ TEST_CASE("cursors follow the laws while values expire in cached SSTables") {
     auto store = Expiring::open("store", {}, world.environment()).value();
     const std::vector<std::string> keys = laws::cursor_test_keys();
     const auto disturb = [&](laws::TestRandom& random, laws::Entries& entries) {
-        world.clock().advance_us(1'000'000);
+        world.clock().advance(1s);
         std::erase_if(entries, [](const auto& entry) { return entry.second == "expires"; });
         for (std::size_t at = random.below(keys.size()); at < keys.size() && !random.one_in(30); ++at)
             store.put(keys[at], entries[keys[at]] = "expires", {.expires_in = std::chrono::seconds(1)}).value();
