@@ -56,7 +56,9 @@ private:
         static constexpr kvilt::Capabilities provides = Directory::provides;
 
         struct ScanCursor {
+            void seek(Bytes key) { rows->seek(key); }
             bool next() { return rows->next(); }
+            bool prev() { return rows->prev(); }
             Bytes key() const { return rows->key(); }
             Bytes value() const { return rows->value(); }
             kvilt::Cell cell() const { return {.stamp = rows->stamp(), .value = rows->value()}; }

@@ -67,9 +67,7 @@ public:
     }
 
     kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to, const std::string& location) override {
-        std::vector<kvilt::engine::State<P>*> states;
-        for (Engine* const engine : engines_) states.push_back(&engine->state());
-        return to.add_engines(states, router_ ? &router_->disk() : nullptr, [] { return 0; }, {}, location);
+        return to.add_engines(engines_, router_ ? &router_->disk() : nullptr, [] { return 0; }, {}, location);
     }
 
     using Store::apply;
@@ -91,7 +89,9 @@ private:
     class Merged final : public Cursor {
     public:
         explicit Merged(std::vector<kvilt::engine::Scan<P>> scans) : scan_(std::move(scans)) {}
+        void seek(kvilt::Bytes key) override { scan_.seek(key); }
         bool next() override { return scan_.next(); }
+        bool prev() override { return scan_.prev(); }
         kvilt::Bytes key() const override { return scan_.key(); }
         kvilt::Bytes value() const override { return scan_.value(); }
         kvilt::Bytes stamp() const override { return scan_.cell().stamp; }

@@ -38,7 +38,9 @@ struct Pair {
 class Cursor {
 public:
     virtual ~Cursor() = default;
+    virtual void seek(kvilt::Bytes key) = 0;
     virtual bool next() = 0;
+    virtual bool prev() = 0;
     virtual kvilt::Bytes key() const = 0;
     virtual kvilt::Bytes value() const = 0;
     virtual kvilt::Bytes stamp() const = 0;         // when the value expires: docs/formats/stamps.md

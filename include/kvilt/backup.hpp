@@ -178,14 +178,14 @@ public:
     // nodes. `hold` returns the locks to hold while the moment is chosen. If the engines read a temporary copy of the
     // files, `location` is the absolute path of the store itself.
     template <class P, class Hold>
-    Result<Backup> add_engines(const std::vector<engine::State<P>*>& engines, const engine::StoreDirectory* root,
+    Result<Backup> add_engines(const std::vector<engine::Engine<P>*>& engines, const engine::StoreDirectory* root,
                                Hold hold, const cluster::BackupPlaces& nodes = {}, const std::string& location = {}) {
         FileSystem& files = *environment_.files;
-        const engine::StoreDirectory& disk = root == nullptr ? engines[0]->disk : *root;
+        const engine::StoreDirectory& disk = root == nullptr ? engines[0]->disk() : *root;
         KVILT_TRY_ASSIGN(source, engine::BackupSource::of_store(*disk.environment.files,
                                                                 location.empty() ? disk.directory : location));
-        for (const engine::State<P>* const one : engines)
-            if (is_within(directory_, one->disk.directory))
+        for (const engine::Engine<P>* const one : engines)
+            if (is_within(directory_, one->disk().directory))
                 return failure(Errc::invalid_argument, "back up", directory_ + " is in the store itself");
         KVILT_TRY(find_incomplete()); // an error before anything is written
         KVILT_TRY(files.create_directory(directory_));
@@ -237,9 +237,9 @@ private:
 
     template <class Backend>
     Result<Backup> add_shards(Backend& backend) {
-        std::vector<engine::State<typename Backend::Policies>*> engines;
+        std::vector<engine::Engine<typename Backend::Policies>*> engines;
         for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
-            engines.push_back(&backend.engine_at(shard).state());
+            engines.push_back(&backend.engine_at(shard));
         if constexpr (Provides<Backend, Capability::sharded>)
             return add_engines(engines, &backend.disk(), [&] { return backend.hold_back_checkpoints(); });
         else
@@ -253,15 +253,15 @@ private:
         std::unique_lock members(ring.upkeep().members_mutex);
         std::unique_lock others(ring.operator_mutex());
         const cluster::OpenNodes nodes(ring);
-        if (nodes.states().empty()) return failure(Errc::unavailable, "back up", "no node is running");
+        if (nodes.engines().empty()) return failure(Errc::unavailable, "back up", "no node is running");
         const auto hold = [&] { return std::pair(std::move(members), std::move(others)); };
-        auto added = add_engines(nodes.states(), &ring.disk(), hold, nodes.places());
+        auto added = add_engines(nodes.engines(), &ring.disk(), hold, nodes.places());
         if (added) added->lost_nodes = nodes.down();
         return added;
     }
 
     template <class P, class Hold>
-    Result<void> write_all(engine::BackupWriter& writer, const std::vector<engine::State<P>*>& engines,
+    Result<void> write_all(engine::BackupWriter& writer, const std::vector<engine::Engine<P>*>& engines,
                            const engine::StoreDirectory* root, Hold& hold, const cluster::BackupPlaces& nodes,
                            const engine::BackupSource& source) {
         FileSystem& files = *environment_.files;

@@ -90,9 +90,9 @@ public:
         backend_ = detail::BackendAccess::ref(store);
         abandoner_ = {backend_.lifetime(), [this] { return Abandoner{*this}; }};
         for (std::size_t shard = 0; shard < backend_->engine_count(); ++shard) {
-            auto& state = backend_->engine_at(shard).state();
-            keep_error(state.health.check_writable());
-            runs_.push_back(std::make_unique<Run>(*state.tables, options.direct_io));
+            Engine& engine = backend_->engine_at(shard);
+            keep_error(engine.check_writable());
+            runs_.push_back(engine::begin_run<Run>(engine, options.direct_io));
         }
     }
     BulkLoad(const BulkLoad&) = delete;
@@ -357,7 +357,7 @@ private:
             if (handed_error_) keep_error(std::unexpected(*handed_error_)); // and drop the group
             if (error_) return true;
             if (!worker_)
-                worker_ = backend_->engine_at(0).state().disk.environment.executor->start([this] { write_handed(); });
+                worker_ = backend_->engine_at(0).disk().environment.executor->start([this] { write_handed(); });
             std::swap(group, handed_);
         } else {
             return false;
@@ -396,7 +396,7 @@ private:
         return {};
     }
 
-    Sequence published(std::size_t shard) const { return backend_->engine_at(shard).state().published.load(); }
+    Sequence published(std::size_t shard) const { return backend_->engine_at(shard).last_sequence(); }
 
     // Over shards: a batch, or a checkpoint, is before or after the whole load.
     [[nodiscard]] auto hold_back_batches() {

@@ -47,9 +47,8 @@ template <class Backend>
 class SubscriptionPoint {
 public:
     explicit SubscriptionPoint(Backend& backend) : ends_(ends_of(backend)), snapshot_(backend) {
-        const auto states = cluster::states_of(backend);
-        for (std::size_t shard = 0; shard < states.size(); ++shard)
-            positions_.push_back(engine::present_position(*states[shard], ends_[shard], mark_of(shard)));
+        for (std::size_t shard = 0; shard < ends_.size(); ++shard)
+            positions_.push_back(engine::present_position(backend.engine_at(shard), ends_[shard], mark_of(shard)));
     }
 
     ReadAtOf<Backend> at() const noexcept { return snapshot_.at(); }
@@ -58,7 +57,8 @@ public:
 private:
     static std::vector<LogPosition> ends_of(Backend& backend) {
         std::vector<LogPosition> ends;
-        for (const auto* state : cluster::states_of(backend)) ends.push_back(state->log->end());
+        for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
+            ends.push_back(backend.engine_at(shard).log_end());
         return ends;
     }
     Sequence mark_of([[maybe_unused]] std::size_t shard) const {
@@ -87,7 +87,7 @@ template <class S>
     const auto ref = detail::BackendAccess::ref(store);
     auto& backend = *ref;
     if (!position.empty()) {
-        KVILT_TRY_ASSIGN(positions, cluster::decode_positions(position, cluster::states_of(backend).size()));
+        KVILT_TRY_ASSIGN(positions, cluster::decode_positions(position, backend.engine_count()));
         return Feed::open(ref, positions);
     }
     const detail::SubscriptionPoint moment(backend);

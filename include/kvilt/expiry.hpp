@@ -5,7 +5,7 @@
 
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/expiring_last_write_wins.hpp>
-#include <kvilt/detail/expiry/expiry.hpp>
+#include <kvilt/detail/engine/expiry/expiry.hpp>
 #include <kvilt/detail/table/expiring_retention.hpp>
 #include <kvilt/store.hpp>
 

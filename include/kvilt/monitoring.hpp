@@ -4,8 +4,8 @@
 // docs/operating.md
 #pragma once
 
+#include <kvilt/detail/engine/monitor/monitored_backend.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
-#include <kvilt/detail/monitoring/monitored_backend.hpp>
 #include <kvilt/detail/txn/transaction_backend.hpp>
 #include <kvilt/store.hpp>
 

@@ -51,9 +51,17 @@ inline Text included_by(Text line) {
 
 // The table of docs/style.md, lowest layer first. A folder may include itself and the rows above its own.
 inline constexpr Text layers[] = {
-    "core",           "env codec",     "backend",     "memtable log table partition replication conflict",
-    "compose engine", "shards expiry", "txn feed",    "monitoring",
-    "front",          "database",      "collections", "ring remote transfer salvage",
+    "core",
+    "env codec",
+    "backend monitoring",
+    "memtable log table partition replication conflict",
+    "compose engine",
+    "shards",
+    "txn feed",
+    "front",
+    "database",
+    "collections",
+    "ring remote transfer salvage",
     "backup",
 };
 
@@ -117,6 +125,65 @@ inline Violations check_includes(Text header, Text text) {
             add_violation("but policies and the layers below them do not depend on Boost");
         if (other.starts_with("kvilt/") && !may_include(header, other.substr(6)))
             add_violation("but a header includes only lower layers, see docs/style.md");
+    }
+    return violations;
+}
+
+// ---- Encapsulation
+
+inline bool declares_reference(Text text) {
+    for (std::size_t at = text.find("& "); at != Text::npos; at = text.find("& ", at + 1))
+        if (at != 0 && text[at - 1] != '&') return true;
+    return false;
+}
+
+// The text of a requires-expression that begins at `keyword`: its parameters and its body. Empty for a requires-clause.
+inline Text requires_expression(Text text, std::size_t keyword) {
+    const auto skip_group = [&](std::size_t from, char open, char close) {
+        std::size_t end = text.find_first_not_of(" \n", from);
+        if (end == Text::npos || text[end] != open) return from;
+        for (int depth = 0; end < text.size(); ++end)
+            if ((depth += (text[end] == open) - (text[end] == close)) == 0) return end + 1;
+        return from;
+    };
+    const std::size_t body = skip_group(keyword + Text("requires").size(), '(', ')');
+    const Text expression = text.substr(keyword, skip_group(body, '{', '}') - keyword);
+    // After `requires(condition)` a brace opens the body of a function, and a condition declares no reference.
+    const Text head = text.substr(keyword, body - keyword);
+    const bool is_clause = head.ends_with(')') && !declares_reference(head);
+    return is_clause || !expression.ends_with('}') ? Text{} : expression;
+}
+
+// Only the contract may ask which members a backend or a store has. Everything else asks for a capability.
+inline Violations check_probes(Text header, Text text) {
+    Violations violations;
+    if (header.ends_with("backend/backend.hpp") || header == "remote/concept.hpp") return violations;
+    constexpr Text probed[] = {"backend.", "backend_.", "backend->",  "backend_->", "backend().",
+                               "Backend&", "Backend::", "BackendOf<", "store.",     "store_.",
+                               "store->",  "store_->",  "engine.",    "engine_."};
+    for (std::size_t found = text.find("requires"); found != Text::npos; found = text.find("requires", found + 1)) {
+        const Text expression = requires_expression(text, found);
+        if (std::ranges::any_of(probed, [&](Text name) { return expression.contains(name); }))
+            violations.push_back(at(header, lines_of(text.substr(0, found + 1)).size(),
+                                    "probes a backend or a store: declare a capability, and ask Provides"));
+    }
+    return violations;
+}
+
+// Which lock guards which member of engine::State is known only to the engine and the shards.
+inline Violations check_engine_state(Text header, Text text) {
+    Violations violations;
+    if (header.starts_with("detail/engine/") || header.starts_with("detail/shards/")) return violations;
+    constexpr Text inner[] = {"engine::State", " State<",   "(State<",    "<State<",        ".state()",
+                              "->state()",     ".writer()", "->writer()", ".maintenance()", "->maintenance()"};
+    const std::vector<Text> lines = lines_of(text);
+    for (std::size_t i = 0; i < lines.size(); ++i) {
+        const auto reaches = [&](Text name) {
+            const std::size_t found = lines[i].find(name);
+            return found != Text::npos && !lines[i].substr(0, found).ends_with("manifest");
+        };
+        if (std::ranges::any_of(inner, reaches))
+            violations.push_back(at(header, i + 1, "reaches into an engine: give engine::Engine a member function"));
     }
     return violations;
 }

@@ -101,6 +101,29 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(loops("for (int n : {1, 2}) f(n).value();") == 0);
     }
 
+    TEST_CASE("a backend or a store is not probed for members") {
+        const auto probes = [](const char* text) { return tidy::check_probes("copy.hpp", text).size(); };
+        CHECK(probes("if constexpr (requires { backend.sync(); }) return backend.sync();") == 1);
+        CHECK(probes("if constexpr (requires(const Batch& all) {\n backend_->apply(all, {});\n }) {}") == 1);
+        CHECK(probes("concept Syncs = requires(Backend& b) { b.sync(); };") == 1);
+        CHECK(probes("    requires requires(S& store) { store.snapshot(); }") == 1);
+        CHECK(probes("if constexpr (requires { typename Backend::Ring; })") == 1);
+        CHECK(probes("if constexpr (requires { C::merged(cell, scratch); }) backend.sync();") == 0);
+        CHECK(probes("void sync()\n requires(durable && !replicated)\n{\n backend_->sync();\n}") == 0);
+        CHECK(probes("void sync()\n requires durable\n{\n backend_->sync();\n}") == 0);
+    }
+
+    TEST_CASE("only the engine and the shards reach into the state of an engine") {
+        const auto uses = [](const char* header, const char* text) {
+            return tidy::check_engine_state(header, text).size();
+        };
+        CHECK(uses("backup.hpp", "return engine.state().published.load();") == 1);
+        CHECK(uses("detail/ring/member.hpp", "void check(const engine::State<P>& state);") == 1);
+        CHECK(uses("detail/ring/member.hpp", "engine_->writer().append(record);") == 1);
+        CHECK(uses("detail/ring/member.hpp", "GroupState<P> group(disk.manifest->state());") == 0);
+        CHECK(uses("detail/shards/router.hpp", "return engine.state().published.load();") == 0);
+    }
+
     TEST_CASE("a header may include only lower layers") {
         CHECK(including("core/batch.hpp", "core/bytes.hpp") == 0);
         CHECK(including("core/batch.hpp", "env/clock.hpp") == 1);
@@ -298,6 +321,17 @@ TEST_SUITE("the repository follows the rules") {
         for (const File& file : files())
             if (file.is_header() || file.path.starts_with("tests/")) paths.push_back(file.path);
         for (const std::string& violation : tidy::check_folder_sizes(paths)) FAIL_CHECK(violation);
+    }
+
+    TEST_CASE("headers ask backends for capabilities, and leave the state of an engine alone") {
+        expect_none([](const File& file, std::size_t& checked) {
+            if (!file.is_header()) return tidy::Violations{};
+            ++checked;
+            tidy::Violations violations = tidy::check_probes(file.below_kvilt(), file.text);
+            for (std::string& violation : tidy::check_engine_state(file.below_kvilt(), file.text))
+                violations.push_back(std::move(violation));
+            return violations;
+        });
     }
 
     TEST_CASE("headers begin with their purpose") {

@@ -753,6 +753,7 @@ TEST_CASE("the read set of a cursor covers exactly the keys that its steps have 
             writes.write(keys[n], random.one_in(2) ? std::optional<Bytes>("own") : std::nullopt);
     }
     const CountingNode node{&detail::BackendAccess::backend(store)};
+    const SnapshotGuard snapshot(*node.node);
     for (int round = 0; round < 300; ++round) {
         const std::size_t from = random.below(keys.size());
         const std::size_t to = from + random.below(keys.size() - from);

@@ -9,6 +9,7 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/core/deadline.hpp>
 #include <kvilt/detail/core/fence.hpp>
 #include <kvilt/detail/core/record.hpp>
@@ -123,11 +124,13 @@ concept KeepsReadPromises = requires(const B& b, Bytes key, ReadAtOf<B> at) {
     };
     requires !Provides<B, Capability::ordered_keys, Capability::ordered_placement> || requires {
         { b.cursor(Range(), at, KeySpace::all) } -> std::same_as<typename B::ScanCursor>;
+        requires Cursor<typename B::ScanCursor>;
     };
     requires !Provides<B, Capability::ordered_keys, Capability::sharded> || requires {
         { b.shard_count() } -> std::same_as<std::size_t>;
         { b.shard_index(key) } -> std::same_as<std::size_t>;
         { b.shard_cursor(std::size_t(), Range(), at) } -> std::same_as<typename B::ShardCursor>;
+        requires Cursor<typename B::ShardCursor>;
     };
     requires !Provides<B, Capability::snapshots> || requires {
         { b.take_snapshot() } -> std::same_as<typename B::ReadPoint>;

@@ -42,7 +42,7 @@ struct BackupPlaces {
 template <class Cluster>
 class OpenNodes {
 public:
-    using State = std::remove_reference_t<decltype(std::declval<typename Cluster::Engine&>().state())>;
+    using Engine = typename Cluster::Engine;
 
     explicit OpenNodes(Cluster& cluster) {
         for (std::uint32_t number = 0; number < cluster.placement().nodes(); ++number) {
@@ -54,7 +54,7 @@ public:
                 continue;
             }
             guards_.push_back(std::move(guard));
-            states_.push_back(&node_slot.member()->engine().state());
+            engines_.push_back(&node_slot.member()->engine());
             places_.directories.push_back("node-" + std::to_string(number) + "/");
         }
         MemberTable table = cluster.placement().members();
@@ -64,7 +64,7 @@ public:
         places_.members = MembersFile::text_of(table);
     }
 
-    const std::vector<State*>& states() const noexcept { return states_; }
+    const std::vector<Engine*>& engines() const noexcept { return engines_; }
     const BackupPlaces& places() const noexcept { return places_; }
     const std::vector<NodeId>& down() const noexcept { return down_; }
 
@@ -72,7 +72,7 @@ private:
     using Guard = typename std::remove_reference_t<decltype(std::declval<Cluster&>().node_slot({}))>::CallGuard;
 
     std::vector<std::unique_ptr<Guard>> guards_{};
-    std::vector<State*> states_{};
+    std::vector<Engine*> engines_{};
     BackupPlaces places_{};
     std::vector<NodeId> down_{};
 };

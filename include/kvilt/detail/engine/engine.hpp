@@ -31,8 +31,8 @@ enum class SyncBy : std::uint8_t { commit, caller };
 template <class Local>
 class OptimisticCommit;
 
-// The TTL part of an engine. It is empty unless records can expire; detail/expiry/expiry.hpp supplies it for that case,
-// so other stores do not compile it.
+// The TTL part of an engine. It is empty unless records can expire; detail/engine/expiry/expiry.hpp supplies it for
+// that case, so other stores do not compile it.
 template <class P>
 class Expiry {
 public:
@@ -147,19 +147,19 @@ public:
         return or_in_reserve(commit_frame(bytes, false, Always(), write, {}), bytes, write);
     }
 
-    // If the engine has refused metadata with `ended`, tries Writer::prepare_in_reserve() and appends it.
-    template <class Append>
-    Result<void> or_in_reserve(Result<void> ended, [[maybe_unused]] std::size_t body_bytes,
-                               [[maybe_unused]] Append append) {
-        if constexpr (P::tables && P::durable) {
-            if (ended || (ended.error() != Errc::full && ended.error() != Errc::read_only)) return ended;
-            std::unique_lock lock(state_->writer);
-            if (!writer_.prepare_in_reserve(body_bytes)) return ended;
-            KVILT_TRY_ASSIGN(end, append());
-            lock.unlock();
-            return syncs({}) ? sync_to(end) : Result<void>();
-        }
-        return ended;
+    // Commits `count` LogRecords, whose keys may be longer than those of users, without syncing them. For `grows` see
+    // Writer::prepare(), and for `is_metadata` see put_metadata().
+    Result<void> commit_unsynced(Bytes records, std::size_t count, bool grows, bool is_metadata) {
+        bool had_room = false;
+        const auto write = [&] {
+            had_room = true;
+            return writer_.append(FrameKind::records, records.size(), count,
+                                  [&](char* at, Sequence first) { Writer<P>::copy_numbered(at, records, first); });
+        };
+        auto written = commit_frame<SyncBy::caller>(records.size(), grows, Always(), write, {});
+        if (!had_room && is_metadata) [[unlikely]]
+            written = or_in_reserve(std::move(written), records.size(), write);
+        return written;
     }
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
@@ -464,7 +464,27 @@ public:
     Engine& engine_at(std::size_t) noexcept { return *this; }
     static constexpr std::size_t shard_index(Bytes) noexcept { return 0; }
 
-    // ---- for cluster/, which locks several engines at once
+    // ---- the condition of the engine, for the nodes of a ring, change feeds, bulk loads and backups
+
+    // The sequence of the last record that readers see.
+    Sequence last_sequence() const noexcept { return state_->published.load(); }
+    LogPosition log_end() const noexcept { return state_->log->end(); }
+    const StoreDirectoryOf<P>& disk() const noexcept { return state_->disk; }
+    bool healthy() const noexcept { return state_->health.healthy(); }
+    Result<void> check_writable() const { return state_->health.check_writable(); }
+    // Makes the engine read-only if its directory is gone.
+    Result<void> check_present() { return state_->check_present(); }
+    bool device_full() const noexcept { return writer_.device_full(); }
+
+    // Whether the WAL has more than two segments, whose average size is at most `segment_bytes`.
+    bool has_short_segments(std::size_t segment_bytes) const
+        requires P::durable
+    {
+        const std::size_t segments = state_->log->segments().size();
+        return segments > 2 && state_->log->disk_bytes() <= segments * segment_bytes;
+    }
+
+    // ---- only for detail/engine/ and detail/shards/, which tests/tidy checks
 
     State<P>& state() noexcept { return *state_; }
     Writer<P>& writer() noexcept { return writer_; }
@@ -591,6 +611,21 @@ private:
         auto engine = std::make_unique<Engine>(std::move(state));
         if constexpr (expires) engine->expiry().start();
         return engine;
+    }
+
+    // If the engine has refused metadata with `ended`, tries Writer::prepare_in_reserve() and appends it.
+    template <class Append>
+    Result<void> or_in_reserve(Result<void> ended, [[maybe_unused]] std::size_t body_bytes,
+                               [[maybe_unused]] Append append) {
+        if constexpr (P::tables && P::durable) {
+            if (ended || (ended.error() != Errc::full && ended.error() != Errc::read_only)) return ended;
+            std::unique_lock lock(state_->writer);
+            if (!writer_.prepare_in_reserve(body_bytes)) return ended;
+            KVILT_TRY_ASSIGN(end, append());
+            lock.unlock();
+            return syncs({}) ? sync_to(end) : Result<void>();
+        }
+        return ended;
     }
 
     // Shards share one clock, which their router copies and settles.

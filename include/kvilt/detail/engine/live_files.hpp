@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/engine/backup_files.hpp>
+#include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
 #include <algorithm>
@@ -168,13 +169,13 @@ private:
 
 // All engines of a store as of one moment, in the order of the shards.
 template <class P>
-std::vector<std::unique_ptr<LiveFiles<P>>> pin_live_files(const std::vector<State<P>*>& engines) {
+std::vector<std::unique_ptr<LiveFiles<P>>> pin_live_files(const std::vector<Engine<P>*>& engines) {
     std::vector<std::unique_lock<decltype(State<P>::maintainer)>> maintainers;
-    for (State<P>* const engine : engines) maintainers.emplace_back(engine->maintainer);
+    for (Engine<P>* const engine : engines) maintainers.emplace_back(engine->state().maintainer);
     std::vector<std::unique_lock<typename State<P>::Mutex>> writers;
-    for (State<P>* const engine : engines) writers.emplace_back(engine->writer);
+    for (Engine<P>* const engine : engines) writers.emplace_back(engine->state().writer);
     std::vector<std::unique_ptr<LiveFiles<P>>> images;
-    for (State<P>* const engine : engines) images.push_back(std::make_unique<LiveFiles<P>>(*engine));
+    for (Engine<P>* const engine : engines) images.push_back(std::make_unique<LiveFiles<P>>(engine->state()));
     return images;
 }
 

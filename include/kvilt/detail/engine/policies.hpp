@@ -55,7 +55,7 @@ struct EnginePolicies {
 };
 
 template <ThreadsTag Threads>
-class ExpiryClock; // detail/expiry/expiry_clock.hpp
+class ExpiryClock; // detail/engine/expiry/expiry_clock.hpp
 
 // Of an engine whose records may expire.
 template <class P>

@@ -5,12 +5,11 @@
 #include <kvilt/core/commit.hpp>
 #include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/engine/read/commit_reader.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
-#include <kvilt/detail/feed/commit_reader.hpp>
 #include <kvilt/detail/shards/batch_parts.hpp>
 
 #include <algorithm>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -18,15 +17,6 @@
 #include <vector>
 
 namespace kvilt::cluster {
-
-// The states of the engines behind a store.
-template <class Backend>
-auto states_of(Backend& backend) {
-    std::vector<engine::State<typename Backend::Policies>*> states;
-    for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
-        states.push_back(&backend.engine_at(shard).state());
-    return states;
-}
 
 // A position as users keep it: a version, then for each shard u64 timeline | u64 last commit | u64 place in the log.
 inline constexpr char position_version = 1;
@@ -53,10 +43,7 @@ inline Result<std::vector<engine::HistoryPosition>> decode_positions(Bytes text,
 // destroyed, next() fails with Errc::closed, and position() still works.
 template <class Backend>
 class ChangeFeed {
-    using States = decltype(states_of(std::declval<Backend&>()));
-    template <class P>
-    static P policies(const std::vector<engine::State<P>*>&);
-    using P = decltype(policies(std::declval<States>()));
+    using P = typename Backend::Policies;
 
 public:
     using Positions = std::vector<engine::HistoryPosition>;
@@ -64,9 +51,10 @@ public:
     static Result<ChangeFeed> open(kvilt::detail::BackendRef<Backend> backend, const Positions& positions) {
         KVILT_TRY(backend.check());
         ChangeFeed feed(std::move(backend));
-        for (std::size_t shard = 0; shard < feed.states_.size(); ++shard) {
-            KVILT_TRY_ASSIGN(reader, engine::CommitReader<P>::open(*feed.states_[shard], positions[shard]));
-            KVILT_TRY(reader.peek(feed.states_[shard]->published.load())); // finds a gap at once
+        for (std::size_t shard = 0; shard < feed.shards_; ++shard) {
+            auto& engine = feed.backend_->engine_at(shard);
+            KVILT_TRY_ASSIGN(reader, engine::CommitReader<P>::open(engine, positions[shard]));
+            KVILT_TRY(reader.peek(engine.last_sequence())); // finds a gap at once
             feed.readers_->push_back(std::move(reader));
             feed.durable_.push_back(positions[shard].seen);
         }
@@ -81,8 +69,8 @@ public:
         KVILT_TRY(backend_.check());
         KVILT_TRY(creator_.check_is_current());
         if (!has_more()) KVILT_TRY(make_durable());
-        for (std::size_t count = 0; count < states_.size(); ++count) {
-            next_shard_ = (next_shard_ + 1) % states_.size(); // so that no shard waits for the others
+        for (std::size_t count = 0; count < shards_; ++count) {
+            next_shard_ = (next_shard_ + 1) % shards_; // so that no shard waits for the others
             if ((*readers_)[next_shard_].seen() >= durable_[next_shard_]) continue;
             KVILT_TRY_ASSIGN(records, take_from(next_shard_));
             Commit commit(std::move(records));
@@ -99,7 +87,7 @@ public:
                                         "waits. Call next() without a time, or use threads::Many.");
         constexpr std::uint64_t pause_us_max = 2'000;
         KVILT_TRY(backend_.check());
-        Clock& clock = *states_.front()->disk.environment.clock;
+        Clock& clock = *backend_->engine_at(0).disk().environment.clock;
         const std::uint64_t begin_us = to_us(clock.monotonic_time());
         for (std::uint64_t pause_us = 50;; pause_us = std::min(2 * pause_us, pause_us_max)) {
             auto commit = next();
@@ -114,7 +102,7 @@ public:
     // Whether next() has more to return without looking for what is new. A busy program always has something new.
     [[nodiscard]] bool has_more() const noexcept {
         if (!readers_.is_open()) return false;
-        for (std::size_t shard = 0; shard < states_.size(); ++shard)
+        for (std::size_t shard = 0; shard < shards_; ++shard)
             if ((*readers_)[shard].seen() < durable_[shard]) return true;
         return false;
     }
@@ -127,7 +115,7 @@ private:
     using Readers = std::vector<engine::CommitReader<P>>;
 
     explicit ChangeFeed(kvilt::detail::BackendRef<Backend> backend)
-        : backend_(std::move(backend)), states_(states_of(*backend_)),
+        : backend_(std::move(backend)), shards_(backend_->engine_count()),
           readers_(backend_.lifetime(), [] { return Readers(); }) {}
 
     void note_position() {
@@ -139,13 +127,7 @@ private:
     // Notes what is published, at a moment when no batch is written to some shards only, and syncs it. Then no power
     // loss takes away a part of it, nor anything before.
     Result<void> make_durable() {
-        std::vector<Sequence> published;
-        {
-            std::vector<std::unique_lock<typename P::Threads::Mutex>> locks;
-            if (states_.size() > 1)
-                for (auto* state : states_) locks.emplace_back(state->writer);
-            for (const auto* state : states_) published.push_back(state->published.load());
-        }
+        std::vector<Sequence> published = engine::last_sequences(*backend_);
         if (published == durable_) return {};
         KVILT_TRY(backend_->sync());
         durable_ = std::move(published);
@@ -155,7 +137,7 @@ private:
     // Returns the next commit of `shard`, or one that must come before it. Commits depend only on earlier commits, so
     // the search visits each shard at most once, unless the history is damaged.
     Result<Batch> take_from(std::size_t shard) {
-        for (std::size_t visited = 0; visited < states_.size(); ++visited) {
+        for (std::size_t visited = 0; visited < shards_; ++visited) {
             KVILT_TRY_ASSIGN(frame, (*readers_)[shard].peek(durable_[shard]));
             if (frame->kind != FrameKind::part) return take({&shard, 1}, false);
             const Bytes parts = descriptor_of(*frame);
@@ -178,7 +160,7 @@ private:
         std::optional<std::size_t> late;
         std::optional<Error> error;
         const auto descriptor = BatchParts::parse(parts);
-        if (!descriptor || !descriptor->shard_count_fits(states_.size())) return damaged_batch();
+        if (!descriptor || !descriptor->shard_count_fits(shards_)) return damaged_batch();
         descriptor->all_of([&](std::size_t shard, Sequence needed) {
             if ((*readers_)[shard].seen() >= needed) return true;
             const auto frame = (*readers_)[shard].peek(needed);
@@ -243,7 +225,7 @@ private:
     static void pass(Bytes& records) noexcept { records.remove_prefix(first(records).bytes()); }
 
     kvilt::detail::BackendRef<Backend> backend_;
-    States states_;
+    std::size_t shards_;
     kvilt::detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
     std::string position_{};
     std::vector<Sequence> durable_{}; // of each shard: up to here its commits may be shown

@@ -33,7 +33,7 @@ public:
             const auto& metadata = member_->metadata();
             const bool in_doubt = !metadata.is_first_run() && (record.runs != 0 || !metadata.lost_nothing());
             const std::uint64_t settled = metadata.is_first_run() ? record.doubts : record.settled_doubts;
-            if constexpr (Ring::P::on_disk) record.directory = member_->engine().state().disk.directory;
+            if constexpr (Ring::P::on_disk) record.directory = member_->engine().disk().directory;
             record = {.directory = std::move(record.directory),
                       .runs = record.runs + 1,
                       .doubts = record.doubts + in_doubt,

@@ -17,7 +17,7 @@ class ReplicaPrefetch {
 public:
     void begin(NodeSlot<Ring>& node_slot, Bytes stored_key, engine::LookupPurpose purpose) {
         guard_.emplace(node_slot.in_flight());
-        if (*guard_) way_.emplace(node_slot.member()->engine().state(), stored_key, purpose);
+        if (*guard_) way_.emplace(node_slot.member()->engine(), stored_key, purpose);
     }
     bool step() { return way_ && way_->step(); }
 

@@ -2,7 +2,7 @@
 // docs/decisions/0056-salvage-merges-by-sequence.md
 #pragma once
 
-#include <kvilt/detail/expiry/expiry_clock.hpp>
+#include <kvilt/detail/engine/expiry/expiry_clock.hpp>
 #include <kvilt/detail/salvage/catalogue_repair.hpp>
 #include <kvilt/detail/salvage/shard_reader.hpp>
 #include <kvilt/detail/salvage/shard_writer.hpp>

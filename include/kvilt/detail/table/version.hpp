@@ -193,7 +193,8 @@ private:
             for (std::size_t next = 0; next < count; ++next) {
                 auto hit = readers[next]->find(wanted.key, wanted.hash, wanted.at, found);
                 if constexpr (requires { found.count_search(*readers[next], wanted.hash, true); })
-                    found.count_search(*readers[next], wanted.hash, hit && *hit); // see detail/monitoring/monitor.hpp
+                    found.count_search(*readers[next], wanted.hash,
+                                       hit && *hit); // see detail/engine/monitor/monitor.hpp
                 if (!hit || *hit) return hit;
             }
         }

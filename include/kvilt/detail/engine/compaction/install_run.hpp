@@ -170,4 +170,10 @@ private:
     ReclaimEpoch tables_birth_epoch_ = 0;
 };
 
+// A run whose SSTables are written into the directory of `engine`, but are not part of it until they are installed.
+template <class Run, class P>
+std::unique_ptr<Run> begin_run(Engine<P>& engine, bool direct_io) {
+    return std::make_unique<Run>(*engine.state().tables, direct_io);
+}
+
 } // namespace kvilt::engine

@@ -1,8 +1,8 @@
 // Prefetches what a request will read in an engine, so that look-ups in several engines overlap their cache misses.
 #pragma once
 
+#include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/interleaved_lookup.hpp>
-#include <kvilt/detail/engine/state.hpp>
 
 namespace kvilt::engine {
 
@@ -13,7 +13,8 @@ enum class LookupPurpose : std::uint8_t { read, write };
 template <class P>
 class PrefetchLookup {
 public:
-    PrefetchLookup(State<P>& state, Bytes key, LookupPurpose) : pin_(state.epochs), lookup_(state.active->index, key) {}
+    PrefetchLookup(Engine<P>& engine, Bytes key, LookupPurpose)
+        : pin_(engine.state().epochs), lookup_(engine.state().active->index, key) {}
     bool step() noexcept { return lookup_.step(); }
 
 private:
@@ -27,7 +28,8 @@ template <class P>
     requires P::tables
 class PrefetchLookup<P> {
 public:
-    PrefetchLookup(State<P>& state, Bytes key, LookupPurpose purpose) : pin_(state.epochs) {
+    PrefetchLookup(Engine<P>& engine, Bytes key, LookupPurpose purpose) : pin_(engine.state().epochs) {
+        const State<P>& state = engine.state();
         const SuperVersion<P>& view = state.current_view();
         if (purpose == LookupPurpose::read && view.active->index.count() == 0)
             search_ = Search(*view.tables, key, state.published.load(std::memory_order_acquire));

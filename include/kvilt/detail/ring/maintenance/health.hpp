@@ -52,10 +52,10 @@ private:
     bool check_running(NodeId node) {
         return cluster_.node_slot(node).with([&](auto& member) {
             const NodeRecord record = cluster_.node_slot(node).record();
-            if (const auto writable = member.engine().state().health.check_writable(); !writable)
+            if (const auto writable = member.engine().check_writable(); !writable)
                 add(ProblemKind::node_read_only, node,
                     name_of(node) + " accepts no writes: " + writable.error().subject + if_disk_lost);
-            if (member.engine().writer().device_full())
+            if (member.engine().device_full())
                 add(ProblemKind::node_full, node,
                     name_of(node) +
                         " accepts no writes because its disk is full: make room there, or move the node to "

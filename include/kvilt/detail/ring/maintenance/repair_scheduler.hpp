@@ -2,11 +2,11 @@
 // docs/policies/replication.md
 #pragma once
 
+#include <kvilt/detail/engine/read/scrubber.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/ring/maintenance/anti_entropy_round.hpp>
 #include <kvilt/detail/ring/maintenance/member_changes.hpp>
 #include <kvilt/detail/ring/maintenance/rebuild.hpp>
-#include <kvilt/detail/ring/maintenance/scrubber.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/ring/maintain_options.hpp>
 
@@ -85,9 +85,8 @@ private:
             if (record.next_attempt_us > now_us()) continue;
             bool is_well = true;
             const bool running = cluster_.node_slot(node).with([&](Node& member) {
-                auto& state = member.engine().state();
-                if (member.failed_writes() > record.settled_failed_writes) (void)state.check_present();
-                is_well = state.health.healthy() && member.knows_members();
+                if (member.failed_writes() > record.settled_failed_writes) (void)member.engine().check_present();
+                is_well = member.engine().healthy() && member.knows_members();
             });
             if (running ? is_well : record.stopped) continue;
             note_attempt(node, running ? resume(node) : start(node));
@@ -100,7 +99,7 @@ private:
     void look_for_files() {
         next_look_us_ = now_us() + 60 * second_us;
         for (std::uint32_t node = 0; node < nodes(); ++node)
-            cluster_.node_slot(NodeId{node}).with([](Node& member) { (void)member.engine().state().check_present(); });
+            cluster_.node_slot(NodeId{node}).with([](Node& member) { (void)member.engine().check_present(); });
     }
 
     // After a failure the next attempt waits twice as long, up to five minutes.
@@ -376,7 +375,7 @@ private:
     ShardId purge_from_ = ~ShardId{0}; // all shards from here on are purged next
     std::uint32_t checked_ = 0;        // the node whose files are checked
     std::uint64_t checked_run_ = 0;
-    std::optional<Scrubber<P>> check_{};
+    std::optional<engine::Scrubber<P>> check_{};
     std::unique_ptr<Worker> worker_{}; // the last member: it uses the others
 };
 

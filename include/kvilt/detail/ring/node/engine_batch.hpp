@@ -3,7 +3,6 @@
 
 #include <kvilt/detail/engine/engine.hpp>
 
-#include <utility>
 #include <vector>
 
 namespace kvilt::cluster {
@@ -49,18 +48,7 @@ Result<void> write_batch(engine::Engine<P>& engine, const EngineBatch& records) 
     const Bytes body = records.bytes();
     if (body.size() > batch_bytes_max)
         return failure(Errc::invalid_argument, "write", "more than 2 GiB were to be written as one");
-    bool had_room = false;
-    const auto append = [&] {
-        had_room = true;
-        return engine.writer().append(FrameKind::records, body.size(), records.count(), [&](char* at, Sequence first) {
-            engine::Writer<P>::copy_numbered(at, body, first);
-        });
-    };
-    auto written =
-        engine.template commit_frame<engine::SyncBy::caller>(body.size(), records.grows(), Always(), append, {});
-    if (!had_room && records.is_metadata()) [[unlikely]]
-        written = engine.or_in_reserve(std::move(written), body.size(), append);
-    return written;
+    return engine.commit_unsynced(body, records.count(), records.grows(), records.is_metadata());
 }
 
 } // namespace kvilt::cluster

@@ -88,7 +88,7 @@ public:
     }
 
     // A number not below the count of all writes that this engine has ever taken.
-    std::uint64_t writes() const noexcept { return engine_.state().published.load(); }
+    std::uint64_t writes() const noexcept { return engine_.last_sequence(); }
 
     Result<bool> is_complete() const {
         KVILT_TRY_ASSIGN(number, read("whole"));

@@ -246,7 +246,7 @@ private:
     }
     // After a failed sync the write stays counted, so that readers ask for another sync.
     [[gnu::always_inline]] void end_synced(std::size_t slot) {
-        if (engine_.state().health.healthy()) unsynced_.end(slot);
+        if (engine_.healthy()) unsynced_.end(slot);
     }
 
     engine::Engine<P>& engine_;

@@ -403,10 +403,7 @@ private:
     // Each close() logs the digests of a node, even after a run that has only read. So the WAL of short runs is mostly
     // garbage, and is flushed earlier than the engine would. One process would have doubled the size of the segments.
     void flush_short_runs(Engine& engine) const {
-        const auto& log = *engine.state().log;
-        const std::size_t segments = log.segments().size();
-        if (segments > 2 && log.disk_bytes() <= segments * options_.log.segment_bytes_min &&
-            !engine.writer().device_full())
+        if (engine.has_short_segments(options_.log.segment_bytes_min) && !engine.device_full())
             (void)engine.flush(); // after an error, later writes retry it
     }
 

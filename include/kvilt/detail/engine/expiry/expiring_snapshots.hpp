@@ -2,8 +2,8 @@
 // docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
+#include <kvilt/detail/engine/expiry/expiry_clock.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
-#include <kvilt/detail/expiry/expiry_clock.hpp>
 
 #include <algorithm>
 #include <memory>

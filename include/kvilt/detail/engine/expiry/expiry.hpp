@@ -5,9 +5,9 @@
 
 #include <kvilt/detail/core/deadline.hpp>
 #include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/engine/expiry/expiring_snapshots.hpp>
+#include <kvilt/detail/engine/expiry/expiry_sweeper.hpp>
 #include <kvilt/detail/engine/gc/cleaning_sizes.hpp>
-#include <kvilt/detail/expiry/expiring_snapshots.hpp>
-#include <kvilt/detail/expiry/expiry_sweeper.hpp>
 
 #include <algorithm>
 #include <memory>

@@ -4,7 +4,7 @@
 
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/engine/engine.hpp>
-#include <kvilt/detail/monitoring/monitor.hpp>
+#include <kvilt/detail/engine/monitor/monitor.hpp>
 #include <kvilt/monitoring/metrics.hpp>
 
 #include <concepts>

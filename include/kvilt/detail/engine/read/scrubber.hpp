@@ -1,11 +1,11 @@
-// Reads and checks the files of a node one after the other, because all at once may take hours.
+// Reads and checks the files of an engine one after the other, because all at once may take hours.
 #pragma once
 
 #include <kvilt/detail/engine/engine.hpp>
 
 #include <cstdint>
 
-namespace kvilt::cluster {
+namespace kvilt::engine {
 
 // Checks the manifest and the log first, and then each table, also those that are written meanwhile. A store without
 // tables has all its data in the log, which is checked at once.
@@ -13,8 +13,8 @@ template <class P>
 class Scrubber {
 public:
     // Checks the next file. Returns false if there is none. Errc::corruption.
-    Result<bool> step(engine::Engine<P>& engine) {
-        engine::State<P>& state = engine.state();
+    Result<bool> step(Engine<P>& engine) {
+        State<P>& state = engine.state();
         if constexpr (!P::tables) {
             if (begun_) return false;
             KVILT_TRY(engine.verify());
@@ -26,9 +26,9 @@ public:
                 return state.tables->verify_next(*state.current_view().tables, table_);
             }
             const std::lock_guard lock(state.maintainer); // its holder may replace the manifest file
-            KVILT_TRY(engine::Manifest::read(state.disk.environment, state.disk.directory));
+            KVILT_TRY(Manifest::read(state.disk.environment, state.disk.directory));
             if constexpr (P::durable) {
-                const typename engine::State<P>::SegmentPin reader(state);
+                const typename State<P>::SegmentPin reader(state);
                 KVILT_TRY(state.log->verify());
             }
         } else {
@@ -44,4 +44,4 @@ private:
     std::uint64_t table_ = 0; // the last one that was checked
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::engine

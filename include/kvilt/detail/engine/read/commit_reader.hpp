@@ -3,11 +3,13 @@
 #pragma once
 
 #include <kvilt/detail/core/frame.hpp>
-#include <kvilt/detail/engine/state.hpp>
+#include <kvilt/detail/engine/engine.hpp>
 
+#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 namespace kvilt::engine {
 
@@ -21,8 +23,21 @@ struct HistoryPosition {
 // The place after everything that a snapshot sees. `end` is an end of the log that was read before the snapshot was
 // taken.
 template <class P>
-HistoryPosition present_position(const State<P>& state, LogPosition end, Sequence snapshot) {
-    return {state.log->history().timeline().id, snapshot, end};
+HistoryPosition present_position(Engine<P>& engine, LogPosition end, Sequence snapshot) {
+    return {engine.state().log->history().timeline().id, snapshot, end};
+}
+
+// The last sequence of each engine of a store, at a moment when no batch is written to some of them only.
+template <class Local>
+std::vector<Sequence> last_sequences(Local& backend) {
+    std::vector<std::unique_lock<typename Local::Policies::Threads::Mutex>> locks;
+    if (backend.engine_count() > 1)
+        for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
+            locks.emplace_back(backend.engine_at(shard).state().writer);
+    std::vector<Sequence> last;
+    for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
+        last.push_back(backend.engine_at(shard).last_sequence());
+    return last;
 }
 
 [[gnu::cold]] inline std::unexpected<Error> history_gap(const std::string& why) {
@@ -34,7 +49,8 @@ template <class P>
 class CommitReader {
 public:
     // Errc::gap: the position is of another store, or of a history that this store does not have.
-    static Result<CommitReader> open(const State<P>& state, HistoryPosition position) {
+    static Result<CommitReader> open(Engine<P>& engine, HistoryPosition position) {
+        const State<P>& state = engine.state();
         const auto& history = state.log->history();
         if (!history.contains(position.timeline, position.seen) || position.seen > state.published.load())
             return history_gap("the position is not in the history of this store, which may be a restored copy");
