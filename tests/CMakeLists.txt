@@ -14,6 +14,7 @@
 #   compile_cost/               what a program with a store takes to compile
 #   package/                    kvilt as its users install it
 #   tool/                       the tool kvilt, on golden stores and as its page shows it: see examples/tool/
+# With KVILT_TESTS_TOGETHER, the tests keep their names but share fewer executables: see `joined`.
 find_package(doctest REQUIRED)
 
 add_library(kvilt_test_main OBJECT main.cpp)
@@ -25,18 +26,57 @@ set(KVILT_LONG_TEST_OPTIONS "" CACHE STRING "Compile options of the tests that r
 set(KVILT_LONG_TESTS "^unit_(memtable|testing)$|^compositions_(budget|large|space)$|^simulation_(ring|stores)$"
     CACHE STRING "Test executables that run long")
 target_compile_options(kvilt_test_main PRIVATE ${KVILT_LONG_TEST_OPTIONS})
+target_compile_options(kvilt_compiled PRIVATE ${KVILT_LONG_TEST_OPTIONS}) # simulations spend their time in it
 
 include(together.cmake)
+
+# Every translation unit compiles the standard templates and the common stores again, which costs about 25 s with g++.
+# So with KVILT_TESTS_TOGETHER, these executables replace all those that match. Each row reads <executable>=<regex>, and
+# the first match counts. See docs/decisions/0064-separate-compilation.md.
+set(joined
+    "simulation_ring=^simulation_ring$"
+    "long_tests=${KVILT_LONG_TESTS}"
+    "quick_stores=^unit_golden$"
+    "unit_parts=^unit_(bench|codec|compose|conflict|core|env|log|partition|table|tool)$"
+    "compositions=^(compositions|simulation)_"
+    "remote=^remote_")
+
+# The quick suite and the examples use the header-only form, and all other tests kvilt::compiled.
+set(quick_names "^quick_|^unit_(collections|golden)$")
+
+# kvilt_add_test_files(<name> <variable> <sources>...): adds the sources to the executable <name>, or to the executable
+# that replaces it, and sets <variable> to that executable.
+function(kvilt_add_test_files name variable)
+    set(executable ${name})
+    foreach(row IN LISTS joined)
+        string(REPLACE "=" ";" row "${row}")
+        list(GET row 1 names)
+        if(KVILT_TESTS_TOGETHER AND name MATCHES "${names}")
+            list(GET row 0 executable)
+            break()
+        endif()
+    endforeach()
+    set(${variable} ${executable} PARENT_SCOPE)
+    set(executables ${executables} ${executable} PARENT_SCOPE)
+    set(files_in_${executable} ${files_in_${executable}} ${ARGN} PARENT_SCOPE)
+endfunction()
 
 # kvilt_test_executable(<name> <sources>...)
 function(kvilt_test_executable name)
     kvilt_test_units(${name} units ${ARGN})
     add_executable(${name} ${units})
     set(test_units ${test_units} ${units} PARENT_SCOPE)
-    target_link_libraries(${name} PRIVATE kvilt::kvilt kvilt_test_main kvilt_warnings)
-    target_compile_definitions(${name} PRIVATE KVILT_SOURCE_DIR="${CMAKE_SOURCE_DIR}") # for tests that read pages
+    if(name MATCHES "${quick_names}")
+        target_link_libraries(${name} PRIVATE kvilt::kvilt)
+    else()
+        target_link_libraries(${name} PRIVATE kvilt::compiled)
+    endif()
+    target_link_libraries(${name} PRIVATE kvilt_test_main kvilt_warnings)
+    target_compile_definitions(${name} PRIVATE
+        KVILT_SOURCE_DIR="${CMAKE_SOURCE_DIR}"
+        KVILT_GOLDEN_DIR="${CMAKE_CURRENT_SOURCE_DIR}/golden")
     set(components lz4 zstd)
-    if(name MATCHES "^remote_")
+    if(name MATCHES "^remote")
         list(APPEND components etcd redis)
     endif()
     foreach(component IN LISTS components)
@@ -44,11 +84,11 @@ function(kvilt_test_executable name)
             target_link_libraries(${name} PRIVATE kvilt::${component})
         endif()
     endforeach()
-    if(name MATCHES "${KVILT_LONG_TESTS}")
+    if(name MATCHES "^long_tests$|${KVILT_LONG_TESTS}")
         target_compile_options(${name} PRIVATE ${KVILT_LONG_TEST_OPTIONS})
     endif()
     # The first replaces operator new, as the sanitizers do; the others spend their time in servers.
-    if(NOT name MATCHES "^unit_allocations$|^remote_")
+    if(NOT name MATCHES "^unit_allocations$|^remote")
         add_dependencies(behaviour_tests ${name})
     endif()
 endfunction()
@@ -86,7 +126,7 @@ set(unit_groups
     "env=testing/memory_world")
 
 kvilt_test_files(sources unit/*_test.cpp)
-set(executables)
+set(unit_names)
 foreach(source IN LISTS sources)
     cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/unit OUTPUT_VARIABLE path)
     string(REGEX REPLACE "/.*" "" name ${path})
@@ -97,27 +137,14 @@ foreach(source IN LISTS sources)
             list(GET group 0 name)
         endif()
     endforeach()
-    list(APPEND executables unit_${name})
+    list(APPEND unit_names unit_${name})
     list(APPEND files_unit_${name} ${source})
 endforeach()
-list(REMOVE_DUPLICATES executables)
-foreach(executable IN LISTS executables)
-    set(label unit)
-    if(executable STREQUAL "unit_allocations")
-        set(label allocations)
-    endif()
-    kvilt_test_executable(${executable} ${files_${executable}})
-    kvilt_test(${executable} ${label} 1200 ${executable})
+list(REMOVE_DUPLICATES unit_names)
+set(executables)
+foreach(name IN LISTS unit_names)
+    kvilt_add_test_files(${name} executable_of_${name} ${files_${name}})
 endforeach()
-if(TARGET unit_tool)
-    target_sources(unit_tool PRIVATE ${CMAKE_SOURCE_DIR}/examples/tool/frozen_files.cpp)
-endif()
-if(TARGET unit_allocations)
-    target_sources(unit_allocations PRIVATE unit/allocations/allocations.cpp)
-endif()
-if(TARGET unit_golden)
-    target_compile_definitions(unit_golden PRIVATE KVILT_GOLDEN_DIR="${CMAKE_CURRENT_SOURCE_DIR}/golden")
-endif()
 
 # Removes the sources that need a component which is missing here.
 function(kvilt_remove_without_engine variable)
@@ -134,58 +161,70 @@ function(kvilt_remove_without_engine variable)
     set(${variable} ${sources} PARENT_SCOPE)
 endfunction()
 
-# Each of these alone would compile the same stores again.
-set(joined "^compositions_(collections|expiry|simple)$|^simulation_(collections|expiry|gossip|kill)$")
-
 foreach(kind compositions simulation remote)
     kvilt_test_files(sources ${kind}/*_test.cpp)
     kvilt_remove_without_engine(sources)
     set(names ${sources})
     list(TRANSFORM names REPLACE "^.*/([a-z]+)(_[a-z_]+)?_test.cpp$" "\\1")
     list(REMOVE_DUPLICATES names)
-    set(executables)
     foreach(name IN LISTS names)
         set(own ${sources})
         list(FILTER own INCLUDE REGEX "/${name}_[a-z_]*test.cpp$")
-        set(executable ${kind}_${name})
-        if(KVILT_TESTS_TOGETHER AND executable MATCHES "${joined}")
-            set(executable ${kind}_joined)
-        endif()
-        list(APPEND executables ${executable})
-        list(APPEND files_${executable} ${own})
+        kvilt_add_test_files(${kind}_${name} executable ${own})
         foreach(source IN LISTS own)
             cmake_path(GET source FILENAME file)
             string(REGEX REPLACE "_test.cpp$" "" test ${kind}_${file})
-            kvilt_test(${test} ${kind} 1200 ${executable} --source-file=*/${file})
+            kvilt_test(${test} ${kind} 1200 ${executable} --source-file=*/tests/${kind}*/${file})
         endforeach()
     endforeach()
-    list(REMOVE_DUPLICATES executables)
-    foreach(executable IN LISTS executables)
-        kvilt_test_executable(${executable} ${files_${executable}})
-    endforeach()
 endforeach()
-
-include(fuzz/fuzz.cmake)
-
-# ---- The quick suite: the README's test command builds the target `quick_tests` and runs the label `quick`.
 
 # One executable per file, so that the files compile in parallel.
 kvilt_test_files(sources quick/*_test.cpp)
-set(quick_tests unit_golden unit_collections)
+set(quick_files)
 foreach(source IN LISTS sources)
     cmake_path(GET source STEM name)
     string(REGEX REPLACE "^(.*)_test$" "quick_\\1" name ${name})
-    kvilt_test_executable(${name} ${source})
-    kvilt_test(${name} compositions 600 ${name})
-    list(APPEND quick_tests ${name})
+    set(files_${name} ${source})
+    kvilt_add_test_files(${name} executable_of_${name} ${source})
+    list(APPEND quick_files ${name})
 endforeach()
+
+list(REMOVE_DUPLICATES executables)
+foreach(executable IN LISTS executables)
+    kvilt_test_executable(${executable} ${files_in_${executable}})
+endforeach()
+if(files_unit_tool)
+    target_sources(${executable_of_unit_tool} PRIVATE ${CMAKE_SOURCE_DIR}/examples/tool/frozen_files.cpp)
+endif()
+if(TARGET unit_allocations)
+    target_sources(unit_allocations PRIVATE unit/allocations/allocations.cpp)
+endif()
+
+# The README's test command builds the target `quick_tests` and runs the label `quick`.
 add_custom_target(quick_tests)
-foreach(name IN LISTS quick_tests)
-    if(TARGET ${name})
-        add_dependencies(quick_tests ${name})
-        set_property(TEST ${name} APPEND PROPERTY LABELS quick)
+foreach(name IN LISTS unit_names quick_files)
+    set(executable ${executable_of_${name}})
+    set(labels unit)
+    if(name STREQUAL "unit_allocations")
+        set(labels allocations)
+    elseif(name IN_LIST quick_files)
+        set(labels compositions)
     endif()
+    if(name MATCHES "${quick_names}")
+        list(APPEND labels quick)
+        add_dependencies(quick_tests ${executable})
+    endif()
+    # Excludes the other files instead of selecting its own, so that test cases defined in headers still run.
+    set(others ${files_in_${executable}})
+    list(REMOVE_ITEM others ${files_${name}})
+    string(REPLACE "${CMAKE_CURRENT_SOURCE_DIR}/" "*/" others "${others}")
+    list(JOIN others "," others)
+    list(TRANSFORM others PREPEND --source-file-exclude=)
+    kvilt_test(${name} "${labels}" 1200 ${executable} ${others})
 endforeach()
+
+include(fuzz/fuzz.cmake)
 
 # ---- The house itself.
 

@@ -2,15 +2,21 @@
 # own, they take a third of the time that they take apart; but an edit compiles all of them anew.
 option(KVILT_TESTS_TOGETHER "Compile a test executable's files together: faster, if all are compiled" OFF)
 
-# kvilt_files_at_most(<variable>): how many files a unit may have. A unit of nineteen was seen to need 6.6 GB, and three
-# units are compiled at the same time. But a unit of fifteen takes half as long as three of five. Under sanitizers it
-# took no less time than two halves.
+# The largest unit needs about 8 GB with g++, and three units are compiled at the same time. But a unit of fifteen files
+# takes half as long as three of five. Under sanitizers it took no less time than two halves.
+set(KVILT_FILES_PER_UNIT "" CACHE STRING "The most test files that are compiled together; empty: as memory allows")
+
+# kvilt_files_at_most(<variable>): how many files a unit may have.
 function(kvilt_files_at_most variable)
     cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
-    if(memory_mib LESS 16000 OR CMAKE_CXX_FLAGS MATCHES "-fsanitize")
+    if(KVILT_FILES_PER_UNIT)
+        set(${variable} ${KVILT_FILES_PER_UNIT} PARENT_SCOPE)
+    elseif(memory_mib LESS 16000 OR CMAKE_CXX_FLAGS MATCHES "-fsanitize")
         set(${variable} 6 PARENT_SCOPE)
-    else()
+    elseif(memory_mib LESS 22000)
         set(${variable} 13 PARENT_SCOPE)
+    else()
+        set(${variable} 50 PARENT_SCOPE)
     endif()
 endfunction()
 
@@ -52,26 +58,33 @@ function(kvilt_together unit)
     set(includes)
     set(bodies)
     foreach(source IN LISTS ARGN)
-        cmake_path(GET source STEM stem)
+        file(RELATIVE_PATH name ${CMAKE_CURRENT_SOURCE_DIR} ${source})
+        string(MAKE_C_IDENTIFIER ${name} name)
         cmake_path(GET source PARENT_PATH folder)
         set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${source})
         file(STRINGS ${source} lines REGEX "^#(include|if|endif)")
         list(TRANSFORM lines REPLACE "^#include \"" "#include \"${folder}/")
         list(APPEND includes ${lines})
-        string(APPEND bodies "namespace in_${stem} {\n#include \"${source}\"\n}\n")
+        string(APPEND bodies "namespace in_${name} {\n#include \"${source}\"\n}\n")
     endforeach()
     list(JOIN includes "\n" includes)
     file(CONFIGURE OUTPUT ${unit} CONTENT "${includes}\n${bodies}" @ONLY)
 endfunction()
 
-# kvilt_programs_together(<prefix> <programs>...): compiles them as two, and links each to its own name, by which its
-# main() is chosen. A program is name=file=definition.
+# kvilt_programs_together(<prefix> <programs>...): compiles them as one program, or two if memory is short, and links
+# each to its own name, by which its main() is chosen. A program is name=file=definition.
 function(kvilt_programs_together prefix)
     list(LENGTH ARGN count)
-    math(EXPR half "(${count} + 1) / 2")
-    foreach(begin IN ITEMS 0 ${half})
+    kvilt_files_at_most(at_most)
+    set(length ${count})
+    set(beginnings 0)
+    if(count GREATER at_most)
+        math(EXPR length "(${count} + 1) / 2")
+        list(APPEND beginnings ${length})
+    endif()
+    foreach(begin IN LISTS beginnings)
         set(together ${prefix}programs_from_${begin})
-        list(SUBLIST ARGN ${begin} ${half} programs)
+        list(SUBLIST ARGN ${begin} ${length} programs)
         set(includes)
         set(bodies)
         set(calls)

@@ -16,7 +16,7 @@ namespace campaign {
 
 // Calls run(seed) for each seed.
 template <class Run>
-void for_each_seed(Run run) {
+void for_each_crash_seed(Run run) {
     const std::uint64_t chosen = from_environment("KVILT_SEED", 0);
     const std::uint64_t seeds = chosen != 0 ? 1 : from_environment("KVILT_CAMPAIGN", 1);
     for (std::uint64_t n = 0; n < seeds; ++n) run(chosen != 0 ? chosen : n + 1);
@@ -34,7 +34,7 @@ template <class Store>
 void crash(typename kvilt::sim::StoreCrashTester<Store>::Options options) {
     options.only_point = from_environment("KVILT_CRASH_POINT", 0);
     options.points_every = crash_every() < 32 ? crash_every() : 4 * crash_every(); // the longest with sanitizers
-    for_each_seed([&](std::uint64_t seed) {
+    for_each_crash_seed([&](std::uint64_t seed) {
         options.seed = seed;
         kvilt::sim::StoreCrashTester<Store> crashes(options);
         const std::string broken = crashes.run();
@@ -50,7 +50,7 @@ void crash(typename kvilt::sim::StoreCrashTester<Store>::Options options) {
 template <class Store>
 void fail(typename kvilt::sim::StoreFaultTester<Store>::Options options) {
     options.calls_every = crash_every();
-    for_each_seed([&](std::uint64_t seed) {
+    for_each_crash_seed([&](std::uint64_t seed) {
         options.seed = seed;
         kvilt::sim::StoreFaultTester<Store> faults(options);
         const std::string broken = faults.run();

@@ -228,7 +228,7 @@ constexpr log::HistoryOptions short_history{
 template <class S>
 void crash_both(const typename S::Options& options, bool gaps) {
     constexpr unsigned crashes = 20;
-    campaign::for_each_seed([&](std::uint64_t seed) {
+    campaign::for_each_crash_seed([&](std::uint64_t seed) {
         FollowedStore<S> stores(options, seed, gaps ? 40 : 16);
         const std::string broken = stores.run(crashes);
         CHECK_MESSAGE(broken == "", broken << "\n" << campaign::replay(seed, 0));
