@@ -69,10 +69,7 @@ public:
     // while it was open is an error: its bytes are lost when it is closed.
     virtual Result<void> sync() = 0;
     // A hint that sync() will follow: the system may start to write [offset, offset + count) to the device.
-    virtual void start_writeback(std::uint64_t offset, std::uint64_t count) const noexcept {
-        static_cast<void>(offset);
-        static_cast<void>(count);
-    }
+    KVILT_DECL virtual void start_writeback(std::uint64_t offset, std::uint64_t count) const noexcept;
     /// A hint to evict the file's clean, unmapped pages from `offset` on from the page cache. Never fails.
     virtual void drop_cache(std::uint64_t offset) const noexcept { static_cast<void>(offset); }
     // A hint for skipping holes: returns the first offset at or after `offset` where a byte may be non-zero, or at
@@ -111,18 +108,7 @@ struct FileId {
 };
 
 /// Removes empty parts and `.` from a path, and resolves `..` as if there were no symbolic links.
-inline std::string lexically_normal(std::string_view path) {
-    std::string normal; // each part with a leading slash
-    for (std::size_t at = 0, end = 0; at < path.size(); at = end + 1) {
-        end = path.find('/', at) == path.npos ? path.size() : path.find('/', at);
-        const std::string_view part = path.substr(at, end - at);
-        if (part == "..")
-            normal.resize(normal.empty() ? 0 : normal.rfind('/'));
-        else if (!part.empty() && part != ".")
-            normal.append("/").append(part);
-    }
-    return path.starts_with('/') ? normal : normal.erase(0, 1);
-}
+KVILT_DECL std::string lexically_normal(std::string_view path);
 
 // Thread-safe. Changes of directory entries (create, rename, remove, link) are durable only after sync_directory.
 class FileSystem {
@@ -157,34 +143,21 @@ public:
     /// it derives the result from the path, so a directory that was moved looks like a copy.
     ///
     /// @retval Errc::not_found The path does not exist.
-    virtual Result<FileId> identify(const std::string& path) const {
-        KVILT_TRY_ASSIGN(there, exists(path));
-        if (!there) return failure(Errc::not_found, "identify", path);
-        return FileId{.inode = checksum64(lexically_normal(path), 0)};
-    }
+    KVILT_DECL virtual Result<FileId> identify(const std::string& path) const;
 };
 
 // Whether `path` is `directory` itself or lies below it.
-inline bool is_within(std::string_view path, std::string_view directory) noexcept {
-    return path.starts_with(directory) &&
-           (path.size() == directory.size() || path[directory.size()] == '/' || directory.ends_with('/'));
-}
+KVILT_DECL bool is_within(std::string_view path, std::string_view directory) noexcept;
 
 /// Removes a file, or a directory with everything in it. A symbolic link is removed itself and never followed: only a
 /// path that remove() refuses as a non-empty directory is listed. `path` must not end with a slash.
-inline Result<void> remove_tree(FileSystem& files, const std::string& path) {
-    auto removed = files.remove(path);
-    if (removed || (removed.error().os_code != ENOTEMPTY && removed.error().os_code != EEXIST)) return removed;
-    KVILT_TRY_ASSIGN(names, files.list(path));
-    for (const std::string& name : names) KVILT_TRY(remove_tree(files, path + "/" + name));
-    return files.remove(path);
-}
+KVILT_DECL Result<void> remove_tree(FileSystem& files, const std::string& path);
 
 // For destructors: errors are ignored. A file that could not be removed is found and removed at the next opening.
-inline void remove_if_possible(FileSystem& files, const std::string& path) noexcept {
-    KVILT_TRY_BLOCK { static_cast<void>(files.remove(path)); }
-    KVILT_CATCH(...) { // out of memory while creating the error
-    }
-}
+KVILT_DECL void remove_if_possible(FileSystem& files, const std::string& path) noexcept;
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/env/file_system.ipp>
+#endif

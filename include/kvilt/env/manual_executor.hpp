@@ -25,35 +25,17 @@ public:
     explicit ManualExecutor(const Clock& clock, Mode mode = Mode::on_demand)
         : state_(std::make_shared<State>(clock, mode)) {}
 
-    std::unique_ptr<Worker> start(std::function<void()> task) override {
-        auto job = std::make_shared<Job>(std::move(task));
-        const std::lock_guard lock(state_->mutex);
-        state_->jobs.push_back(job);
-        return std::make_unique<ManualWorker>(state_, std::move(job));
-    }
+    KVILT_DECL std::unique_ptr<Worker> start(std::function<void()> task) override;
 
     // Number of workers that were woken or whose tick is due.
-    std::size_t pending() const {
-        const std::lock_guard lock(state_->mutex);
-        return state_->ready().size();
-    }
+    KVILT_DECL std::size_t pending() const;
 
     // Runs the pending worker number `choice` modulo their count. Returns false if none is pending.
-    bool run_one(std::size_t choice = 0) {
-        std::unique_lock lock(state_->mutex);
-        const auto ready = state_->ready();
-        if (ready.empty()) return false;
-        state_->run(*ready[choice % ready.size()], lock);
-        return true;
-    }
+    KVILT_DECL bool run_one(std::size_t choice = 0);
 
     // Runs pending tasks, those of the oldest worker first, until none is left or `runs_max` have run. Returns how many
     // ran.
-    std::size_t run_pending(std::size_t runs_max = 10'000) {
-        std::size_t runs = 0;
-        while (runs < runs_max && run_one()) ++runs;
-        return runs;
-    }
+    KVILT_DECL std::size_t run_pending(std::size_t runs_max = 10'000);
 
 private:
     struct Job {
@@ -68,27 +50,9 @@ private:
     struct State {
         State(const Clock& given, Mode chosen) : clock(given), mode(chosen) {}
 
-        std::vector<std::shared_ptr<Job>> ready() const {
-            std::vector<std::shared_ptr<Job>> found;
-            for (const auto& job : jobs) {
-                const bool due = job->interval_us != 0 && to_us(clock.monotonic_time()) >= job->due_us;
-                if ((job->woken || due) && !job->running) found.push_back(job);
-            }
-            return found;
-        }
+        KVILT_DECL std::vector<std::shared_ptr<Job>> ready() const;
 
-        void run(Job& job, std::unique_lock<std::mutex>& lock) {
-            job.woken = false;
-            job.running = true;
-            job.due_us = to_us(clock.monotonic_time()) + job.interval_us;
-            lock.unlock();
-            KVILT_TRY_BLOCK { job.task(); }
-            KVILT_CATCH(...) { // ignored, as ThreadWorker does
-            }
-            lock.lock();
-            job.running = false;
-            idle.notify_all();
-        }
+        KVILT_DECL void run(Job& job, std::unique_lock<std::mutex>& lock);
 
         const Clock& clock;
         const Mode mode;
@@ -101,23 +65,11 @@ private:
     public:
         ManualWorker(std::shared_ptr<State> state, std::shared_ptr<Job> job)
             : state_(std::move(state)), job_(std::move(job)) {}
-        ~ManualWorker() override {
-            std::unique_lock lock(state_->mutex);
-            std::erase(state_->jobs, job_);
-            state_->idle.wait(lock, [this] { return !job_->running; });
-        }
+        KVILT_DECL ~ManualWorker() override;
 
-        void wake() override {
-            std::unique_lock lock(state_->mutex);
-            job_->woken = true;
-            while (state_->mode == Mode::at_once && job_->woken && !job_->running) state_->run(*job_, lock);
-        }
+        KVILT_DECL void wake() override;
 
-        void tick_every(Duration interval) override {
-            const std::lock_guard lock(state_->mutex);
-            job_->interval_us = to_us(interval);
-            job_->due_us = to_us(state_->clock.monotonic_time()) + to_us(interval);
-        }
+        KVILT_DECL void tick_every(Duration interval) override;
 
     private:
         std::shared_ptr<State> state_;
@@ -128,3 +80,7 @@ private:
 };
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/env/manual_executor.ipp>
+#endif

@@ -59,29 +59,13 @@ struct Range {
         PlacementVersion placement_version() const noexcept { return 1; }
 
         // "range/a,b%00": the splits of the options, with all bytes escaped as %XX except letters, digits and -._~.
-        std::string layout() const {
-            std::string text = "range/";
-            for (std::size_t i = 0; i < splits_.size(); ++i) {
-                if (in_order_[i + 1] >= first_shards_) continue;
-                if (text.back() != '/') text.push_back(',');
-                detail::append_escaped(text, splits_[i]);
-            }
-            if (!nodes_text_.empty()) text += "/" + nodes_text_;
-            return text;
-        }
+        KVILT_DECL std::string layout() const;
 
         // For a ring in use, see detail/ring/placement/shard_placement.hpp. Divides the shard that has `key`, which
         // must not be its first key. The keys from `key` on belong to a new shard, with the next number and the same
         // owner. So the shard that begins with a certain key keeps its number for ever, but the numbers are no longer
         // in the order of the keys.
-        void split(std::string key) {
-            const std::size_t place = place_of(key);
-            owners_.push_back(owners_[in_order_[place]]);
-            in_order_.insert(in_order_.begin() + static_cast<std::ptrdiff_t>(place) + 1,
-                             static_cast<ShardId>(shards()));
-            splits_.insert(splits_.begin() + static_cast<std::ptrdiff_t>(place), std::move(key));
-            index_ = detail::SplitIndex(splits_);
-        }
+        KVILT_DECL void split(std::string key);
 
         // The shards in the order of their keys. `place` counts from 0.
         std::size_t place_of(Bytes key) const noexcept { return index_.place_of(splits_, key); }
@@ -120,3 +104,7 @@ inline Result<void> Range::validate(const Options& options) {
 }
 
 } // namespace kvilt::partition
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/partition/range.ipp>
+#endif

@@ -18,27 +18,7 @@ namespace detail {
 class RingPoints {
 public:
     // The points of a node depend only on its number and capacity, so they do not move when other nodes join or leave.
-    RingPoints(const NodeList& nodes, std::size_t virtual_nodes) {
-        std::vector<std::pair<std::uint64_t, std::uint16_t>> points;
-        std::uint16_t number = 0;
-        for (const NodeSpec& node : nodes) {
-            const auto count = static_cast<std::uint64_t>(count_of(node, virtual_nodes));
-            for (std::uint64_t n = 0; n < count; ++n) points.emplace_back(mix(mix(number), n), number);
-            ++number;
-        }
-        std::sort(points.begin(), points.end());
-        for (const auto& [at, node] : points) {
-            at_.push_back(at);
-            node_.push_back(node);
-        }
-        at_.push_back(~std::uint64_t{0}); // sentinel for find()
-        bucket_shift_ = 64 - std::max<unsigned>(1, static_cast<unsigned>(std::bit_width(points.size())));
-        std::uint32_t point = 0;
-        for (std::uint64_t bucket = 0; bucket < std::uint64_t{1} << (64 - bucket_shift_); ++bucket) {
-            while (point < points.size() && at_[point] >> bucket_shift_ < bucket) ++point;
-            first_.push_back(point);
-        }
-    }
+    KVILT_DECL RingPoints(const NodeList& nodes, std::size_t virtual_nodes);
 
     // Rounds with a builtin of the compiler, because <cmath> is slow to compile.
     static double count_of(const NodeSpec& node, std::size_t virtual_nodes) {
@@ -129,3 +109,7 @@ struct Ring {
 };
 
 } // namespace kvilt::partition
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/partition/ring.ipp>
+#endif

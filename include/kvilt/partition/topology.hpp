@@ -17,14 +17,7 @@ namespace kvilt::partition::detail {
 class Topology {
 public:
     // An empty list means `count_if_none` nodes without options.
-    Topology(const NodeList& given, std::size_t count_if_none, std::size_t replication_factor)
-        : nodes_(given.empty() ? NodeList(count_if_none) : given), copies_(replication_factor) {
-        for (const NodeSpec& node : nodes_) {
-            site_.push_back(first_at(node.site, nullptr));
-            rack_.push_back(first_at(node.site, &node.rack));
-            several_racks_ = several_racks_ || rack_.back() != 0;
-        }
-    }
+    KVILT_DECL Topology(const NodeList& given, std::size_t count_if_none, std::size_t replication_factor);
 
     const NodeList& nodes() const noexcept { return nodes_; }
     std::size_t count() const noexcept { return nodes_.size(); }
@@ -32,21 +25,7 @@ public:
     // `order` contains every node once. The first node stays. The other replicas are chosen one by one: the next
     // candidate on a site without a replica, else in a rack without one, else where there are fewest. The rest of the
     // order does not change.
-    void spread_over_racks(std::vector<NodeId>& order) const {
-        if (!several_racks_) return;
-        const auto begin = order.begin();
-        const auto replicas = static_cast<std::ptrdiff_t>(std::min(copies_, order.size()));
-        for (std::ptrdiff_t replica = 1; replica < replicas; ++replica) {
-            auto best = begin + replica;
-            Occupancy least = occupancy(order, replica, *best);
-            for (auto at = best + 1; at != order.end() && least.site_taken; ++at)
-                if (const Occupancy here = occupancy(order, replica, *at); here < least) {
-                    least = here;
-                    best = at;
-                }
-            std::rotate(begin + replica, best, best + 1);
-        }
-    }
+    KVILT_DECL void spread_over_racks(std::vector<NodeId>& order) const;
 
     // The owner, followed by the next nodes by number, wrapping around.
     void owner_and_successors(NodeId owner, std::vector<NodeId>& order) const {
@@ -74,16 +53,7 @@ private:
         std::size_t in_rack = 0;
         friend auto operator<=>(const Occupancy&, const Occupancy&) = default;
     };
-    Occupancy occupancy(const std::vector<NodeId>& order, std::ptrdiff_t replicas, NodeId node) const {
-        Occupancy occupancy;
-        for (auto replica = order.begin(); replica != order.begin() + replicas; ++replica) {
-            occupancy.on_site += site_[replica->number] == site_[node.number];
-            occupancy.in_rack += rack_[replica->number] == rack_[node.number];
-        }
-        occupancy.site_taken = occupancy.on_site != 0;
-        occupancy.rack_taken = occupancy.in_rack != 0;
-        return occupancy;
-    }
+    KVILT_DECL Occupancy occupancy(const std::vector<NodeId>& order, std::ptrdiff_t replicas, NodeId node) const;
 
     NodeList nodes_;
     std::size_t copies_;
@@ -107,10 +77,7 @@ public:
     }
 
     // Adds all remaining nodes by number, starting at `first` and wrapping around.
-    void add_rest(NodeId first = {}) {
-        for (std::uint32_t n = 0; n < nodes_ && !all(); ++n)
-            add({(first.number + n) % static_cast<std::uint32_t>(nodes_)});
-    }
+    KVILT_DECL void add_rest(NodeId first = {});
 
 private:
     std::size_t nodes_;
@@ -119,3 +86,7 @@ private:
 };
 
 } // namespace kvilt::partition::detail
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/partition/topology.ipp>
+#endif

@@ -1,6 +1,10 @@
 // Part of kvilt::compiled: the operating system's files, clock and threads.
 #include <kvilt/detail/env/os_error.ipp>
+#include <kvilt/detail/env/posix_clock.ipp>
 #include <kvilt/detail/env/posix_file.ipp>
 #include <kvilt/detail/env/posix_file_system.ipp>
 #include <kvilt/detail/env/posix_lock.ipp>
 #include <kvilt/detail/env/posix_mapping.ipp>
+#include <kvilt/env/file_system.ipp>
+#include <kvilt/env/manual_executor.ipp>
+#include <kvilt/env/thread_executor.ipp>

@@ -1,6 +1,7 @@
 // Part of kvilt::compiled: membership, placement and gossip of rings.
 #include <kvilt/detail/ring/gossip/gossip_packet.ipp>
 #include <kvilt/detail/ring/gossip/membership.ipp>
+#include <kvilt/detail/ring/gossip/swim_protocol.ipp>
 #include <kvilt/detail/ring/leader/catch_up_chunk.ipp>
 #include <kvilt/detail/ring/open/members_file.ipp>
 #include <kvilt/detail/ring/open/node_directories.ipp>

@@ -4,4 +4,5 @@
 #include <kvilt/detail/salvage/log_scanner.ipp>
 #include <kvilt/detail/salvage/salvager.ipp>
 #include <kvilt/detail/salvage/shard_reader.ipp>
+#include <kvilt/detail/salvage/shard_writer.ipp>
 #include <kvilt/detail/salvage/table_scanner.ipp>

@@ -11,3 +11,4 @@
 #include <kvilt/testing/memory_world/memory_file.ipp>
 #include <kvilt/testing/memory_world/memory_file_system.ipp>
 #include <kvilt/testing/memory_world/memory_tree.ipp>
+#include <kvilt/testing/sim/nemesis.ipp>

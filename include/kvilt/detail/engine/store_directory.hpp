@@ -24,19 +24,11 @@ struct StoreDirectory {
 
     // Makes a path absolute that the user has passed now. `files` looks up paths that begin with `directory` inside the
     // open directory, wherever that is by now. The user's path means what is there now, so we spell it differently.
-    std::string resolve_user_path(const std::string& path) const {
-        std::string whole = environment.files->absolute(path);
-        if (is_within(whole, directory)) whole.insert(0, whole.front() == '/' ? "/." : "./");
-        return whole;
-    }
+    KVILT_DECL std::string resolve_user_path(const std::string& path) const;
 
     // Returns an error if the files of the open store were deleted: they still work, but are gone when the store is
     // closed.
-    Result<void> check_present() const {
-        const auto there = Manifest::exists(*environment.files, directory);
-        if (there && !*there) return detail::removed_while_open("sync", Manifest::current_path(directory));
-        return {}; // also if exists() failed, which proves nothing
-    }
+    KVILT_DECL Result<void> check_present() const;
 };
 
 // The format that holds a shard's number, if each shard has its own directory, so that no two are mixed up. Compared
@@ -44,45 +36,12 @@ struct StoreDirectory {
 inline constexpr const char* node_format = "node";
 
 // The error names each slot that differs, with its format on disk and in this program.
-inline Result<void> compare_formats(const StoreDirectory& disk, const Formats& wanted) {
-    const Formats& stored = disk.manifest->state().formats;
-    const auto format_in = [](const Formats& formats, const std::string& slot) -> std::string {
-        for (const auto& [name, format] : formats)
-            if (name == slot) return "\"" + format + "\"";
-        return "nothing";
-    };
-    std::string difference;
-    const auto compare = [&](const std::string& slot) {
-        const std::string was = format_in(stored, slot);
-        const std::string is = format_in(wanted, slot);
-        if (slot == node_format && (was == "nothing" || is == "nothing")) return;
-        if ((slot == expiry_format || slot == range_tombstone_format) && was == "nothing")
-            return; // this program may write the first deadline or range tombstone
-        if (was != is) difference += "; " + slot + " is " + was + " on disk and " + is + " in this program";
-    };
-    for (const auto& [slot, format] : stored) compare(slot);
-    for (const auto& [slot, format] : wanted)
-        if (format_in(stored, slot) == "nothing") compare(slot);
-    if (difference.empty()) return {};
-    return failure(Errc::incompatible, "open store",
-                   disk.directory + difference +
-                       "; open it with the composition that wrote it, or copy() it into a new store");
-}
+KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Formats& wanted);
 
 // Tries for up to `wait_us` while another store holds the lock. A killed process holds it until the system has ended
 // it.
-inline Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
-                                                             std::uint64_t wait_us) {
-    constexpr std::uint64_t pause_us = 1'000;
-    const std::uint64_t begin_us = to_us(disk.environment.clock->monotonic_time());
-    for (;;) {
-        auto lock = disk.files->lock(disk.directory, mode);
-        if (lock || lock.error() != Errc::locked) return lock;
-        const std::uint64_t waited_us = to_us(disk.environment.clock->monotonic_time()) - begin_us;
-        if (waited_us >= wait_us) return lock;
-        disk.environment.clock->sleep_for(from_us(std::min(pause_us, wait_us - waited_us)));
-    }
-}
+KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
+                                                                 std::uint64_t wait_us);
 
 // Locks the directory, which it creates if `options.create` allows, and reads the manifest. Returns false if there is
 // no store yet; the caller may create one.
@@ -112,3 +71,7 @@ Result<bool> open_store_directory(StoreDirectory& disk, const Options& options) 
 }
 
 } // namespace kvilt::engine
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/engine/store_directory.ipp>
+#endif

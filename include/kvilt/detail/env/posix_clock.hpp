@@ -16,33 +16,13 @@ public:
     std::chrono::microseconds monotonic_time() const override { return now(CLOCK_MONOTONIC); }
     WallTime wall_time() const override { return WallTime(now(CLOCK_REALTIME)); }
 
-    void sleep_for(Duration duration) override {
-        const std::uint64_t end_us = to_us(monotonic_time()) + to_us(duration);
-        // A signal ends a sleep early.
-        for (std::uint64_t now_us = to_us(monotonic_time()); now_us < end_us; now_us = to_us(monotonic_time())) {
-            const std::uint64_t left_us = end_us - now_us;
-            const timespec left{static_cast<time_t>(left_us / 1'000'000),
-                                static_cast<long>(left_us % 1'000'000 * 1000)};
-            ::nanosleep(&left, nullptr);
-        }
-    }
+    KVILT_DECL void sleep_for(Duration duration) override;
 
-    std::uint64_t boot_id() const override {
-        const std::string boot = read("/proc/sys/kernel/random/boot_id");
-        if (boot.empty()) return 0;
-        return checksum64(boot + read("/proc/self/timens_offsets"), 0); // a container may shift the monotonic clock
-    }
+    KVILT_DECL std::uint64_t boot_id() const override;
 
 private:
     // The first bytes of a small file, or nothing.
-    static std::string read(const char* path) {
-        char text[256];
-        const int file = ::open(path, O_RDONLY | O_CLOEXEC);
-        if (file < 0) return {};
-        const ::ssize_t count = ::read(file, text, sizeof text);
-        ::close(file);
-        return std::string(text, count < 0 ? 0 : static_cast<std::size_t>(count));
-    }
+    KVILT_DECL static std::string read(const char* path);
 
     static std::chrono::microseconds now(clockid_t clock) noexcept {
         timespec time{};
@@ -53,3 +33,7 @@ private:
 };
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/env/posix_clock.ipp>
+#endif

@@ -1,0 +1,58 @@
+// Definitions for store_directory.hpp.
+#pragma once
+
+#include <kvilt/detail/engine/store_directory.hpp>
+
+namespace kvilt::engine {
+
+KVILT_DECL std::string StoreDirectory::resolve_user_path(const std::string& path) const {
+    std::string whole = environment.files->absolute(path);
+    if (is_within(whole, directory)) whole.insert(0, whole.front() == '/' ? "/." : "./");
+    return whole;
+}
+
+KVILT_DECL Result<void> StoreDirectory::check_present() const {
+    const auto there = Manifest::exists(*environment.files, directory);
+    if (there && !*there) return detail::removed_while_open("sync", Manifest::current_path(directory));
+    return {}; // also if exists() failed, which proves nothing
+}
+
+KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Formats& wanted) {
+    const Formats& stored = disk.manifest->state().formats;
+    const auto format_in = [](const Formats& formats, const std::string& slot) -> std::string {
+        for (const auto& [name, format] : formats)
+            if (name == slot) return "\"" + format + "\"";
+        return "nothing";
+    };
+    std::string difference;
+    const auto compare = [&](const std::string& slot) {
+        const std::string was = format_in(stored, slot);
+        const std::string is = format_in(wanted, slot);
+        if (slot == node_format && (was == "nothing" || is == "nothing")) return;
+        if ((slot == expiry_format || slot == range_tombstone_format) && was == "nothing")
+            return; // this program may write the first deadline or range tombstone
+        if (was != is) difference += "; " + slot + " is " + was + " on disk and " + is + " in this program";
+    };
+    for (const auto& [slot, format] : stored) compare(slot);
+    for (const auto& [slot, format] : wanted)
+        if (format_in(stored, slot) == "nothing") compare(slot);
+    if (difference.empty()) return {};
+    return failure(Errc::incompatible, "open store",
+                   disk.directory + difference +
+                       "; open it with the composition that wrote it, or copy() it into a new store");
+}
+
+KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
+                                                                 std::uint64_t wait_us) {
+    constexpr std::uint64_t pause_us = 1'000;
+    const std::uint64_t begin_us = to_us(disk.environment.clock->monotonic_time());
+    for (;;) {
+        auto lock = disk.files->lock(disk.directory, mode);
+        if (lock || lock.error() != Errc::locked) return lock;
+        const std::uint64_t waited_us = to_us(disk.environment.clock->monotonic_time()) - begin_us;
+        if (waited_us >= wait_us) return lock;
+        disk.environment.clock->sleep_for(from_us(std::min(pause_us, wait_us - waited_us)));
+    }
+}
+
+} // namespace kvilt::engine

@@ -1,0 +1,76 @@
+// Definitions for thread_executor.hpp.
+#pragma once
+
+#include <kvilt/env/thread_executor.hpp>
+
+namespace kvilt {
+
+KVILT_DECL ThreadWorker::~ThreadWorker() {
+    {
+        const std::lock_guard lock(mutex_);
+        stopped_ = true;
+    }
+    changed_.notify_one();
+    thread_.join();
+}
+
+KVILT_DECL void ThreadWorker::wake() {
+    {
+        const std::lock_guard lock(mutex_);
+        if (std::exchange(woken_, true)) return;
+    }
+    changed_.notify_one();
+}
+
+KVILT_DECL void ThreadWorker::tick_every(Duration interval) {
+    {
+        const std::lock_guard lock(mutex_);
+        constexpr std::uint64_t century_us = std::uint64_t{100} * 365 * 24 * 3600 * 1'000'000;
+        interval_ = from_us(std::min(to_us(interval), century_us)); // the clock counts nanoseconds
+        ticks_changed_ = true;
+    }
+    changed_.notify_one();
+}
+
+KVILT_DECL std::thread ThreadWorker::start() {
+    sigset_t all;
+    sigset_t before;
+    sigfillset(&all); // a macro on macOS
+    ::pthread_sigmask(SIG_SETMASK, &all, &before);
+    struct Restore {
+        sigset_t* mask;
+        ~Restore() { ::pthread_sigmask(SIG_SETMASK, mask, nullptr); }
+    } const restore{&before};
+    return std::thread([this] { run(); });
+}
+
+KVILT_DECL void ThreadWorker::run() {
+    std::unique_lock lock(mutex_);
+    while (wait(lock)) {
+        woken_ = false;
+        lock.unlock();
+        KVILT_TRY_BLOCK { task_(); }
+        KVILT_CATCH(...) { // ignored: the task records its own errors
+        }
+        lock.lock();
+    }
+}
+
+KVILT_DECL bool ThreadWorker::wait(std::unique_lock<std::mutex>& lock) {
+    using SteadyClock = std::chrono::steady_clock;
+    auto due = SteadyClock::now() + interval_;
+    while (!stopped_ && !woken_) {
+        if (std::exchange(ticks_changed_, false)) due = SteadyClock::now() + interval_;
+        if (interval_.count() == 0)
+            changed_.wait(lock);
+        else if (changed_.wait_until(lock, due) == std::cv_status::timeout && !ticks_changed_)
+            break;
+    }
+    return !stopped_;
+}
+
+KVILT_DECL std::unique_ptr<Worker> ThreadExecutor::start(std::function<void()> task) {
+    return std::unique_ptr<Worker>(new ThreadWorker(std::move(task)));
+}
+
+} // namespace kvilt
