@@ -182,10 +182,10 @@ if(KVILT_BUILD_TESTS OR KVILT_BUILD_EXAMPLES OR KVILT_BUILD_BENCH)
         target_compile_options(kvilt_warnings INTERFACE -Werror)
     endif()
     # g++ looks for garbage whenever it has allocated so much, and finds little. Its default of 128 MiB costs an eighth
-    # of the time.
+    # of the time. The second parameter keeps the peak memory of the largest units near their live data.
     cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND memory_mib GREATER_EQUAL 16000)
-        target_compile_options(kvilt_warnings INTERFACE --param=ggc-min-heapsize=3000000)
+        target_compile_options(kvilt_warnings INTERFACE --param=ggc-min-heapsize=3000000 --param=ggc-min-expand=40)
     endif()
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU") # emits no functions for std::move and std::forward: a twentieth of all
         target_compile_options(kvilt_warnings INTERFACE -ffold-simple-inlines)

@@ -78,6 +78,8 @@ class KviltConan(ConanFile):
 
     def package_info(self):
         self.cpp_info.set_property("cmake_file_name", "kvilt")
+        # Defines kvilt::compiled, which the consumer builds from the packaged sources with its own flags.
+        self.cpp_info.set_property("cmake_build_modules", [os.path.join("include", "kvilt", "src", "compiled.cmake")])
         requirements = {"kvilt": ["boost::headers", "xxhash::xxhash"]}
         libraries = {
             "lz4": ["lz4::lz4"],
