@@ -141,8 +141,8 @@ TEST_CASE_TEMPLATE("a merge returns all records in order, and backwards in rever
     }
 }
 
-TEST_CASE_TEMPLATE("a merge with random seeks and changes of direction agrees with a sorted vector", Source,
-                   VectorSource, LookAheadSource) {
+TEST_CASE_TEMPLATE("a merge with random seeks in both directions agrees with a sorted vector", Source, VectorSource,
+                   LookAheadSource) {
     const std::uint64_t first = seed();
     for (std::uint64_t round = 0; round < 300; ++round) {
         std::mt19937_64 random(first + round);
@@ -155,7 +155,8 @@ TEST_CASE_TEMPLATE("a merge with random seeks and changes of direction agrees wi
             auto place =
                 std::partition_point(all.begin(), all.end(), [&](const Item& item) { return item.key < key; }) -
                 all.begin();
-            if (random() % 2 == 0) {
+            const bool forwards = random() % 2 == 0;
+            if (forwards) {
                 merge.seek(key);
             } else {
                 merge.seek_before(key);
@@ -166,7 +167,6 @@ TEST_CASE_TEMPLATE("a merge with random seeks and changes of direction agrees wi
                 REQUIRE(merge.valid());
                 REQUIRE(at(merge, all[static_cast<std::size_t>(place)]));
                 if (random() % 10 == 0) break;
-                const bool forwards = random() % 2 == 0;
                 forwards ? merge.next() : merge.previous();
                 place += forwards ? 1 : -1;
             }

@@ -72,44 +72,56 @@ class CursorBase {
 public:
     void seek(Bytes key) {
         gap_.assign(key.data(), key.size());
-        state_ = State::in_gap;
+        rest(Rest::in_gap);
     }
     [[gnu::always_inline]] bool next() { return move(Direction::forward); }
     [[gnu::always_inline]] bool prev() { return move(Direction::backward); }
 
 private:
-    enum class State : unsigned char { moving_forward, moving_backward, after_last, before_first, in_gap, unused };
+    // Where the cursor is while it is on no entry.
+    enum class Rest : unsigned char { unused, in_gap, after_last, before_first };
 
-    static constexpr State moving(Direction direction) noexcept {
-        return direction == Direction::forward ? State::moving_forward : State::moving_backward;
+    static constexpr Rest end_of(Direction direction) noexcept {
+        return direction == Direction::forward ? Rest::after_last : Rest::before_first;
     }
-    static constexpr State ended(Direction direction) noexcept {
-        return direction == Direction::forward ? State::after_last : State::before_first;
+    [[gnu::always_inline]] unsigned char& moving(Direction direction) noexcept {
+        return direction == Direction::forward ? moving_forward_ : moving_backward_;
+    }
+    void rest(Rest where) noexcept {
+        moving_forward_ = moving_backward_ = 0;
+        rest_ = where;
     }
 
     [[gnu::always_inline]] bool move(Direction direction) {
-        if (state_ != moving(direction)) [[unlikely]]
+        if (moving(direction) == 0) [[unlikely]]
             return start_pass(direction);
         if (static_cast<Derived&>(*this).advance(direction)) [[likely]]
             return true;
-        state_ = ended(direction);
+        rest(end_of(direction));
         return false;
     }
 
     [[gnu::noinline]] bool start_pass(Direction direction) {
         Derived& self = static_cast<Derived&>(*this);
-        if (state_ == ended(direction) || !self.status()) return false;
-        if (state_ == moving(opposite(direction))) {
+        if (moving(opposite(direction)) != 0) {
             seek(self.key());
             if (direction == Direction::forward) gap_.push_back('\0'); // the smallest key above the current one
         }
-        const bool found = self.start(direction, state_ == State::in_gap ? std::optional<Bytes>(gap_) : std::nullopt);
-        state_ = found ? moving(direction) : ended(direction);
+        if (rest_ == end_of(direction) || !self.status()) return false;
+        const bool found = self.start(direction, rest_ == Rest::in_gap ? std::optional<Bytes>(gap_) : std::nullopt);
+        if (found)
+            moving(direction) = 1;
+        else
+            rest(end_of(direction));
         return found;
     }
 
-    std::string gap_{};
-    State state_ = State::unused;
+    std::string gap_{}; // for Rest::in_gap: the cursor is just before this key
+    Rest rest_ = Rest::unused;
+    // One of them is 1 while the cursor is on an entry. With g++ 12, a single enum costs each step one more
+    // instruction, and a pair of bools two.
+    unsigned char moving_forward_ = 0;
+    unsigned char moving_backward_ = 0;
 };
 
 } // namespace kvilt::detail

@@ -34,7 +34,7 @@ struct Player {
 
 // A loser tree (tournament tree) over cursors. Forwards it yields all records by ascending key, and those of one key by
 // descending sequence. Of equal records it yields first that of the source with the lower index, so pass the newest
-// source first. Backwards it yields exactly the reverse order. It may change direction at any record.
+// source first. Backwards it yields exactly the reverse order. Only a seek changes the direction.
 //
 // A Source is movable and has seek(key), seek_first(), next(), seek_before(key), seek_last(), previous(), valid(),
 // record() and status(), as table/concept.hpp describes them. Its record must stay valid until the source moves.
@@ -75,14 +75,13 @@ public:
         build(false);
     }
 
-    // next() and previous() need a valid() merge.
+    // Both need a valid() merge: next() one that seek() or seek_first() has positioned, previous() one that
+    // seek_before() or seek_last() has.
     [[gnu::always_inline]] void next() {
-        if (!forwards_) return reverse();
         winner_->next();
         replay();
     }
     void previous() {
-        if (forwards_) return reverse();
         winner_->previous();
         replay();
     }
@@ -96,20 +95,6 @@ private:
     using Player = detail::Player;
     static constexpr std::uint64_t highest = Player::highest;
     static constexpr std::size_t no_source = Player::no_source;
-
-    // Changes the direction. All sources but the winner are at their first record beyond the current one, so one step
-    // back brings each to its last record before it. A source that was at its end starts again from there.
-    void reverse() {
-        const bool forwards = !forwards_;
-        for (std::size_t at = 0; at < count_; ++at) {
-            Source& source = sources_[at];
-            if (source.valid())
-                forwards ? source.next() : source.previous();
-            else
-                forwards ? source.seek_first() : source.seek_last();
-        }
-        build(forwards);
-    }
 
     // The player of a source at its current record. Leaves beyond the last source are always at their end.
     Player player(std::size_t at) {

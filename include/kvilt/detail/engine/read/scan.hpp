@@ -11,7 +11,6 @@
 
 #include <algorithm>
 #include <array>
-#include <memory>
 #include <mutex>
 #include <new>
 #include <string>
@@ -28,7 +27,7 @@ public:
     using Mark = typename SnapshotsOf<P>::type::Mark;
 
     // Reads at sequence `at`, which is already registered as a snapshot, or at the present one.
-    Scan(State<P>& state, Range range, std::optional<Mark> at, KeySpace rows = KeySpace::all)
+    Scan(State<P>& state, Range&& range, std::optional<Mark> at, KeySpace rows = KeySpace::all)
         : state_(&state), range_(std::move(range)), rows_(rows) {
         static_assert(detail::Cursor<Scan>);
         if (rows_ == KeySpace::user) checked_from_ = first_byte(row_marker);
@@ -69,9 +68,9 @@ public:
         return true;
     }
 
-    Bytes key() const noexcept { return record_->key; }
-    Bytes value() const noexcept { return record_->cell.value; }
-    Cell cell() const noexcept { return record_->cell; }
+    Bytes key() const noexcept { return reverse_ ? Bytes(key_) : record_->key; }
+    Bytes value() const noexcept { return reverse_ ? Bytes(value_) : record_->cell.value; }
+    Cell cell() const noexcept { return {Kind::put, reverse_ ? Bytes(stamp_) : record_->cell.stamp, value()}; }
     Result<void> status() const { return merge_.status(); }
 
     // The WAL frames and blocks that a scan has verified last. Neighbouring keys mostly share them.
@@ -85,7 +84,7 @@ public:
     // frame or block, unless that is in `verified`.
     Result<void> verify_current(Verified& verified) const {
         // In the WAL, the stamp follows the header directly, so no damaged length moves it into another frame.
-        const char* const address = (reverse_ ? saved_->source : record_->cell.stamp.data()) - 1;
+        const char* const address = (reverse_ ? reverse_source_ : record_->cell.stamp.data()) - 1;
         for (const Bytes known : verified.extents)
             if (reinterpret_cast<std::uintptr_t>(address) - reinterpret_cast<std::uintptr_t>(known.data()) <
                 known.size())
@@ -118,24 +117,8 @@ private:
     // Bytes that are needed after the next step of the merge.
     using Held = std::conditional_t<stable_records(), Bytes, std::string>;
 
-    // The current entry of a backward pass, which the merge has already left. It is on the heap so that record_ can
-    // point to it in a movable scan: key() and value() then need not test the direction.
-    struct Saved {
-        Record record{};
-        const char* source = nullptr; // where the stamp was; only its address is used
-        std::string key{};            // these three back `record` unless records are stable
-        std::string value{};
-        std::string stamp{};
-    };
-    [[gnu::always_inline]] static Bytes hold(Bytes bytes, [[maybe_unused]] std::string& buffer) {
-        if constexpr (stable_records())
-            return bytes;
-        else
-            return buffer = bytes;
-    }
-
     // Compares the ends of the keys first, because neighbours in key order mostly begin alike.
-    static bool same(Bytes a, Bytes b) noexcept {
+    [[gnu::always_inline]] static bool same(Bytes a, Bytes b) noexcept {
         if (a.size() != b.size()) return false;
         if (a.size() >= 8 && coding::load<std::uint64_t>(a.data() + a.size() - 8) !=
                                  coding::load<std::uint64_t>(b.data() + b.size() - 8))
@@ -280,8 +263,6 @@ private:
     }
 
     bool first_backwards(std::optional<Bytes> end) {
-        if (saved_ == nullptr) saved_ = std::make_unique<Saved>();
-        record_ = &saved_->record;
         end ? merge_.seek_before(*end) : merge_.seek_last();
         return next_backwards();
     }
@@ -358,38 +339,38 @@ private:
 
     [[gnu::always_inline]] bool shows(const Cell& cell) const noexcept { return state_->snapshots.shows(cell, at_); }
 
-    // Moves past all versions of `key`, and returns fetch(). The step may free the bytes of `key`.
-    [[gnu::always_inline]] bool pass([[maybe_unused]] Bytes key) {
-        if constexpr (P::tables) key_ = key;
-        do {
+    // Moves past all versions of `key`, and returns fetch(). Most keys have one version, so the first step is
+    // outside the loop.
+    [[gnu::always_inline]] bool pass(Bytes key) {
+        if constexpr (!stable_records()) key = key_ = key; // the step may free its bytes
+        merge_.next();
+        if (!fetch()) return false;
+        while (P::tables && same(record_->key, key)) [[unlikely]] {
             merge_.next();
             if (!fetch()) return false;
-        } while (P::tables && same(record_->key, key_));
+        }
         return true;
     }
 
     // In reverse, the versions of a key come oldest first. The last one at or below the snapshot counts, and the merge
     // has passed it by the time we know that. So key and value are copied.
     bool next_backwards() {
-        Saved& saved = *saved_;
-        Record& entry = saved.record;
         for (std::size_t erased = 0; merge_.valid(); count_erased(erased)) {
-            entry.key = hold(merge_.record().key, saved.key);
-            if (entry.key < range_.from) return false;
-            if (skip_rows(entry.key)) continue;
+            key_ = merge_.record().key;
+            if (Bytes(key_) < range_.from) return false;
+            if (skip_rows(key_)) continue;
             bool live = false;
             do {
                 const Record& record = merge_.record();
                 if (record.sequence <= at_) {
                     live = shows(record.cell);
                     live = live && !is_erased(record);
-                    if (live) entry.cell.value = hold(record.cell.value, saved.value);
-                    saved.source = record.cell.stamp.data();
-                    if (live && (P::Conflict::stamp_bytes != 0 || P::expires))
-                        entry.cell.stamp = hold(record.cell.stamp, saved.stamp);
+                    if (live) value_ = record.cell.value;
+                    reverse_source_ = record.cell.stamp.data();
+                    if (live && (P::Conflict::stamp_bytes != 0 || P::expires)) stamp_ = record.cell.stamp;
                 }
                 merge_.previous();
-            } while (merge_.valid() && same(merge_.record().key, entry.key));
+            } while (merge_.valid() && same(merge_.record().key, key_));
             if (!merge_.status()) return false;
             if (live) return true;
         }
@@ -453,12 +434,14 @@ private:
     KeySpace rows_;
     unsigned checked_from_ = 256; // a key with a smaller first byte is before the end, and no hidden row
     Merge<Source> merge_{{}};
-    const Record* record_ = nullptr; // in merge_, until its next step; in a backward pass, in saved_
+    const Record* record_ = nullptr; // in merge_, until its next step
     Record hidden_{};                // stands for a record that a range tombstone hides
     Held key_{};
-    std::unique_ptr<Saved> saved_{}; // allocated by the first backward pass
-    std::string bound_{};            // from the start of the present row of erased keys up to here, all are erased
-    bool skipped_ = false;           // in the present row
+    Held value_{};
+    Held stamp_{};
+    const char* reverse_source_ = nullptr; // where the stamp of value_ was; only its address is used
+    std::string bound_{};  // from the start of the present row of erased keys up to here, all are erased
+    bool skipped_ = false; // in the present row
     bool explored_ = false;
     std::size_t keys_to_explore_ = 0; // if it only explores: how many more erased keys
     bool reverse_ = false;
