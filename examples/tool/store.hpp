@@ -34,7 +34,7 @@ struct Pair {
     std::string value{};
 };
 
-// Pairs in the order of their keys.
+// Entries in key order: see the section on cursors in docs/backend.md.
 class Cursor {
 public:
     virtual ~Cursor() = default;
@@ -44,7 +44,7 @@ public:
     virtual kvilt::Bytes key() const = 0;
     virtual kvilt::Bytes value() const = 0;
     virtual kvilt::Bytes stamp() const = 0;         // when the value expires: docs/formats/stamps.md
-    virtual kvilt::Result<void> status() const = 0; // after next() has returned false
+    virtual kvilt::Result<void> status() const = 0; // after a step has returned false
 };
 
 struct DiskUse {
