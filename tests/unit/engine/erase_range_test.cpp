@@ -161,7 +161,7 @@ TEST_CASE_TEMPLATE("cursors follow the laws during range erases, flushes and com
     const auto write = [&](Bytes key, std::optional<Bytes> value) {
         (value ? store.put(key, *value) : store.erase(key)).value();
     };
-    const auto open = [&](const Range& range) { return backend.scan(range, std::nullopt, KeySpace::user); };
+    const auto open = [&](const Range& range) { return backend.cursor(range, {}, KeySpace::user); };
     CHECK(laws::check_cursor(open, write, {.seed = seed(), .disturb = disturb}) == "");
 }
 
