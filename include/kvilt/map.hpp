@@ -14,7 +14,7 @@ namespace kvilt {
 // The names of all maps of a store, sorted.
 template <class S>
 [[nodiscard]] OwningResult<std::vector<std::string>> map_names(S& store) {
-    static_cast<void>(collections::CanHoldMaps<S>());
+    static_cast<void>(collections::CanHoldCollections<S>());
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
     return catalogue.names("map");
 }

@@ -14,7 +14,7 @@ namespace kvilt {
 // The names of all tables of a store, sorted.
 template <class S>
 [[nodiscard]] OwningResult<std::vector<std::string>> table_names(S& store) {
-    static_cast<void>(collections::CanHoldTables<S>());
+    static_cast<void>(collections::CanHoldCollections<S>());
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
     // The tables of a ring of kvilt 0.6.0, or of its copy, are in no directory.
     std::vector<std::string> unlisted;

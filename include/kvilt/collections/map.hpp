@@ -11,11 +11,13 @@
 #include <kvilt/detail/collections/row_changes.hpp>
 #include <kvilt/detail/collections/rows.hpp>
 
+#include <initializer_list>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace kvilt {
 
@@ -87,7 +89,8 @@ public:
 
     // ---- writing
 
-    /// Writes `value` under `key`.
+    /// Writes `value` under `key`. On a ring with vector clocks, it replaces only the values that `options.context`
+    /// covers, and becomes a sibling of all others. With conflict::Version, it needs the context of the current value.
     ///
     /// @retval Errc::invalid_argument The key is out of the range of the key's type, or the entry is too large.
     template <class K = BracedKey>
@@ -195,10 +198,28 @@ public:
     // ---- reading
 
     /// Returns the value, or an empty optional if the key is absent.
+    ///
+    /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent values: call fetch().
     template <class K = BracedKey>
     [[nodiscard]] Answer<std::optional<Value>> get(const K& key) const {
         KVILT_TRY(this->check());
         return this->read_value(row_of(key));
+    }
+
+    /// Returns what get() returns for each element of the range `keys`, in order: `links.get_many({"k3x", "a7b"})`. An
+    /// engine overlaps the lookups, and a remote store needs fewer requests. For one moment, use a snapshot.
+    template <class Keys = std::initializer_list<BracedKey>>
+    [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(const Keys& keys) const {
+        KVILT_TRY(this->check());
+        return this->read_values(keys, [this](const auto& key) { return this->row_of(key); });
+    }
+
+    /// On a ring: returns all concurrent values of `key` (its siblings), and the context for the write that replaces
+    /// them: `carts.put("ann", merged, {.context = fetched.context})`. If the conflict policy has a merge function,
+    /// there is at most one value.
+    template <class K = BracedKey>
+    [[nodiscard]] auto fetch(const K& key) const {
+        return this->fetch_values([&] { return row_of(key); });
     }
 
     /// Returns whether the key is present.
@@ -260,7 +281,7 @@ private:
     template <class Store, class... Functions>
     static Result<Map<Key, Value, Store>> open_or_create(Store& store, std::string_view name, bool creates,
                                                          const Functions&... functions) {
-        static_cast<void>(collections::CanHoldMaps<Store>());
+        static_cast<void>(collections::CanHoldCollections<Store>());
         collections::Declaration program{.name = std::string(name), .kind = "map", .key = typed::key_shape_of<Key>()};
         KVILT_TRY_ASSIGN(opened, collections::open_collection<Value, collections::NoIndexes>(store, std::move(program),
                                                                                              creates, functions...));

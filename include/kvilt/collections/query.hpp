@@ -4,6 +4,7 @@
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/page_token.hpp>
+#include <kvilt/detail/collections/siblings.hpp>
 #include <kvilt/front/scan_range.hpp>
 
 #include <algorithm>
@@ -141,10 +142,12 @@ class Query {
 
 public:
     /// Some entries of a query, and where the next ones are.
-    struct Page {
-        std::vector<Entry> rows{};
+    template <class Element>
+    struct PageOf {
+        std::vector<Element> rows{};
         std::string next{}; ///< A token for after(), or empty if there are no more entries.
     };
+    using Page = PageOf<Entry>;
 
     // For Map and Table: the keys that begin with `first`, of which `placed` bytes decide about the shard. None if
     // `first` is empty.
@@ -278,19 +281,26 @@ public:
     /// @retval Errc::invalid_argument The limit is 0, or the token of after() is from another query.
     /// @retval Errc::closed The store was closed.
     [[nodiscard]] OwningResult<Page> page() const {
-        if (rows_max_ == 0) return failure(Errc::invalid_argument, "read page", "limit(0) allows no row: allow one");
-        KVILT_TRY_ASSIGN(rows, cursor(std::max(rows_max_, rows_max_ + 1))); // the last one shows that there are more
-        Page page;
-        for (std::string last; detail::step(rows, direction()); last = rows.key()) {
-            if (page.rows.size() == rows_max_) {
-                page.next = collections::make_page_token(source_.stored_key(last), identity());
-                return page;
-            }
-            KVILT_TRY_ASSIGN(entry, decode(rows.key(), rows.value()));
-            page.rows.push_back(std::move(entry));
-        }
-        KVILT_TRY(rows.status());
-        return page;
+        KVILT_TRY_ASSIGN(rows, cursor(no_limit));
+        return read_page<Entry>(
+            rows, [&] { return decode(rows.key(), rows.value()); }, [&](Bytes key) { return source_.stored_key(key); });
+    }
+
+    /// On a ring: like page(), but with all concurrent values of each key and their context, as Map::fetch() returns
+    /// them. An element is a `std::pair<Key, Fetched<Value>>` for a map, and a `Fetched<Row>` for a table; the counts
+    /// of replicas in it are 0. All other ways to read a query fail with Errc::siblings at a key with several values.
+    [[nodiscard]] auto fetch() const {
+        static_cast<void>(collections::HasSiblings<typename Source::Store>());
+        using Element = typename decltype(fetch_entry(source_.stored_cursor({}, {})))::value_type;
+        return [&]() -> OwningResult<PageOf<Element>> {
+            KVILT_TRY_ASSIGN(selection, selected());
+            if (selection.empty()) return PageOf<Element>();
+            const detail::RunningCallback running(detail::identity_of(*source_.backend)); // a migration function
+            auto rows = source_.stored_cursor(placed_key(), std::move(selection));
+            rows.keep_siblings();
+            return read_page<Element>(
+                rows, [&] { return fetch_entry(rows); }, [](Bytes key) { return std::string(key); });
+        }();
     }
 
 private:
@@ -310,6 +320,41 @@ private:
         } else {
             return decode_value<Entry>(value);
         }
+    }
+
+    template <class RingCursor>
+    auto fetch_entry(const RingCursor& rows) const {
+        const collections::Collection& collection = *source_.collection;
+        const auto read = [&](auto use) { return rows.read_siblings(use); };
+        if constexpr (Source::is_map) {
+            using Key = typename Entry::first_type;
+            using Value = typename Entry::second_type;
+            return [&]() -> Result<std::pair<Key, Fetched<Value>>> {
+                KVILT_TRY_ASSIGN(key, decode_key<Key>(rows.key().substr(collection.rows().size())));
+                KVILT_TRY_ASSIGN(fetched, collections::fetch_row<Value>(collection, read));
+                return std::pair(std::move(key), std::move(fetched));
+            }();
+        } else {
+            return collections::fetch_row<Entry>(collection, read);
+        }
+    }
+
+    // current() returns the element that `rows` is on, and stored_key(key) the key in the store for one of `rows`.
+    template <class Element, class Rows, class Current, class StoredKey>
+    Result<PageOf<Element>> read_page(Rows& rows, Current current, StoredKey stored_key) const {
+        if (rows_max_ == 0) return failure(Errc::invalid_argument, "read page", "limit(0) allows no row: allow one");
+        PageOf<Element> page;
+        for (std::string last; detail::step(rows, direction());) {
+            if (page.rows.size() == rows_max_) { // this entry shows that there are more
+                page.next = collections::make_page_token(stored_key(last), identity());
+                return page;
+            }
+            last = rows.key();
+            KVILT_TRY_ASSIGN(element, current());
+            page.rows.push_back(std::move(element));
+        }
+        KVILT_TRY(rows.status());
+        return page;
     }
 
     Query& narrow(Range to) {

@@ -18,6 +18,7 @@
 #include <string_view>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace kvilt {
 
@@ -227,9 +228,29 @@ public:
     // ---- reading
 
     /// Returns the row, or an empty optional if it is absent.
+    ///
+    /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent rows: call fetch().
     [[nodiscard]] Answer<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->read_value(find_key(first, rest...));
+    }
+
+    /// Returns what get() returns for each element of the range `keys`, in order. A key of several members is a tuple:
+    /// `orders.get_many({{"ann", 7}, {"bob", 2}})`. See Map::get_many().
+    template <class Keys = std::initializer_list<typename collections::BracedBound<Members, 0>::type>>
+    [[nodiscard]] OwningResult<std::vector<std::optional<Row>>> get_many(const Keys& keys) const {
+        KVILT_TRY(this->check());
+        return this->read_values(keys, [this](const auto& key) {
+            if constexpr (sizeof...(sort) == 0)
+                return this->find_key(key);
+            else
+                return std::apply([this](const auto&... members) { return this->find_key(members...); }, key);
+        });
+    }
+
+    /// On a ring: returns all concurrent rows with this key, and the context that replaces them. See Map::fetch().
+    [[nodiscard]] auto fetch(Argument<partition> first, Argument<sort>... rest) const {
+        return this->fetch_values([&] { return find_key(first, rest...); });
     }
 
     /// Returns whether the row is present.
@@ -349,7 +370,7 @@ private:
                       "or remote::Etcd.");
         static_assert(!indexed || !Store::template has<Capability::replicated>,
                       "kvilt: the tables of a ring have no indexes, because a ring has no commit over several keys.");
-        static_cast<void>(collections::CanHoldTables<Store>());
+        static_cast<void>(collections::CanHoldCollections<Store>());
         static_assert(!indexed || Store::template has<Capability::replicated> ||
                           collections::CommitsRows<collections::BackendOf<Store>>,
                       "kvilt: this store cannot commit a row together with its index entries. Open the table without "

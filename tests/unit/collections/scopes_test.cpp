@@ -13,6 +13,7 @@
 #include <tuple>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 using namespace kvilt;
 
@@ -165,6 +166,8 @@ TEST_CASE("a query of a map has pages, and can be erased") {
     }
     CHECK(words.query().from("aa").first().value() == std::pair<std::string, int>("aa", 2));
 
+    CHECK(words.get_many({"aaa", "b"}).value() == std::vector<std::optional<int>>{3, std::nullopt});
+
     words.erase(words.query().reverse().limit(1)).value();
     words.erase(words.query("aa")).value();
     CHECK(values_of(words.query()) == "134");
@@ -184,6 +187,11 @@ TEST_CASE("integers in tuples and braces do not wrap around") {
     }
     CHECK(grid.get({1, 44}).value() == 2);
     CHECK(grid.get({1, 300}).value() == std::nullopt);
+    CHECK(grid.get_many({{2, 0}, {1, 300}, {3, 3}, {1, 44}}).value() ==
+          std::vector<std::optional<int>>{4, std::nullopt, std::nullopt, 2});
+    const auto found = store.snapshot().in(seats).get_many({{1, 300}, {1, 44}}).value();
+    CHECK((!found.at(0) && found.at(1).value().guest == "2"));
+    CHECK(seats.get_many(std::vector{std::pair(2, 0)}).value().at(0).value().guest == "4");
     CHECK(grid.put({1, 300}, 9).error() == Errc::invalid_argument);
     CHECK(values_of(grid.query().from({1, 300})) == "4");
     CHECK(values_of(grid.query().between({1, -1}, {1, 44})) == "12");

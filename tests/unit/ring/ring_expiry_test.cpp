@@ -1,5 +1,6 @@
 // Values that expire on a ring.
 #include <kvilt/expiry.hpp>
+#include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
 
 #include "ring.hpp"
@@ -141,4 +142,18 @@ TEST_CASE("a read that finds an expired value needs as many replicas as an erase
     store.cluster().stop(NodeId{1}).value();
     CHECK(store.get("b").error() == Errc::unavailable);
     CHECK_FALSE(store.get("b", level::one).value());
+}
+
+TEST_CASE("the entries of a map on a ring have TTLs") {
+    MemoryWorld world;
+    auto store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
+    auto visits = Map<int, int>::open(store, "visits").value();
+    visits.put(1, 10, {.expires_in = 1min}).value();
+    visits.put(2, 20).value();
+    CHECK(visits.at(level::all).ttl(1).value().value() <= 1min);
+    CHECK(visits.ttl(2).value() == forever);
+    world.clock().advance(2min);
+    CHECK(!visits.contains(1).value());
+    CHECK(visits.query().fetch().value().rows.size() == 1);
+    CHECK(visits.query().first().value() == std::pair(2, 20));
 }

@@ -268,11 +268,13 @@ TEST_CASE("maps, tables and deadlines move with the pairs, also to a ring and fr
     CHECK(!orders.get("bob", 8).value());
 
     Ring other{{.partition = {.nodes = 3}}};
-    CHECK(copy(sorted, other).error() == Errc::incompatible); // a ring has no maps
+    CHECK(copy(sorted, other).error() == Errc::incompatible); // this ring has no TTLs
     Sorted tables;
     Orders::open(tables, "orders").value().put({"eve", 9, 5}).value();
+    Map<int, std::string>::open(tables, "names").value().put(1, "one").value();
     Ring third{{.partition = {.nodes = 3}}};
     copy(tables, third).value();
+    CHECK(Map<int, std::string>::open(third, "names").value().get(1).value() == "one");
     CHECK(Orders::open(third, "orders").value().get("eve", 9).value()->cents == 5);
     Sorted back;
     copy(third, back).value();

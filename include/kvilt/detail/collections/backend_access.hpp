@@ -66,34 +66,19 @@ private:
     detail::CreatorProcess creator_{};
 };
 
-// Checked before all else, so that the compiler begins with the sentence.
+// The conflict policy of a ring whose writes are operations on counters and sets.
 template <class S>
-struct CanHoldMaps {
-    static_assert(!S::template has<Capability::replicated>,
-                  "kvilt: a store with replicas has no maps, and cannot rename or drop its tables, because this needs "
-                  "compare-and-set. Use a kvilt::Table, or a store without replicas.");
+concept HoldsCrdts = requires(Bytes item) { BackendOf<S>::Ring::Conflict::insert(item); };
+
+// Instantiated first, so that its message is the first compiler error.
+template <class S>
+struct CanHoldCollections {
+    static_assert(!HoldsCrdts<S>,
+                  "kvilt: every value of a store with conflict::Crdt is a counter or a set, so it has no maps and "
+                  "tables: use kvilt::Counters or kvilt::Sets, or conflict::VectorClock with a merge function.");
     static_assert(!S::template has<Capability::evicting>,
                   "kvilt: a cache has no maps and tables, because it could evict the list of their names. "
-                  "Use another memtable, or the typed keys of the cache.");
-};
-
-// Whether a write of this store must name the version that it replaces.
-template <class S>
-concept WritesNameVersions =
-    S::template has<Capability::total_order> && BackendOf<S>::Ring::Conflict::needs_current_value;
-
-template <class S>
-struct CanHoldTables {
-    static constexpr bool replicated = S::template has<Capability::replicated>;
-    static_assert(!WritesNameVersions<S>,
-                  "kvilt: rows are written without naming the version that they replace, which conflict::Version "
-                  "refuses. Use conflict::Overwrite or conflict::LastWriteWins.");
-    static_assert(!replicated || S::template has<Capability::total_order>,
-                  "kvilt: tables do not show concurrent values, so a store with replicas needs a conflict policy that "
-                  "keeps one: conflict::LastWriteWins, for example.");
-    static_assert(!S::template has<Capability::evicting>,
-                  "kvilt: a cache has no maps and tables, because it could evict the list of their names. "
-                  "Use another memtable, or the typed keys of the cache.");
+                  "Use another memtable, or the cache's own keys.");
 };
 
 // Whether a query asks all shards.
@@ -105,14 +90,13 @@ consteval bool needs_order() {
     return all;
 }
 
-// Base of the checks in calls that change a row depending on what it is.
+// For operations that change a row depending on what it is, or many rows at once.
 template <class S>
 struct NeedsOneStore {
     static_assert(
         !S::template has<Capability::replicated>,
-        "kvilt: the tables of a ring have put, erase, get, contains, query and scan. The other calls need "
-        "compare-and-set or a snapshot, which a ring does not have. If only one thread changes the row, get() "
-        "it and put() the new one; otherwise take a store without replicas.");
+        "kvilt: this operation needs compare-and-set or a commit over several keys, which a ring does not "
+        "have: fetch() the value and put() or erase() it with that context, or use a store without replicas.");
 };
 
 } // namespace collections

@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <type_traits>
+#include <vector>
 
 namespace kvilt::collections {
 
@@ -48,6 +49,28 @@ Result<std::optional<std::string>> read_replaced(const Backend& backend, const C
     return stored;
 }
 
+// On a ring: encodes a value with the unknown fields of the rows that it replaces. Errc::incompatible: siblings differ
+// in such fields, so the program cannot know which to keep.
+template <class Backend, class Value>
+Result<std::string> encode_over_siblings(const Backend& backend, const Collection& collection,
+                                         const Definition& current, Bytes key, const Value& value) {
+    std::vector<std::string> siblings;
+    KVILT_TRY(backend.read_siblings(key, {}, [&](Bytes one) { siblings.emplace_back(one); }));
+    const std::string plain = current.encode(value);
+    std::string row = plain;
+    for (const std::string& one : siblings) {
+        KVILT_TRY(collection.recognize(one));
+        KVILT_TRY(current.fence.check());
+        KVILT_TRY_ASSIGN(merged, current.encode_over(value, Bytes(one)));
+        if (merged == plain || merged == row) continue;
+        if (row != plain)
+            return failure(Errc::incompatible, "put",
+                           "the siblings differ in fields that this program lacks: resolve them with a newer one");
+        row = std::move(merged);
+    }
+    return row;
+}
+
 // A put that keeps the unknown fields of the row that it replaces.
 template <class S, class Value, class Options>
 [[gnu::noinline]] typename StoreTraits<S>::WriteResult put_over(BackendOf<S>& backend, const Collection& collection,
@@ -57,14 +80,18 @@ template <class S, class Value, class Options>
         KVILT_TRY_ASSIGN(written, backend.put_over_same_tag(key, current.encode(value), options));
         if (written) return {};
     }
-    if constexpr (S::template has<Capability::expires> && !S::template has<Capability::replicated>)
-        if (!options.has_deadline()) options.expires_in = std::chrono::microseconds::max(); // a put removes the TTL
-    for (;;) {
-        KVILT_TRY_ASSIGN(stored, read_replaced(backend, collection, current, key));
-        KVILT_TRY_ASSIGN(row, current.encode_over(value, stored));
-        if constexpr (S::template has<Capability::replicated>) {
-            return backend.write(key, row, Always(), options);
-        } else {
+    if constexpr (S::template has<Capability::replicated>) {
+        if constexpr (!S::template has<Capability::total_order>)
+            if (options.context.empty()) // it adds a sibling, and replaces nothing
+                return backend.write(key, current.encode(value), Always(), options);
+        KVILT_TRY_ASSIGN(row, encode_over_siblings(backend, collection, current, key, value));
+        return backend.write(key, row, Always(), options);
+    } else {
+        if constexpr (S::template has<Capability::expires>)
+            if (!options.has_deadline()) options.expires_in = std::chrono::microseconds::max(); // a put removes the TTL
+        for (;;) {
+            KVILT_TRY_ASSIGN(stored, read_replaced(backend, collection, current, key));
+            KVILT_TRY_ASSIGN(row, current.encode_over(value, stored));
             KVILT_TRY_ASSIGN(written, swap_value(backend, current, key, stored, Bytes(row), options));
             if (written) return {};
         }

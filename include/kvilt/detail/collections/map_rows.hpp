@@ -33,18 +33,25 @@ private:
     std::string long_{};
 };
 
-// Returns a cursor over `rows`, whose keys lack the prefix of the map.
+// Returns the backend's cursor over `rows`.
 template <class S, class At>
-auto scan_map(const BackendOf<S>& backend, const At& at, const std::shared_ptr<const Collection>& map, Range rows) {
+auto scan_stored(const BackendOf<S>& backend, const At& at, Range rows) {
     static_assert(ordered<S>,
                   "kvilt: this store keeps its keys in no order, so its maps have no scans. Use memtable::Art or "
                   "remote::Etcd, and for hashed shards partition::ScatterGather.");
-    return RowCursor(PresentCursor(scan_all(backend, std::move(rows), at.at()), map), map->rows());
+    return scan_all(backend, std::move(rows), at.at());
+}
+
+// Returns a cursor over `rows`, whose keys lack the prefix of the map and whose values have the program's type.
+template <class S, class At>
+auto scan_map(const BackendOf<S>& backend, const At& at, const std::shared_ptr<const Collection>& map, Range rows) {
+    return RowCursor(PresentCursor(scan_stored<S>(backend, at, std::move(rows)), map), map->rows());
 }
 
 // The source of a Query of a map.
 template <class S>
 struct MapSource {
+    using Store = S;
     static constexpr bool is_map = true;
     static constexpr bool in_all_shards = true;
 
@@ -54,6 +61,7 @@ struct MapSource {
 
     Result<void> check() const { return backend.check(); }
     auto scan(Bytes, Range rows) const { return scan_map<S>(*backend, at, collection, std::move(rows)); }
+    auto stored_cursor(Bytes, Range rows) const { return scan_stored<S>(*backend, at, std::move(rows)); }
     std::string stored_key(Bytes cursor_key) const { return collection->rows() + std::string(cursor_key); }
 };
 

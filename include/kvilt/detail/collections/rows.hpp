@@ -4,14 +4,17 @@
 
 #include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>
+#include <kvilt/detail/collections/siblings.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
 #include <kvilt/front/batch_writer.hpp>
 
 #include <memory>
 #include <optional>
+#include <tuple>
 #include <type_traits>
 #include <utility>
 #include <variant>
+#include <vector>
 
 namespace kvilt::collections {
 
@@ -60,7 +63,57 @@ protected:
     template <class Key>
     Result<bool> has_row(const std::optional<Key>& key) const {
         if (!key) return false;
-        return detail::view_value(*backend_, *key, at_.at(), [](Bytes) {});
+        if constexpr (S::template has<Capability::replicated>) {
+            bool present = false;
+            KVILT_TRY(backend_->read_siblings(*key, at_.at(), [&](Bytes) { present = true; }));
+            return present;
+        } else {
+            return detail::view_value(*backend_, *key, at_.at(), [](Bytes) {});
+        }
+    }
+
+    // encode(key) returns the optional key of a row for each element of `keys`.
+    template <class Keys, class Encode>
+    Result<std::vector<std::optional<Value>>> read_values(const Keys& keys, Encode encode) const {
+        std::vector<std::string> encoded;
+        std::vector<std::size_t> positions; // in `keys`
+        std::size_t count = 0;
+        for (const auto& key : keys) {
+            if (const auto row = encode(key)) {
+                encoded.emplace_back(Bytes(*row));
+                positions.push_back(count);
+            }
+            ++count;
+        }
+        const std::vector<Bytes> wanted(encoded.begin(), encoded.end());
+        std::vector<std::pair<std::size_t, std::string>>
+            found; // decoded later: a migration function may call the store
+        KVILT_TRY(detail::read_many(*backend_, wanted, at_.at(), [&](std::size_t n, const Record& record) {
+            found.emplace_back(positions[n], record.cell.value);
+        }));
+        std::vector<std::optional<Value>> values(count);
+        for (const auto& [position, stored] : found) {
+            KVILT_TRY_ASSIGN(value, decode_row<Value>(*collection_, stored));
+            values[position].emplace(std::move(value));
+        }
+        return values;
+    }
+
+    // encode_key() returns the optional key. The return type is deduced, because only a ring's header defines Fetched.
+    template <class EncodeKey>
+    auto fetch_values(EncodeKey encode_key) const {
+        static_cast<void>(HasSiblings<S>());
+        using Returned = OwningResult<Fetched<Value>>;
+        if (!backend_.is_open()) return Returned(detail::handle_is_closed());
+        const auto key = encode_key();
+        if (!key) return Returned();
+        std::pair<std::size_t, std::size_t> counts;
+        Returned fetched = fetch_row<Value>(*collection_, [&](auto use) {
+            return backend_->read_siblings(*key, at_.at(), use,
+                                           [&](const auto& summary) { counts = {summary.replies, summary.repaired}; });
+        });
+        if (fetched) std::tie(fetched->replies, fetched->repaired) = counts;
+        return fetched;
     }
 
     template <class Key>

@@ -31,6 +31,7 @@ Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[mayb
 // the rows themselves.
 template <class S, bool all, class Index = void>
 struct TableSource {
+    using Store = S;
     static constexpr bool is_map = false;
     static constexpr bool in_all_shards = all;
 
@@ -48,9 +49,12 @@ struct TableSource {
     }
 
     // `placed` is the key of one of the rows, or its beginning and append_placed_bytes().
+    auto stored_cursor(Bytes placed, Range range) const {
+        return scan_placed<all>(*backend, placed, std::move(range), at.at());
+    }
     auto scan(Bytes placed, Range range) const {
         if constexpr (std::is_void_v<Index>)
-            return PresentCursor(scan_placed<all>(*backend, placed, std::move(range), at.at()), collection);
+            return PresentCursor(stored_cursor(placed, std::move(range)), collection);
         else
             return PresentCursor(
                 scan_index<Index, all>(*backend, at.pin(*backend), collection->rows(), placed, std::move(range)),

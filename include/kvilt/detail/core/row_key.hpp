@@ -26,6 +26,12 @@ inline constexpr Bytes table_marker = map_catalogue_key;
     return !key.empty() && key.front() == row_marker.front() && key.starts_with(row_marker);
 }
 
+// Whether this is the root of the catalogue, or one of the keys below it, which begin like rows of a table with a
+// number that no table has.
+inline bool is_in_catalogue(Bytes key) noexcept {
+    return key == map_catalogue_key || key.starts_with(Bytes("\xffkvilt:m\0\xf8\0", 11));
+}
+
 // The last two bytes of the key of a table's row say how many of its first bytes decide which shard holds it, so that
 // rows with the same partition key are together. The keys of two rows differ before these bytes, so their order is that
 // of the members.

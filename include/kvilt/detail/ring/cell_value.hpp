@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
+#include <kvilt/detail/core/row_key.hpp>
 
 #include <optional>
 #include <string>
@@ -27,6 +28,16 @@ Result<bool> use_value(const Cell& cell, Use&& use) {
                        std::to_string(values) + " concurrent values: take them with fetch(), and put one with its "
                                                 "context, or give conflict::VectorClock a merge");
     }
+}
+
+// Like use_value(), for any key of the store. The policy's merge function knows only the user's values.
+template <ConflictPolicy C, class Use>
+Result<bool> use_value_of([[maybe_unused]] Bytes key, const Cell& cell, Use&& use) {
+    if constexpr (!C::total_order)
+        if (is_in_catalogue(key) && C::values(cell) > 1)
+            return failure(Errc::siblings, "read",
+                           "the catalogue has concurrent versions: call map_names(), which merges them");
+    return use_value<C>(cell, use);
 }
 
 // Calls use(Bytes) with each concurrent value, or once with their merge if the policy has one.

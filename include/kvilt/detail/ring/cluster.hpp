@@ -131,17 +131,34 @@ public:
         Result<bool> used = false;
         KVILT_TRY(read(key, at.level, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
             if (cell)
-                used = use_value<C>(*cell, [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
+                used = use_value_of<C>(key, *cell,
+                                       [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
         }));
         return used;
     }
     template <class Use>
     Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        return read_siblings(key, at, use, [](const ReadSummary&) {});
+    }
+    // Also calls see(const ReadSummary&).
+    template <class Use, class See>
+    Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use, See see) const {
         std::string context;
-        KVILT_TRY(read(key, at.level, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
+        KVILT_TRY(read(key, at.level, front(), [&](const std::optional<Cell>& cell, const ReadSummary& summary) {
+            see(summary);
             if (!cell) return;
             context = C::context(*cell);
             for_each_sibling<C>(*cell, use);
+        }));
+        return context;
+    }
+    // For the catalogue, whose siblings the policy's merge function must not see. Returns the context.
+    Result<std::string> read_unmerged(Bytes key, std::vector<std::string>& values) const {
+        std::string context;
+        KVILT_TRY(read(key, ConsistencyLevel::standard, front(), [&](const std::optional<Cell>& cell, const auto&) {
+            if (!cell) return;
+            context = C::context(*cell);
+            C::for_each_value(*cell, [&](Bytes value) { values.emplace_back(value); });
         }));
         return context;
     }

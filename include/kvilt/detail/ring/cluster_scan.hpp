@@ -3,6 +3,7 @@
 
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
+#include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/ring/cell_value.hpp>
 #include <kvilt/detail/ring/quorum/page_operation.hpp>
@@ -38,8 +39,18 @@ public:
     ClusterScan& operator=(ClusterScan&&) noexcept = default;
 
     Bytes key() const noexcept { return present_->page.pairs[present_->at].first; }
-    Bytes value() const noexcept { return present_->page.pairs[present_->at].second; }
+    Bytes value() const noexcept { return C::total_order ? loaded() : Bytes(value_); }
     const Result<void>& status() const noexcept { return status_; }
+
+    // Call it before the first step. Then a key with siblings is no error, and read_siblings() replaces value().
+    void keep_siblings() noexcept { keeps_siblings_ = true; }
+
+    // Calls use(Bytes) with each value of the current key, and returns its context.
+    template <class Use>
+    std::string read_siblings(Use&& use) const {
+        for_each_sibling<C>(loaded_cell(), use);
+        return C::context(loaded_cell());
+    }
 
 private:
     friend kvilt::detail::CursorBase<ClusterScan>;
@@ -84,7 +95,32 @@ private:
         for (Cursor& cursor : cursors_)
             if (cursor.at < cursor.page.pairs.size() && (present_ == nullptr || before(cursor, *present_)))
                 present_ = &cursor;
-        return inside();
+        if (!inside()) return false;
+        if constexpr (!C::total_order)
+            if (!keeps_siblings_) {
+                if (auto used = use_value_of<C>(key(), loaded_cell(), [this](Bytes value) { value_ = value; }); !used)
+                    status_ = std::unexpected(std::move(used).error());
+                return status_.has_value();
+            }
+        return true;
+    }
+
+    // A page also has keys beyond the range, the rows of other collections, and the catalogue. Their siblings must
+    // neither fail the scan nor reach the user's merge function. So if there can be siblings, a page holds whole cells,
+    // which become values only when the scan arrives at them.
+    Result<std::optional<std::string>> to_load(const Cell& cell) const {
+        if (C::total_order && !keeps_siblings_) return value_of<C>(cell);
+        std::optional<std::string> whole;
+        if (C::values(cell) == 0) return whole;
+        coding::append_length_prefixed(whole.emplace(), cell.stamp);
+        whole->append(cell.value);
+        return whole;
+    }
+    Bytes loaded() const noexcept { return present_->page.pairs[present_->at].second; }
+    Cell loaded_cell() const noexcept {
+        coding::Reader whole(loaded());
+        const Bytes stamp = whole.length_prefixed();
+        return {Kind::put, stamp, whole.rest()};
     }
 
     // Returns false at the end, and after an error.
@@ -126,7 +162,7 @@ private:
             }
             const std::optional<ShardId> after = ordered ? shard_after(cursor.shard) : std::nullopt;
             pass.end();
-            auto page = operation.page([](const Cell& cell) { return value_of<C>(cell); });
+            auto page = operation.page([this](const Cell& cell) { return to_load(cell); });
             if (after && page && !page->next) { // go on with the next shard
                 passed_ = after;
                 page->next = *cursor.from;
@@ -158,7 +194,7 @@ private:
         return place + 1 == placement.shards() ? std::nullopt : std::optional(placement.shard_at(place + 1));
     }
 
-    // Leaves out the rows of tables, and lets the next page begin behind them.
+    // Leaves out the rows of maps and tables, and lets the next page begin behind them.
     void hide_rows(Cursor& cursor) const {
         std::erase_if(cursor.page.pairs, [](const auto& pair) { return is_row_key(pair.first); });
         if (!cursor.from) return;
@@ -182,7 +218,9 @@ private:
     std::optional<ShardId> only_;
     std::size_t page_bytes_;
     bool reverse_ = false;
-    Range pass_{}; // the part of range_ that the current pass covers
+    bool keeps_siblings_ = false;
+    std::string value_{}; // of the current cell, if the policy can have siblings
+    Range pass_{};        // the part of range_ that the current pass covers
     std::vector<Cursor> cursors_{};
     std::optional<ShardId> passed_{}; // see find_shard()
     Cursor* present_ = nullptr;

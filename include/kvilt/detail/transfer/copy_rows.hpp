@@ -26,13 +26,13 @@ namespace kvilt::collections {
 
 // Checks that a collection may be copied to a ring: see docs/moving.md.
 inline Result<void> check_fits_ring(const CatalogueEntry& entry) {
-    if (entry.kind != "map" && entry.indexes.empty()) return {};
+    if (entry.indexes.empty()) return {};
     return failure(Errc::incompatible, "copy store",
-                   "a ring cannot have the " + entry.kind + " " + entry.name +
-                       (entry.kind == "table" ? ", because it has indexes: remove them with drop_index()" : ""));
+                   "a ring cannot have the table " + entry.name +
+                       ", because it has indexes: remove them with drop_index()");
 }
 
-// Errc::incompatible: this pair is a part of the catalogue, and describes a map or an index.
+// Errc::incompatible: this pair is a part of the catalogue, and describes an index.
 inline Result<void> check_fits_ring(Bytes key, Bytes value) {
     if (key.starts_with(entry_key_prefix)) {
         KVILT_TRY_ASSIGN(entry, decode_entry(value));

@@ -1,4 +1,4 @@
-// expect: kvilt: a ring cannot convert the rows of a table at once
+// expect: kvilt: a ring cannot convert the rows of a collection at once
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/table.hpp>

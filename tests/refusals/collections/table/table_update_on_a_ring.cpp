@@ -1,4 +1,4 @@
-// expect: kvilt: the tables of a ring have put, erase, get, contains, query and scan
+// expect: kvilt: this operation needs compare-and-set
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/presets.hpp>
 #include <kvilt/table.hpp>

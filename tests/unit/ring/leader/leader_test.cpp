@@ -319,3 +319,26 @@ TEST_CASE("a get does not wait for the device sync of a concurrent put") {
     CHECK(waited == 0);
     CHECK(store.get(key(beside)).value() == value(1));
 }
+
+TEST_CASE("with conflict::Version, a write to a map or table needs the context of the current value") {
+    MemoryWorld world;
+    auto store = open<LeaderStore<Ack::majority, 3, conflict::Version>>(world);
+    auto carts = Map<int, std::string>::open(store, "carts").value();
+    Map<int, std::string>::open(store, "second").value();
+    carts.put(1, "eggs").value();
+    CHECK(carts.put(1, "jam").error() == Errc::conflict);
+    const std::string first = carts.fetch(1).value().context;
+    carts.put(1, "jam", {.context = first}).value();
+    CHECK(carts.erase(1, {.context = first}).error() == Errc::conflict);
+    CHECK(carts.get(1).value() == "jam");
+    CHECK(map_names(store).value() == std::vector<std::string>{"carts", "second"});
+
+    struct Stock {
+        int item = 0;
+        int count = 0;
+    };
+    auto stock = Table<Stock, PrimaryKey<&Stock::item>>::open(store, "stock").value();
+    stock.put({1, 5}).value();
+    stock.put({1, 4}, {.context = stock.query(1).fetch().value().rows.at(0).context}).value();
+    CHECK(stock.get(1).value().value().count == 4);
+}

@@ -1,4 +1,5 @@
 // Rings whose sites accept writes on their own, also while they are cut off from each other or lost.
+#include <kvilt/map.hpp>
 #include <kvilt/ring/multi_leader.hpp>
 
 #include "../ring.hpp"
@@ -174,4 +175,15 @@ TEST_CASE("a store whose nodes are not at the right sites is refused with a sent
     CHECK(why(6).find("a node has no site") != std::string::npos);
     CHECK(why({here, here, here, here, there, there}).find("site oslo has 2 of the 3 nodes") != std::string::npos);
     CHECK(why({here, here, here, here, here, here}).find("the nodes are at 1 site: name 2 sites") != std::string::npos);
+}
+
+TEST_CASE("a map works on a ring with several sites") {
+    MemoryWorld world;
+    auto options = small<Sites>();
+    options.partition.nodes = at_two_sites(8);
+    auto store = Sites::open("ring", options, world.environment()).value();
+    auto counts = Map<int, int>::open(store, "counts").value();
+    counts.put(1, 10, {.level = ConsistencyLevel::all}).value();
+    CHECK(counts.at(level::one).get(1).value() == 10);
+    CHECK(counts.query().count().value() == 1);
 }

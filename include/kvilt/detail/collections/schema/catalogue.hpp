@@ -52,7 +52,7 @@ public:
 
     const std::shared_ptr<CollectionsInUse>& in_use() const noexcept { return in_use_; }
 
-    // Returns an entry without a kind if no collection has this name. Never writes.
+    // Returns an entry without a kind if no collection has this name. Changes nothing.
     KVILT_DECL Result<StoredEntry> find(std::string_view name) const;
 
     // Finds a collection that may have been renamed. Errc::not_found: it was dropped.
@@ -93,15 +93,28 @@ public:
 private:
     Catalogue() = default;
 
+    // On a ring with vector clocks, a key of the catalogue has siblings if a write has missed an earlier one, as after
+    // a network partition. Every reader merges them in the same way, and stores the result as read repair does.
+    KVILT_DECL static Result<Value> merge_siblings(Bytes key, std::vector<std::string> siblings);
+
     // Makes kvilt 0.6.0 refuse a table whose entry it can no longer see.
     KVILT_DECL Result<void> retire_ring_entry(std::string_view name) const;
 
     template <class S>
     static Result<Value> read_from(void* backend, Bytes key) {
-        Value value;
-        KVILT_TRY(
-            detail::view_value(*static_cast<BackendOf<S>*>(backend), key, {}, [&](Bytes bytes) { value = bytes; }));
-        return value;
+        if constexpr (Provides<BackendOf<S>, Capability::replicated>) {
+            std::vector<std::string> siblings;
+            KVILT_TRY(static_cast<BackendOf<S>*>(backend)->read_unmerged(key, siblings));
+            const bool has_several = siblings.size() > 1;
+            KVILT_TRY_ASSIGN(merged, merge_siblings(key, std::move(siblings)));
+            if (has_several) static_cast<void>(swap_in<S>(backend, key, merged, *merged)); // else the next read does
+            return merged;
+        } else {
+            Value value;
+            KVILT_TRY(
+                detail::view_value(*static_cast<BackendOf<S>*>(backend), key, {}, [&](Bytes bytes) { value = bytes; }));
+            return value;
+        }
     }
 
     template <class S>
@@ -110,9 +123,13 @@ private:
         if constexpr (S::template has<Capability::replicated>) {
             const auto in_use = CollectionsInUse::of(backend);
             const std::lock_guard lock(in_use->ring_mutex());
-            KVILT_TRY_ASSIGN(present, read_from<S>(erased, key));
+            std::vector<std::string> siblings;
+            KVILT_TRY_ASSIGN(context, backend.read_unmerged(key, siblings));
+            KVILT_TRY_ASSIGN(present, merge_siblings(key, std::move(siblings)));
             if (present != expected) return false;
-            KVILT_TRY(backend.write(key, desired, Always(), {.sync = Provides<BackendOf<S>, Capability::durable>}));
+            typename BackendOf<S>::PutOptions options{.sync = Provides<BackendOf<S>, Capability::durable>};
+            if constexpr (BackendOf<S>::C::needs_current_value) options.context = std::move(context);
+            KVILT_TRY(backend.write(key, desired, Always(), options));
             return true;
         } else {
             KVILT_TRY_ASSIGN(swapped, backend.write(key, desired, Equals{expected}, WriteOptions()));

@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
+#include <kvilt/detail/collections/schema/declaration.hpp>
 
 #include <algorithm>
 
@@ -171,6 +172,53 @@ KVILT_DECL Result<bool> Catalogue::is_replica() const {
     if (!position_key) return false;
     KVILT_TRY_ASSIGN(position, read_(backend_, *position_key));
     return position.has_value();
+}
+
+inline void merge_into(std::vector<std::string>& names, const std::vector<std::string>& other) {
+    for (const std::string& name : other)
+        if (std::find(names.begin(), names.end(), name) == names.end()) names.push_back(name);
+}
+
+inline void merge_into(CatalogueRoot& root, const CatalogueRoot& other) {
+    root.pages = std::max(root.pages, other.pages);
+    root.first_generation = std::max(root.first_generation, other.first_generation);
+    merge_into(root.names, other.names);
+}
+
+// The number of a collection follows from its name, so both entries describe the same rows, and the result must list
+// the schemas of both. If they disagree on the kind or the key, the later generation wins; the program of the other
+// entry then fails to open the collection. A ring has no indexes, upgrades or drops.
+inline void merge_into(CatalogueEntry& entry, CatalogueEntry other) {
+    if (other.generation > entry.generation) std::swap(entry, other);
+    if (entry.kind.empty() || entry.kind != other.kind || entry.key != other.key || entry.number != other.number ||
+        is_tagged(entry.schemas[0].shape) != is_tagged(other.schemas[0].shape))
+        return;
+    for (const CatalogueSchema& schema : other.schemas) {
+        const std::size_t known = entry.find_schema(schema.shape, schema.migration);
+        if (known == entry.schemas.size())
+            entry.schemas.push_back(schema);
+        else if (schema.state == SchemaState::live)
+            entry.schemas[known].state = SchemaState::live;
+    }
+}
+
+template <class T>
+Result<Catalogue::Value> merge_all(const std::vector<std::string>& siblings, Result<T> (*decode)(Bytes)) {
+    KVILT_TRY_ASSIGN(merged, decode(siblings.front()));
+    for (std::size_t n = 1; n < siblings.size(); ++n) {
+        KVILT_TRY_ASSIGN(other, decode(siblings[n]));
+        merge_into(merged, std::move(other));
+    }
+    return std::string(ValueBytes<T>{merged});
+}
+
+KVILT_DECL Result<Catalogue::Value> Catalogue::merge_siblings(Bytes key, std::vector<std::string> siblings) {
+    if (siblings.empty()) return Value();
+    if (siblings.size() == 1) return std::move(siblings.front());
+    std::sort(siblings.begin(), siblings.end());
+    if (key == map_catalogue_key) return merge_all(siblings, decode_root);
+    if (key.starts_with(page_key_prefix)) return merge_all(siblings, ValueCodec<std::vector<std::string>>::decode);
+    return merge_all(siblings, decode_entry);
 }
 
 KVILT_DECL Result<void> Catalogue::retire_ring_entry(std::string_view name) const {

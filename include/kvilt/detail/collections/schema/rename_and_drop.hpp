@@ -18,7 +18,8 @@ KVILT_DECL CatalogueEntry vacated(const CatalogueEntry& entry);
 // Moves an entry to another name, in one commit of both keys.
 template <class S>
 Result<void> rename(S& store, std::string_view kind, std::string_view from, std::string_view to) {
-    static_cast<void>(CanHoldMaps<S>());
+    static_cast<void>(CanHoldCollections<S>());
+    static_cast<void>(NeedsOneStore<S>());
     KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
     if constexpr (!CommitsRows<BackendOf<S>>) {
         return failure(Errc::incompatible, "rename",
@@ -66,7 +67,8 @@ KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, 
 
 template <class S>
 Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
-    static_cast<void>(CanHoldMaps<S>());
+    static_cast<void>(CanHoldCollections<S>());
+    static_cast<void>(NeedsOneStore<S>());
     KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
     return drop(catalogue, kind, name,
                 {.backend = &detail::BackendAccess::backend(store), .erase = erase_number<BackendOf<S>>});

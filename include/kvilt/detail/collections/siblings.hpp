@@ -1,0 +1,40 @@
+// Decodes the concurrent values of a row on a ring.
+#pragma once
+
+#include <kvilt/detail/collections/collection.hpp>
+
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt {
+
+template <class Value>
+struct Fetched;
+
+namespace collections {
+
+template <class S>
+struct HasSiblings {
+    static_assert(S::template has<Capability::replicated>,
+                  "kvilt: fetch() returns the concurrent values of a ring, and this store has no replicas: use get(), "
+                  "or page() for a query.");
+};
+
+// read(use) calls use(Bytes) with each sibling and returns the context, or a Result of it. The siblings are decoded
+// afterwards, because a migration function may call the store.
+template <class Value, class Read>
+Result<Fetched<Value>> fetch_row(const Collection& collection, Read read) {
+    std::vector<std::string> siblings;
+    KVILT_TRY_ASSIGN(context, Result<std::string>(read([&](Bytes one) { siblings.emplace_back(one); })));
+    Fetched<Value> fetched{.context = std::move(context)};
+    for (const std::string& one : siblings) {
+        KVILT_TRY_ASSIGN(value, decode_row<Value>(collection, one));
+        fetched.values.push_back(std::move(value));
+    }
+    return fetched;
+}
+
+} // namespace collections
+
+} // namespace kvilt

@@ -1,0 +1,169 @@
+// Maps and tables on rings with vector clocks: siblings and merge functions.
+#include <kvilt/map.hpp>
+#include <kvilt/table.hpp>
+
+#include "ring.hpp"
+#include <algorithm>
+#include <set>
+#include <span>
+
+using namespace kvilt;
+using namespace ring;
+
+namespace {
+
+using Siblings = Of<replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
+using Carts = Map<int, std::string>;
+using Strings = std::vector<std::string>;
+
+struct Concatenate {
+    static std::string merge(std::span<const Bytes> siblings) {
+        std::set<char> letters;
+        for (const Bytes one : siblings) letters.insert(one.begin(), one.end());
+        return {letters.begin(), letters.end()};
+    }
+};
+
+struct Item {
+    int id = 0;
+    int count = 0;
+};
+struct NotedItem {
+    int id = 0;
+    int count = 0;
+    std::string note{};
+};
+using Items = Table<Item, PrimaryKey<&Item::id>>;
+using NotedItems = Table<NotedItem, PrimaryKey<&NotedItem::id>>;
+
+template <class T>
+std::vector<T> sorted(std::vector<T> values) {
+    std::sort(values.begin(), values.end());
+    return values;
+}
+
+// Makes everything in `other` a concurrent write in `store`, as if both had been the sides of a network partition.
+template <class S>
+void join(S& other, S& store) {
+    auto rows = kvilt::detail::BackendAccess::backend(other).cursor(all(), {}, KeySpace::all);
+    while (rows.next())
+        kvilt::detail::BackendAccess::backend(store)
+            .write(rows.key(), rows.value(), Always(), RingWriteOptions())
+            .value();
+    rows.status().value();
+}
+
+template <class S>
+S open_ring(MemoryWorld& world, const char* directory = "ring") {
+    return S::open(directory, small<S>(3), world.environment()).value();
+}
+
+} // namespace
+
+TEST_CASE("a map on a ring with vector clocks returns siblings, and a write with their context resolves them") {
+    MemoryWorld world;
+    auto store = open_ring<Siblings>(world);
+    auto carts = Carts::open(store, "carts").value();
+    carts.put(1, "eggs").value();
+    CHECK(carts.put(1, "jam").value().replicas >= 2);
+    CHECK(carts.get(1).error() == Errc::siblings);
+    CHECK(carts.get_many({2, 1}).error() == Errc::siblings);
+    CHECK(carts.contains(1).value());
+
+    const auto both = carts.at(level::all).fetch(1).value();
+    CHECK(sorted(both.values) == Strings{"eggs", "jam"});
+    CHECK(both.replies == 3);
+    carts.put(1, "milk").value();
+    carts.put(1, "eggs, jam", {.context = both.context}).value();
+    const auto again = carts.fetch(1).value();
+    CHECK(sorted(again.values) == Strings{"eggs, jam", "milk"});
+
+    carts.put(1, "tea").value();
+    carts.erase(1, {.context = again.context}).value();
+    CHECK(carts.get(1).value() == "tea");
+    carts.erase(1).value();
+    CHECK(carts.fetch(1).value().values.empty());
+    CHECK(!carts.contains(1).value());
+    store.close().value();
+    CHECK(carts.fetch(1).error() == Errc::closed);
+}
+
+TEST_CASE("siblings fail only the scans that reach them, and fetch() of a query returns them") {
+    MemoryWorld world;
+    auto store = open_ring<Siblings>(world);
+    auto carts = Carts::open(store, "carts").value();
+    auto other = Carts::open(store, "other").value();
+    for (int n = 0; n < 40; ++n) {
+        carts.put(n, "a").value();
+        if (n >= 20) carts.put(n, "b").value();
+        other.put(n, "c").value();
+        store.put(key(n), "d").value();
+    }
+    carts.erase(39).value();
+    CHECK(carts.query().count().error() == Errc::siblings);
+    CHECK(carts.query().below(20).count().value() == 20);
+    CHECK(other.query().count().value() == 40);
+    CHECK(other.query().reverse().count().value() == 40);
+    CHECK(store.scan(all(), [](Bytes, Bytes) {}));
+
+    int next = 38;
+    std::string token;
+    do {
+        const auto page = carts.query().reverse().limit(7).after(token).fetch().value();
+        for (const auto& [number, cart] : page.rows) {
+            CHECK(number == next--);
+            CHECK(sorted(cart.values) == (number >= 20 ? Strings{"a", "b"} : Strings{"a"}));
+            carts.put(number, "resolved", {.context = cart.context}).value();
+        }
+        token = page.next;
+    } while (!token.empty());
+    CHECK(carts.query().count().value() == 39);
+}
+
+TEST_CASE("collections that were created concurrently keep all their names, schemas and rows") {
+    MemoryWorld world;
+    auto store = open_ring<Siblings>(world);
+    auto other = open_ring<Siblings>(world, "other");
+    auto items = Items::open(store, "items").value();
+    items.put({1, 10}).value();
+    Carts::open(store, "here").value();
+    NotedItems::open(other, "items").value().put({1, 20, "fragile"}).value();
+    Carts::open(other, "there").value();
+    join(other, store);
+
+    CHECK(map_names(store).value() == Strings{"here", "there"});
+    const auto both = items.query(1).fetch().value().rows.at(0);
+    REQUIRE(both.values.size() == 2);
+    CHECK(both.values[0].count + both.values[1].count == 30);
+    items.put({1, 30}, {.context = both.context}).value();
+    auto noted = NotedItems::open(store, "items").value();
+    CHECK(noted.get(1).value().value().count == 30);
+    CHECK(noted.get(1).value().value().note == "fragile");
+
+    noted.put({1, 40, "heavy"}).value();
+    CHECK(items.put({1, 70}, {.context = items.fetch(1).value().context}).error() == Errc::incompatible);
+    CHECK(noted.fetch(1).value().values.size() == 2);
+}
+
+TEST_CASE("a merge function merges the values of a map, and never the catalogue") {
+    using Merging = Of<replication::Quorum<3, 2, 2>, conflict::VectorClock<Concatenate>>;
+    MemoryWorld world;
+    auto store = open_ring<Merging>(world);
+    auto other = open_ring<Merging>(world, "other");
+    auto carts = Carts::open(store, "carts").value();
+    carts.put(1, "ac").value();
+    Carts::open(other, "carts").value().put(1, "b").value();
+    Carts::open(other, "more").value();
+    join(other, store);
+
+    const auto read_root = [&] {
+        return kvilt::detail::view_value(kvilt::detail::BackendAccess::backend(store), map_catalogue_key, {},
+                                         [](Bytes) {});
+    };
+    CHECK(read_root().error() == Errc::siblings);
+    CHECK(map_names(store).value() == Strings{"carts", "more"});
+    CHECK(read_root().value());
+    CHECK(carts.get(1).value() == "abc");
+    CHECK(carts.fetch(1).value().values == Strings{"abc"});
+    CHECK(carts.query().first().value().value().second == "abc");
+}
