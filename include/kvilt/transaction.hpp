@@ -204,4 +204,13 @@ template <class S, class Function>
     }
 }
 
+/// Does not compile. It explains why a function that takes the transaction by value matches no other overload.
+template <class S, class Function>
+    requires(!std::invocable<Function&, Transaction<S>&>)
+auto transact(S&, Function&&, const TransactionOptions& = {}) {
+    static_assert(std::invocable<Function&, Transaction<S>&>,
+                  "kvilt: the function of transact() must take the transaction by reference, as in [&](auto& t).");
+    return Result<void>();
+}
+
 } // namespace kvilt

@@ -5,8 +5,8 @@
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/collection.hpp>
 #include <kvilt/detail/collections/update_function.hpp>
+#include <kvilt/detail/core/duration.hpp>
 
-#include <chrono>
 #include <optional>
 #include <string>
 #include <type_traits>
