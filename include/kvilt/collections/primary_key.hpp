@@ -1,91 +1,13 @@
-// Which members of a row are its key, and the bytes of that key.
+// Declares which fields of a row are its key.
 // docs/formats/maps.md
 #pragma once
 
-#include <kvilt/detail/codec/key_argument.hpp>
-#include <kvilt/detail/codec/shapes.hpp>
-#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/collections/schema/key_fields.hpp>
 
-#include <array>
-#include <memory>
 #include <string>
 #include <tuple>
 
 namespace kvilt {
-
-namespace collections {
-
-template <class Pointer>
-struct MemberOf;
-template <class Row, class Type>
-struct MemberOf<Type Row::*> {
-    using type = Type;
-};
-
-// The type of the member that a pointer such as &Order::user leads to.
-template <auto member>
-using TypeOf = typename MemberOf<decltype(member)>::type;
-
-template <class Row, auto... members>
-inline constexpr bool members_of = (requires(const Row& row) { row.*members; } && ...);
-
-// An argument of a call that stands for the T with the same value, whatever its type: 7 for std::uint64_t{7}, and a
-// literal for a std::string. It refers to the argument, so it is of use during the call only.
-template <class T>
-class KeyArgument {
-public:
-    template <class Argument>
-    KeyArgument(const Argument& argument) noexcept : argument_(std::addressof(argument)), append_(append<Argument>) {}
-
-    // Returns false if no T has this value.
-    bool append_to(std::string& key) const { return append_(key, argument_); }
-
-private:
-    template <class Argument>
-    static bool append(std::string& to, const void* argument) {
-        return typed::append_part_as<T>(to, *static_cast<const Argument*>(argument));
-    }
-
-    const void* argument_;
-    bool (*append_)(std::string&, const void*);
-};
-
-// Appends the key of a row behind what all rows of the table begin with. Returns false if no row has this key.
-template <class Partition, class... Sort>
-bool append_row_key(std::string& to, const KeyArgument<Partition>& partition, const KeyArgument<Sort>&... sort) {
-    if (!partition.append_to(to)) return false;
-    const std::size_t placed = to.size();
-    if (!(sort.append_to(to) && ...)) return false;
-    append_placed_bytes(to, placed);
-    return true;
-}
-
-// Appends the name and type of a member, as in the shape of a struct. Returns false if the member is not stored.
-template <class Row, auto member>
-bool append_member_shape(std::string& to) {
-    constexpr auto names = typed::with_members<Row>([](auto... members) { return std::array{members.name...}; });
-    const Row row{};
-    const auto address = [](const auto& object) { return static_cast<const void*>(std::addressof(object)); };
-    std::size_t count = 0;
-    std::size_t found = names.size();
-    typed::for_each_member(row, [&](const auto& each) {
-        if (address(each) == address(row.*member)) found = count;
-        ++count;
-    });
-    if (found == names.size()) return false;
-    to.append(names[found]).append(":").append(typed::key_shape_of<TypeOf<member>>()).append(",");
-    return true;
-}
-
-template <class Row, auto... members>
-bool append_members_shape(std::string& to) {
-    to += '{';
-    const bool stored = (append_member_shape<Row, members>(to) && ...);
-    to += '}';
-    return stored;
-}
-
-} // namespace collections
 
 // The members of a row that are its key: PrimaryKey<&Order::user, &Order::id>. The first one is the partition key. Rows
 // with the same partition key lie in the same shard, sorted by the other members. To have several members in the

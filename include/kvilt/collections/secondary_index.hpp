@@ -1,99 +1,11 @@
-// Secondary indexes of tables: which members of a row they sort by, and the bytes of their entries.
+// Declares the secondary indexes of a table.
 // docs/formats/maps.md
 #pragma once
 
 #include <kvilt/collections/primary_key.hpp>
-#include <kvilt/detail/collections/index_entry.hpp>
-
-#include <optional>
-#include <string>
-#include <tuple>
-#include <type_traits>
-#include <utility>
+#include <kvilt/detail/collections/schema/index_on.hpp>
 
 namespace kvilt {
-
-namespace collections {
-
-template <auto member>
-struct Constant {};
-
-template <class T>
-constexpr bool is_empty(const T&) noexcept {
-    return false;
-}
-template <class T>
-constexpr bool is_empty(const std::optional<T>& member) noexcept {
-    return !member;
-}
-
-// `is_unique`: no two rows have the same members.
-template <bool is_unique, auto... members>
-struct IndexOn {
-    static_assert(sizeof...(members) > 0, "kvilt: an index has at least one member: Index<&Order::status>.");
-    static_assert((typed::PartOfKey<TypeOf<members>> && ...),
-                  "kvilt: a member of this index cannot be part of a key. Integers, floats, strings, enums, times, and "
-                  "optional, vector, array, pair, tuple and plain structs of them can.");
-    static constexpr bool unique = is_unique;
-    static constexpr std::size_t size = sizeof...(members);
-
-    // The members by which the entries are sorted, for a table with this primary key.
-    template <auto... primary>
-    using Members = std::conditional_t<is_unique, std::tuple<TypeOf<members>...>,
-                                       std::tuple<TypeOf<members>..., TypeOf<primary>...>>;
-
-    // Whether these are the first members of the index.
-    template <auto... wanted>
-    static consteval bool begins_with() {
-        if constexpr (sizeof...(wanted) > sizeof...(members))
-            return false;
-        else
-            return []<std::size_t... n>(std::index_sequence<n...>) {
-                using Wanted = std::tuple<Constant<wanted>...>;
-                using Own = std::tuple<Constant<members>...>;
-                return (std::is_same_v<std::tuple_element_t<n, Wanted>, std::tuple_element_t<n, Own>> && ...);
-            }(std::make_index_sequence<sizeof...(wanted)>());
-    }
-
-    // For table.by(index, ...).
-    template <class Table, class... Named>
-    static auto ask(const Table& table, const Named&... named) {
-        return table.template by<members...>(named...);
-    }
-
-    // Appends the names and types of the members. Returns false if one is not stored with the row.
-    template <class Row>
-    static bool append_shape(std::string& to) {
-        return append_members_shape<Row, members...>(to);
-    }
-
-    // Returns the entry of a row. `prefix` is the beginning of all keys of the index, and `row_key` the key of the row
-    // without that of the table. The key of an entry is built like that of a row, so entries with the same first member
-    // are in the same shard.
-    template <class Row>
-    static IndexEntry entry_of(const Row& row, const std::string& prefix, Bytes row_key) {
-        static_assert(members_of<Row, members...>, "kvilt: an index has members of the row: Index<&Order::status>.");
-        IndexEntry entry{prefix};
-        std::size_t placed = 0;
-        ((typed::append_key_part(entry.key, row.*members), placed = placed == 0 ? entry.key.size() : placed), ...);
-        entry.finish(row_key, placed, is_unique, (is_empty(row.*members) || ...));
-        return entry;
-    }
-
-    // Appends the key of the row to which an entry leads, without that of the table. Returns false if it is damaged.
-    static bool append_row_key(std::string& to, Bytes key, Bytes value) {
-        if constexpr (is_unique) {
-            to.append(value);
-        } else {
-            if (value.size() != 4 || load_placed_bytes(value.substr(0, 2)) + 2 > key.size()) return false;
-            const std::size_t from = load_placed_bytes(value.substr(0, 2));
-            to.append(key.substr(from, key.size() - 2 - from)).append(value.substr(2));
-        }
-        return true;
-    }
-};
-
-} // namespace collections
 
 // Sorts the rows of a table by other members than its key: Index<&Order::status, &Order::day>.
 template <auto... members>

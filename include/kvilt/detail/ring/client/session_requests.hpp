@@ -1,0 +1,172 @@
+// Read-your-writes and monotonic reads for Session.
+// docs/consistency.md
+#pragma once
+
+#include <kvilt/ring/client.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+namespace kvilt::detail {
+
+// Requests that remember the stamps of the cells that were read or written. A read whose result lacks one of them asks
+// more replicas.
+template <class Ring>
+class SessionRequests {
+    using Conflict = typename Ring::Conflict;
+    using Replication = typename Ring::Replication;
+
+public:
+    SessionRequests(const RingRequests<Ring>& requests, std::size_t keys_max)
+        : requests_(requests), memory_(std::make_unique<Memory>()), keys_max_(keys_max) {}
+
+    Result<WriteSummary> put(Bytes key, Bytes value, const RingPutOptions<Conflict>& options) const {
+        KVILT_TRY(requests_.cluster.check());
+        if constexpr (has_deadlines<Conflict>) {
+            const Deadline now = requests_.cluster->front_coordinator().wall_us();
+            const DeadlineStamp deadline(options.has_deadline() ? options.deadline(now) : no_deadline);
+            return write({key, Kind::put, value, deadline.bytes(), options.level, options.sync});
+        } else {
+            return write({key, Kind::put, value, options.context, options.level, options.sync});
+        }
+    }
+
+    // If the policy keeps siblings, the erase covers what the session can see.
+    Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options) const {
+        KVILT_TRY(requests_.cluster.check());
+        std::string context = options.context;
+        if constexpr (!Conflict::total_order)
+            if (context.empty())
+                KVILT_TRY(read(key, options.level, [&context](const std::optional<Cell>& cell, const auto&) {
+                    if (cell) context = Conflict::context(*cell);
+                }));
+        requests_.cluster->upkeep().has_tombstones.store(true);
+        return write({key, Kind::tombstone, {}, context, options.level, options.sync});
+    }
+
+    template <class Use>
+    Result<void> read(Bytes key, ConsistencyLevel level, Use use) const {
+        KVILT_TRY(requests_.cluster.check());
+        const auto found = memory_->keys.find(std::string(key));
+        const bool forgotten = found == memory_->keys.end() && memory_->is_full;
+        std::optional<ConsistencyLevel> asked = forgotten ? strongest : level;
+        for (bool again = false;; again = true) {
+            const std::uint64_t fence_epoch = this->fence_epoch();
+            const std::optional<ConsistencyLevel> next = stronger(*asked);
+            bool used = false;
+            const auto take = [&](const std::optional<Cell>& cell, const auto& summary) {
+                if (found != memory_->keys.end() && !has_all(found->second, cell) &&
+                    (next || !was_purged(found->second)))
+                    return;
+                used = true;
+                if (cell) remember(key, *cell, fence_epoch, true);
+                use(cell, summary);
+            };
+            if (auto read = requests_.read(key, *asked, take); !read)
+                return again ? older_than_seen(read.error().code, read.error().reason()) : read;
+            if (used) return {};
+            if (!next) return older_than_seen(Errc::unavailable, "no replica has what it has seen");
+            asked = next;
+        }
+    }
+
+    const auto& ring() const noexcept { return requests_.cluster; }
+
+private:
+    // Cells that the session has seen. A read must not return less than all of them.
+    struct Seen {
+        std::vector<std::string> stamps{}; // one, unless clients write without the context of a read
+        bool erased = false;
+        std::uint64_t fence_epoch = 0; // of the ring before the last of them was read
+    };
+    struct Memory {
+        std::unordered_map<std::string, Seen> keys{};
+        bool is_full = false;
+    };
+
+    static constexpr ConsistencyLevel strongest = Ring::has_leader ? ConsistencyLevel::standard : ConsistencyLevel::all;
+
+    // The level with the next greater number of replicas. A leader has everything.
+    static std::optional<ConsistencyLevel> stronger(ConsistencyLevel level) noexcept {
+        if constexpr (Ring::has_leader) {
+            return level == ConsistencyLevel::one ? std::optional(ConsistencyLevel::standard) : std::nullopt;
+        } else {
+            const auto answers = [](ConsistencyLevel of) {
+                return required_answers(of, Replication::replication_factor, Replication::reads);
+            };
+            std::optional<ConsistencyLevel> next;
+            for (const ConsistencyLevel each :
+                 {ConsistencyLevel::all, ConsistencyLevel::standard, ConsistencyLevel::quorum, ConsistencyLevel::two})
+                if ((each != ConsistencyLevel::two || Replication::template offers<ConsistencyLevel::two>) &&
+                    answers(each) > answers(level) && answers(each) <= answers(next.value_or(ConsistencyLevel::all)))
+                    next = each;
+            return next;
+        }
+    }
+
+    // A stamp says which write a cell comes from, so the value is not needed.
+    static Cell without_value(const std::string& stamp) noexcept { return {Kind::put, stamp, {}}; }
+
+    static bool has_all(const Seen& seen, const std::optional<Cell>& cell) {
+        if (!cell) return seen.erased; // a purge may have removed the tombstone
+        return std::all_of(seen.stamps.begin(), seen.stamps.end(),
+                           [&cell](const std::string& stamp) { return Conflict::covers(*cell, without_value(stamp)); });
+    }
+
+    // Whether a purge may have removed from all replicas what the session remembers. There is a fence in every purge,
+    // and none while a node is down or stores hints; so the answer of all replicas is complete.
+    bool was_purged(const Seen& seen) const {
+        auto& cluster = *requests_.cluster;
+        const typename kvilt::cluster::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // no node leaves now
+        bool complete = fence_epoch() > seen.fence_epoch;
+        for (std::uint32_t node = 0; complete && node < cluster.placement().nodes(); ++node) {
+            complete = !cluster.known(NodeId{node}); // it has left the ring
+            cluster.node_slot(NodeId{node}).with([&](auto& member) { complete = member.hints().count() == 0; });
+        }
+        return complete;
+    }
+
+    Result<WriteSummary> write(const cluster::WriteRequest& request) const {
+        const std::uint64_t fence_epoch = this->fence_epoch();
+        return requests_.cluster->write(request, requests_.via, [&](const std::optional<Cell>& cell) {
+            if (cell) remember(request.key, *cell, fence_epoch, false);
+        });
+    }
+
+    void remember(Bytes key, const Cell& cell, std::uint64_t fence_epoch, bool replaces) const {
+        auto found = memory_->keys.find(std::string(key));
+        if (found == memory_->keys.end()) {
+            if (memory_->keys.size() >= keys_max_) {
+                memory_->is_full = true;
+                return;
+            }
+            found = memory_->keys.emplace(std::string(key), Seen{}).first;
+        }
+        Seen& seen = found->second;
+        std::erase_if(seen.stamps, [&](const std::string& stamp) {
+            return replaces || Conflict::covers(cell, without_value(stamp));
+        });
+        seen.stamps.emplace_back(cell.stamp);
+        seen.erased = seen.stamps.size() == 1 && Conflict::values(cell) == 0;
+        seen.fence_epoch = fence_epoch;
+    }
+
+    static Result<void> older_than_seen(Errc code, const std::string& why) {
+        return failure(code, "read",
+                       "the replicas that have answered are older than what this session has seen, and " + why +
+                           ": start the nodes that are down, or begin a new session");
+    }
+
+    std::uint64_t fence_epoch() const { return requests_.cluster->front_coordinator().fence_epoch(); }
+
+    RingRequests<Ring> requests_;
+    std::unique_ptr<Memory> memory_;
+    std::size_t keys_max_;
+};
+
+} // namespace kvilt::detail
