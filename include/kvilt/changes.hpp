@@ -16,7 +16,7 @@
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
-#include <kvilt/detail/feed/change_feed.hpp>
+#include <kvilt/feed/change_feed.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/log/with_history.hpp>
 
@@ -39,7 +39,7 @@ struct CanSubscribe {
     static_assert(
         S::template has<Capability::replicated> || requires { S::Composition::Log::keeps_history; },
         "kvilt: the log of this store keeps no history for subscribers. Use log::WithHistory<log::Mapped>.");
-    using Feed = cluster::ChangeFeed<collections::BackendOf<S>>;
+    using Feed = ChangeFeed<collections::BackendOf<S>>;
 };
 
 // The present moment: a snapshot, and the places in the logs that belong to it.

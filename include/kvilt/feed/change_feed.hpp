@@ -7,6 +7,7 @@
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/commit_reader.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
+#include <kvilt/detail/feed/positions.hpp>
 #include <kvilt/detail/shards/batch_parts.hpp>
 
 #include <algorithm>
@@ -16,28 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
-
-// A position as users keep it: a version, then for each shard u64 timeline | u64 last commit | u64 place in the log.
-inline constexpr char position_version = 1;
-
-inline std::string encode_positions(std::span<const engine::HistoryPosition> positions) {
-    std::string text(1, position_version);
-    for (const engine::HistoryPosition& one : positions)
-        for (const std::uint64_t number : {one.timeline, one.seen, one.log.packed()}) coding::append(text, number);
-    return text;
-}
-inline Result<std::vector<engine::HistoryPosition>> decode_positions(Bytes text, std::size_t shards) {
-    if (text.size() != 1 + shards * 24 || text.front() != position_version)
-        return failure(Errc::invalid_argument, "subscribe",
-                       "these bytes are no position in the changes of a store with " + std::to_string(shards) +
-                           " shards");
-    std::vector<engine::HistoryPosition> positions;
-    for (const char* at = text.data() + 1; positions.size() < shards; at += 24)
-        positions.push_back({coding::load<std::uint64_t>(at), coding::load<std::uint64_t>(at + 8),
-                             LogPosition::unpack(coding::load<std::uint64_t>(at + 16))});
-    return positions;
-}
+namespace kvilt {
 
 // Returned by subscribe(). Movable, for one thread at a time. The store may be moved. Once it is closed or
 // destroyed, next() fails with Errc::closed, and position() still works.
@@ -48,7 +28,7 @@ class ChangeFeed {
 public:
     using Positions = std::vector<engine::HistoryPosition>;
 
-    static Result<ChangeFeed> open(kvilt::detail::BackendRef<Backend> backend, const Positions& positions) {
+    static Result<ChangeFeed> open(detail::BackendRef<Backend> backend, const Positions& positions) {
         KVILT_TRY(backend.check());
         ChangeFeed feed(std::move(backend));
         for (std::size_t shard = 0; shard < feed.shards_; ++shard) {
@@ -114,14 +94,14 @@ public:
 private:
     using Readers = std::vector<engine::CommitReader<P>>;
 
-    explicit ChangeFeed(kvilt::detail::BackendRef<Backend> backend)
+    explicit ChangeFeed(detail::BackendRef<Backend> backend)
         : backend_(std::move(backend)), shards_(backend_->engine_count()),
           readers_(backend_.lifetime(), [] { return Readers(); }) {}
 
     void note_position() {
         Positions positions;
         for (const auto& reader : *readers_) positions.push_back(reader.position());
-        position_ = encode_positions(positions);
+        position_ = cluster::encode_positions(positions);
     }
 
     // Notes what is published, at a moment when no batch is written to some shards only, and syncs it. Then no power
@@ -159,7 +139,7 @@ private:
     Result<std::optional<std::size_t>> find_shard_to_read_first(Bytes parts) {
         std::optional<std::size_t> late;
         std::optional<Error> error;
-        const auto descriptor = BatchParts::parse(parts);
+        const auto descriptor = cluster::BatchParts::parse(parts);
         if (!descriptor || !descriptor->shard_count_fits(shards_)) return damaged_batch();
         descriptor->all_of([&](std::size_t shard, Sequence needed) {
             if ((*readers_)[shard].seen() >= needed) return true;
@@ -176,7 +156,7 @@ private:
 
     // All shards of the batch have come to their parts. The descriptor was read from `origin`.
     Result<Batch> join(Bytes descriptor, std::size_t origin) {
-        const auto parts = BatchParts::parse(descriptor);
+        const auto parts = cluster::BatchParts::parse(descriptor);
         std::vector<std::size_t> shards;
         parts->all_of([&](std::size_t shard, Sequence first) {
             if ((*readers_)[shard].seen() < first) shards.push_back(shard);
@@ -224,13 +204,13 @@ private:
     }
     static void pass(Bytes& records) noexcept { records.remove_prefix(first(records).bytes()); }
 
-    kvilt::detail::BackendRef<Backend> backend_;
+    detail::BackendRef<Backend> backend_;
     std::size_t shards_;
-    kvilt::detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
+    detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
     std::string position_{};
     std::vector<Sequence> durable_{}; // of each shard: up to here its commits may be shown
     std::size_t next_shard_ = 0;
-    kvilt::detail::CreatorProcess creator_{};
+    detail::CreatorProcess creator_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt
