@@ -116,7 +116,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     check_reads(message);
     check_watch(message);
     check_cluster(message);
-    if (const auto position = ChangeFeed::decode(message))
-        expect(ChangeFeed::encode(*position) == message, "a position has one encoding");
+    if (const auto position = remote::etcd::ChangeFeed::decode(message))
+        expect(remote::etcd::ChangeFeed::encode(*position) == message, "a position has one encoding");
     return 0;
 }
