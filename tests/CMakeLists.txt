@@ -354,7 +354,7 @@ mark_as_advanced(KVILT_VALGRIND KVILT_VALGRIND_INCLUDE_DIR)
 if(NOT KVILT_VALGRIND OR NOT KVILT_VALGRIND_INCLUDE_DIR OR NOT Python3_Interpreter_FOUND)
     message(STATUS "No valgrind or python3: instructions are not counted")
 elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^12[.]")
-    add_executable(instructions instructions/main.cpp instructions/rings.cpp)
+    add_executable(instructions instructions/main.cpp instructions/database.cpp instructions/rings.cpp)
     target_link_libraries(instructions PRIVATE kvilt::kvilt kvilt_warnings)
     target_include_directories(instructions SYSTEM PRIVATE ${KVILT_VALGRIND_INCLUDE_DIR})
     # g++ inlines less in a larger file. Without that limit, no store's figures depend on the others in the file.

@@ -1,29 +1,32 @@
-// Many files use one store, and only one of them compiles it: this one takes as long as with a few standard headers.
-#include <kvilt/codec/value_codec.hpp>
+// Uses maps and transactions without compiling a store: bank.cpp does that.
+#include <kvilt/transaction.hpp>
 
 #include "../expect.hpp"
-#include "ledger.hpp"
-#include <cstdint>
+#include "bank.hpp"
 #include <filesystem>
 
-struct Account {
-    std::string owner;
-    std::int64_t cents = 0;
-};
+namespace {
+
+kvilt::Result<void> pay(Bank& bank, int from, int to, std::int64_t cents) {
+    return kvilt::transact(bank.db, [&](auto& t) -> kvilt::Result<void> {
+        const bool debited = t.in(bank.accounts).update(from, [&](Account& one) { one.cents -= cents; }).value();
+        const bool credited = t.in(bank.accounts).update(to, [&](Account& one) { one.cents += cents; }).value();
+        if (debited && credited) return {};
+        return kvilt::failure(kvilt::Errc::not_found, "pay", "no such account");
+    });
+}
+
+} // namespace
 
 int main() {
-    std::filesystem::remove_all("ledger"); // of an earlier run
-    kvilt::AnyStore ledger = open_ledger("ledger").value();
-    ledger.put("a1", Account{"ann", 12'000}).value();
+    std::filesystem::remove_all("bank"); // of an earlier run
+    Bank bank = open_bank("bank");
+    bank.accounts.put(1, {"ann", 12'000}).value();
+    bank.accounts.put(2, {"bob", 0}).value();
 
-    kvilt::Batch transfer;
-    transfer.put("a1", Account{"ann", 10'000});
-    transfer.put("a2", Account{"bob", 2'000});
-    ledger.apply(transfer, {.sync = true}).value();
-
-    std::int64_t total = 0;
-    for (const auto& [key, account] : ledger.scan<std::string, Account>(kvilt::prefix("a"))) total += account.cents;
-    expect(total == 12'000, "a transfer keeps the total");
-    expect(ledger.get<Account>("a2").value()->owner == "bob", "a struct comes back member by member");
-    ledger.close().value();
+    pay(bank, 1, 2, 2'000).value();
+    expect(pay(bank, 1, 3, 500).error() == kvilt::Errc::not_found, "a payment to nobody fails");
+    expect(bank.accounts.get(1).value()->cents == 10'000, "and takes nothing");
+    expect(bank.accounts.get(2).value()->cents == 2'000, "the other payment has arrived");
+    bank.db.close().value();
 }

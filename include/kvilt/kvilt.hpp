@@ -1,5 +1,5 @@
-// Everything that a program with an embedded store usually needs: Store and its policies, maps, tables, transactions
-// and TTL. To compile less, include <kvilt/store.hpp> and the headers of the policies and features that you use.
+// Everything that a program with an embedded store usually needs: Store and its policies, Database, maps, tables,
+// transactions and TTL. To compile less, include only the headers of the policies and features that you use.
 //
 // Features that are expensive to compile or need another library have headers of their own, such as <kvilt/ring.hpp>
 // for replication, <kvilt/monitoring.hpp>, <kvilt/backup.hpp> and <kvilt/table/compression_lz4.hpp>.
@@ -11,6 +11,7 @@
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
+#include <kvilt/database.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>

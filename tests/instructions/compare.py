@@ -18,6 +18,7 @@ from figures import compare  # noqa: E402
 
 RECORDS = 20_000  # as in main.cpp
 TOLERANCE = 0.02
+DATABASE_OVERHEAD_MAX = 0.10
 
 
 def measured(program):
@@ -35,5 +36,17 @@ def measured(program):
     return figures
 
 
+def check_overhead(figures):
+    """Returns 1 if a call through a Database costs too much more than the same call on its store, else 0."""
+    wrong = 0
+    for name in sorted(name for name in figures if name.startswith("database ")):
+        overhead = figures[name] / figures[name.replace("database ", "direct ", 1)] - 1
+        exceeds = overhead > DATABASE_OVERHEAD_MAX
+        wrong |= exceeds
+        print(f"{'WRONG' if exceeds else 'ok':5}  {name:26} {overhead:+8.2%} over the direct call")
+    return wrong
+
+
 if __name__ == "__main__":
-    sys.exit(compare(measured(sys.argv[1]), sys.argv[2], "instructions each", TOLERANCE))
+    counted = measured(sys.argv[1])
+    sys.exit(compare(counted, sys.argv[2], "instructions each", TOLERANCE) | check_overhead(counted))

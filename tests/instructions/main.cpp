@@ -8,7 +8,8 @@
 #include "phases.hpp"
 #include <string>
 
-// In a file of its own, because the compiler inlines less in larger files.
+// In files of their own, because the compiler inlines less in larger files.
+void count_database(const std::string& directory);
 void count_rings(const Keys& keys);
 
 namespace {
@@ -67,5 +68,6 @@ int main(int, char** arguments) {
     run_on_disk<Store<memtable::Hash<>, log::Mapped>>("bitcask", directory, keys);
     run_on_disk<Store<memtable::Art<>, log::Mapped, table::Lsm<>>>("lsm", directory, keys);
     run_on_disk<Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>>("lsm_many", directory, keys);
+    count_database(directory);
     count_rings(keys);
 }

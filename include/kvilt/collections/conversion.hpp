@@ -123,7 +123,9 @@ consteval bool are_in_order() {
     return true;
 }
 
-// `program` has its name, kind, key and indexes. See Upgrade for `Indexes`.
+struct NoIndexes {};
+
+// `program` has its name, kind, key and indexes. `Indexes` is an IndexSet, or NoIndexes.
 template <class Value, class Indexes, class S, class... Functions>
 Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration program, bool creates,
                                                           const Functions&... functions) {
@@ -131,18 +133,21 @@ Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration 
                   "kvilt: pass migrations with consecutive numbers, in order, and no unnumbered function with them.");
     using Backend = BackendOf<S>;
     KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
+    Backend& backend = detail::BackendAccess::backend(store);
     program.type = typed::describe_value_type<Value>();
     program.maintains_indexes = CommitsRows<Backend>;
-    program.is_shared = Provides<Backend, Capability::remote, Capability::fences>;
+    program.is_shared = detail::actual_capabilities(backend).has({Capability::remote, Capability::fences});
     (add_function<Value>(program, functions), ...);
-    RowWork work{&detail::BackendAccess::backend(store)};
     constexpr bool may_upgrade = sizeof...(Functions) != 0 || !std::is_same_v<Indexes, NoIndexes>;
     if constexpr (may_upgrade && CommitsRows<Backend> && S::template has<Capability::ordered_keys>) {
-        work.build = Upgrade<Backend, Indexes>::build;
-        work.erase = erase_number<Backend>;
-        if constexpr (sizeof...(Functions) != 0) work.move_staged = Upgrade<Backend, Indexes>::move_staged;
+        auto&& erased = erase_type(backend);
+        RowWork work{.backend = &erased, .build = build_rows, .erase = erase_number};
+        if constexpr (!std::is_same_v<Indexes, NoIndexes>) work.entries_of = Indexes::entries_of_encoded;
+        if constexpr (sizeof...(Functions) != 0) work.move_staged = move_staged_rows;
+        return open_declared(catalogue, std::move(program), work, creates);
+    } else {
+        return open_declared(catalogue, std::move(program), {}, creates);
     }
-    return open_declared(catalogue, std::move(program), work, creates);
 }
 
 } // namespace collections

@@ -221,8 +221,8 @@ public:
         static_assert(collections::CommitsRows<Backend> && !collections::is_transaction<S> &&
                           S::template has<Capability::ordered_keys>,
                       "kvilt: drop_index() needs a store that can have indexes, and cannot be part of a transaction.");
-        return collections::drop_index(*collection_, fields,
-                                       {.backend = backend_.get(), .erase = collections::erase_number<Backend>});
+        auto&& erased = collections::erase_type(*backend_);
+        return collections::drop_index(*collection_, fields, {.backend = &erased, .erase = collections::erase_number});
     }
 
     // ---- reading

@@ -8,4 +8,5 @@
 #include <kvilt/detail/collections/schema/declaration.ipp>
 #include <kvilt/detail/collections/schema/open.ipp>
 #include <kvilt/detail/collections/schema/rename_and_drop.ipp>
+#include <kvilt/detail/collections/schema/rewrite_rows.ipp>
 #include <kvilt/detail/collections/unique_violation.ipp>

@@ -1,6 +1,5 @@
 // Handles that outlive their store, temporaries in range-for loops, and nested loops. Most failures here are uses after
 // free, which AddressSanitizer reports. Rings, remote stores and DualStore: see dual_store_test.cpp.
-#include <kvilt/any_store.hpp>
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
 #include <kvilt/expiry.hpp>
@@ -160,16 +159,6 @@ TEST_CASE("close() is refused in a callback after which the call still uses the 
     check_reads(store);
     store.view("a", [&](Bytes) { CHECK(shards.close()); }).value(); // another store
     CHECK(store.close());
-}
-
-TEST_CASE("the scan of an AnyStore outlives it") {
-    auto store = std::make_unique<AnyStore>(Store<>());
-    store->put("k", "v").value();
-    auto pairs = store->scan(all());
-    auto pair = pairs.begin();
-    store.reset();
-    CHECK(thrown_by([&] { (void)*pair; }) == Errc::closed);
-    CHECK(thrown_by([&] { ++pair; }) == Errc::closed);
 }
 
 TEST_CASE("maps and scans of a transaction fail with Errc::closed after it") {

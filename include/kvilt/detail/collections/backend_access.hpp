@@ -27,6 +27,10 @@ inline constexpr bool ordered =
 template <class S>
 inline constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
 
+// Whether a backend can commit several keys on a condition. Rings, Redis and a DualStore cannot.
+template <class Backend>
+concept CommitsRows = Provides<Backend, Capability::conditional_batches>;
+
 // The backend of a transaction, which keeps all writes until its commit.
 template <class Backend>
 concept InTransaction = Provides<Backend, Capability::in_transaction>;
@@ -56,7 +60,7 @@ public:
     // transact() has called, and `backend` is not that of its transaction.
     Result<void> check(const detail::BackendRef<BackendOf<S>>& backend) const {
         KVILT_TRY(backend.check());
-        if constexpr (on_disk<S>) KVILT_TRY(creator_.check_is_current());
+        if constexpr (on_disk<S> || S::template has<Capability::type_erased>) KVILT_TRY(creator_.check_is_current());
         return RunningTransaction::check_none(
             detail::identity_of(*backend), "write",
             "write through the argument of the function, as in t.in(map).put(key, value)");
@@ -79,6 +83,9 @@ struct CanHoldCollections {
     static_assert(!S::template has<Capability::evicting>,
                   "kvilt: a cache has no maps and tables, because it could evict the list of their names. "
                   "Use another memtable, or the cache's own keys.");
+    static_assert(!S::template has<Capability::type_erased> || S::template has<Capability::conditional_writes>,
+                  "kvilt: maps and tables need a BasicDatabase with Capability::conditional_writes or "
+                  "Capability::transactions.");
 };
 
 // Whether a query asks all shards.

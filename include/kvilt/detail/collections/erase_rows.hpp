@@ -4,6 +4,7 @@
 
 #include <kvilt/core/batch.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/database/erased_backend.hpp>
 
 #include <string>
 #include <utility>
@@ -27,11 +28,12 @@ Result<void> erase_range_of_shard(Backend& backend, std::size_t shard, const Ran
 // Erases many rows at a time, each time from the last key on, so as not to pass the erased ones again.
 template <class Backend>
 Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows) {
-    if constexpr (Provides<Backend, Capability::remote, Capability::range_erase>) {
-        Batch range;
-        add_range_tombstone(range, rows);
-        return backend.erase_ranges(range, {});
-    }
+    if constexpr (Provides<Backend, Capability::range_erase>)
+        if (detail::actual_capabilities(backend).has({Capability::remote, Capability::range_erase})) {
+            Batch range;
+            add_range_tombstone(range, rows);
+            return backend.erase_ranges(range, {});
+        }
     constexpr std::size_t batch_bytes = 256_KiB;
     for (;;) {
         Batch erased;

@@ -8,6 +8,7 @@
 #include <kvilt/detail/collections/index_cursor.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>
+#include <kvilt/detail/collections/visit_keys.hpp>
 
 #include <algorithm>
 #include <array>
@@ -84,12 +85,12 @@ public:
         return entries_of(row, key, std::index_sequence_for<Indexes...>());
     }
 
-    // For Upgrade.
-    static Result<std::vector<IndexEntry>> entries_of(Bytes encoded, Bytes row_key,
-                                                      const std::vector<std::string>& prefixes) {
+    // A RowWork::EntriesOf.
+    static Result<void> entries_of_encoded(Bytes encoded, Bytes row_key, const std::string* prefixes,
+                                           IndexEntry* entries) {
         KVILT_TRY_ASSIGN(row, decode_value<Row>(encoded));
-        std::size_t n = 0;
-        return std::vector<IndexEntry>{Indexes::entry_of(row, prefixes[n++], row_key)...};
+        ((*entries++ = Indexes::entry_of(row, *prefixes++, row_key)), ...);
+        return {};
     }
 
     // Erases all rows and entries of the table, which is in a store of type S.

@@ -15,10 +15,6 @@
 
 namespace kvilt::collections {
 
-// Whether a backend can commit several keys on a condition. Rings, Redis and a DualStore cannot.
-template <class Backend>
-concept CommitsRows = Provides<Backend, Capability::conditional_batches>;
-
 // For one attempt: if commit() returns false, begin again with another object. `key` and all other keys must outlive
 // it. In a store whose values expire, the row and its entries get the same deadline.
 template <class Backend>

@@ -39,7 +39,7 @@ protected:
     auto check() const {
         static_assert(
             requires { sizeof(S); },
-            "kvilt: a map or table without a store type belongs to a kvilt::Database: include its header, or "
+            "kvilt: a map or table without a store type belongs to a kvilt::Database: include <kvilt/database.hpp>, or "
             "add the type of your store as the last template argument.");
         return backend_.check();
     }
@@ -153,7 +153,8 @@ protected:
         static_assert(S::template has<Capability::ordered_keys>,
                       "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
                       "memtable::Art or remote::Etcd.");
-        return RowConverter(*backend_, *collection_).run();
+        auto&& erased = erase_type(*backend_);
+        return convert_rows(erased, *collection_);
     }
 
     // Calls add(const Definition&), which adds records of this kind to the batch. After an error, the batch cannot be

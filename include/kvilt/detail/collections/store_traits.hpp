@@ -5,6 +5,7 @@
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/backend.hpp>
+#include <kvilt/detail/database/erased_backend.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 #include <kvilt/front/snapshot.hpp>
 
@@ -17,11 +18,6 @@ namespace kvilt {
 class Database;
 template <class S>
 class Transaction;
-
-struct ExpiringWriteOptions;
-namespace detail {
-class DatabaseBackend;
-}
 
 namespace collections {
 

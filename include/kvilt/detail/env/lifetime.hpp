@@ -209,6 +209,7 @@ private:
 template <class Backend, bool leaks_in_child = false>
 class BackendOwner {
 public:
+    BackendOwner() = default; // as after close()
     explicit BackendOwner(std::unique_ptr<Backend> backend)
         : lifetime_(std::make_shared<Lifetime>()), backend_(backend.release()) {}
 
@@ -249,8 +250,10 @@ public:
 
 private:
     void end_lifetime() noexcept {
-        // Only a monitored backend has a hook, which may be using handles in a background thread.
-        if constexpr (Backend::provides.has(Capability::monitored))
+        // The hook of a monitored backend, whose type may be erased, may be using handles in a background thread.
+        constexpr Capabilities provides = Backend::provides;
+        if constexpr (provides.has(Capability::monitored) ||
+                      (provides.has(Capability::type_erased) && !provides.has(Capability::in_transaction)))
             if (owns_) backend_->stop_events();
         lifetime_->end();
     }
@@ -267,8 +270,8 @@ private:
         if (owns_) delete backend;
     }
 
-    std::shared_ptr<Lifetime> lifetime_;
-    Backend* backend_;
+    std::shared_ptr<Lifetime> lifetime_{};
+    Backend* backend_ = nullptr;
     CreatorProcess creator_{};
     bool owns_ = true;
 };

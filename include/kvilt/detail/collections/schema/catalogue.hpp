@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
+#include <kvilt/detail/database/erased_backend.hpp>
 
 #include <functional>
 #include <memory>
@@ -140,18 +141,22 @@ private:
 
     template <class S>
     static Result<void> sync_shards([[maybe_unused]] void* backend) {
-        if constexpr (Provides<BackendOf<S>, Capability::sharded, Capability::syncs> &&
-                      !Provides<BackendOf<S>, Capability::replicated>)
-            return static_cast<BackendOf<S>*>(backend)->sync();
-        else
-            return {};
+        constexpr auto needs_sync = [](Capabilities store) {
+            return store.has({Capability::sharded, Capability::syncs}) && !store.has(Capability::replicated);
+        };
+        if constexpr (Provides<BackendOf<S>, Capability::type_erased> || needs_sync(BackendOf<S>::provides)) {
+            auto& shards = *static_cast<BackendOf<S>*>(backend);
+            if (needs_sync(detail::actual_capabilities(shards))) return shards.sync();
+        }
+        return {};
     }
 
     // Before an entry says something about all rows, they must be durable. A checkpoint copies one shard after the
     // other and the catalogue last, so none may be running that has copied a shard before these rows were written.
     template <class S>
     static Result<void> settle_shards(void* backend) {
-        if constexpr (Provides<BackendOf<S>, Capability::sharded, Capability::checkpoints>)
+        if constexpr (Provides<BackendOf<S>, Capability::type_erased> ||
+                      Provides<BackendOf<S>, Capability::sharded, Capability::checkpoints>)
             static_cast<BackendOf<S>*>(backend)->wait_for_checkpoint();
         return sync_shards<S>(backend);
     }

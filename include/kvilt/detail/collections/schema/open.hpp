@@ -10,12 +10,20 @@
 
 namespace kvilt::collections {
 
-// The steps of an upgrade that visit rows, from rewrite_rows.hpp. A program compiles only those that it can need.
+struct IndexEntry;
+
+// The steps of an upgrade that visit rows, from rewrite_rows.hpp. A step is null if the store cannot do it, or if the
+// program cannot need it and so should not contain it.
 struct RowWork {
-    void* backend = nullptr;
-    Result<void> (*build)(void* backend, const Definition&, const Declaration&) = nullptr;
-    Result<void> (*move_staged)(void* backend, const Definition&) = nullptr;
-    Result<void> (*erase)(void* backend, std::uint64_t number) = nullptr;
+    // Sets entries[n] to the entry in the program's index n, whose keys begin with prefixes[n]. `row` is what
+    // ValueCodec encodes, and `row_key` lacks the prefix of the table.
+    using EntriesOf = Result<void> (*)(Bytes row, Bytes row_key, const std::string* prefixes, IndexEntry* entries);
+
+    detail::AnyBackend* backend = nullptr;
+    EntriesOf entries_of = nullptr;
+    Result<void> (*build)(const RowWork&, const Definition&, const Declaration&) = nullptr;
+    Result<void> (*move_staged)(const RowWork&, const Definition&) = nullptr;
+    Result<void> (*erase)(const RowWork&, std::uint64_t number) = nullptr;
 };
 
 // Erases the keys of dropped collections and indexes, and of cancelled upgrades. Numbers are never reused, so this may

@@ -12,7 +12,7 @@ namespace kvilt::collections {
 
 KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work) {
     if (stored.entry.garbage.empty()) return {};
-    for (const std::uint64_t number : stored.entry.garbage) KVILT_TRY(work.erase(work.backend, number));
+    for (const std::uint64_t number : stored.entry.garbage) KVILT_TRY(work.erase(work, number));
     CatalogueEntry clean = stored.entry;
     clean.garbage.clear();
     KVILT_TRY(catalogue.replace(stored, std::move(clean)));
@@ -283,7 +283,7 @@ private:
         if (!alone || !current || current->bytes != stored_.bytes) return false;
         // Staged rows come last in `garbage`, because only they tell a later attempt which index entries to replace.
         for (const std::uint64_t number : garbage)
-            if (!work_.erase(work_.backend, number) || !catalogue_.make_durable()) return false;
+            if (!work_.erase(work_, number) || !catalogue_.make_durable()) return false;
         return true;
     }
 
@@ -292,7 +292,7 @@ private:
         const auto working = Definition::of(catalogue_, stored_, history_, nullptr);
         working->entry = target;
         Result<void> built;
-        KVILT_TRY_BLOCK { built = work_.build(work_.backend, *working, *program_); }
+        KVILT_TRY_BLOCK { built = work_.build(work_, *working, *program_); }
         KVILT_CATCH(...) {
             static_cast<void>(abandon());
             detail::rethrow();
@@ -310,7 +310,7 @@ private:
     Result<void> move_staged() {
         KVILT_TRY(use(true));
         const auto working = Definition::of(catalogue_, stored_, history_, nullptr);
-        const Result<void> moved = work_.move_staged(work_.backend, *working);
+        const Result<void> moved = work_.move_staged(work_, *working);
         if (!moved) return working->fence.holds() ? moved : Result<void>();
         CatalogueEntry entry = stored_.entry;
         entry.staging = 0;

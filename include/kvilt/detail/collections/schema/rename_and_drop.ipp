@@ -2,14 +2,53 @@
 #pragma once
 
 #include <kvilt/detail/codec/shape_tree.hpp>
+#include <kvilt/detail/collections/row_commit.hpp>
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
 
 #include <algorithm>
 
 namespace kvilt::collections {
 
-KVILT_DECL CatalogueEntry vacated(const CatalogueEntry& entry) {
+// The entry that remains under the name of a dropped or renamed collection.
+inline CatalogueEntry vacated(const CatalogueEntry& entry) {
     return {.name = entry.name, .number = entry.number, .generation = entry.generation, .garbage = entry.garbage};
+}
+
+KVILT_DECL Result<void> rename(const Catalogue& catalogue, detail::AnyBackend& erased, std::string_view kind,
+                               std::string_view from, std::string_view to) {
+    RowBackend backend(erased);
+    return until_committed([&]() -> Result<bool> {
+        KVILT_TRY_ASSIGN(source, catalogue.find(from));
+        KVILT_TRY_ASSIGN(target, catalogue.find(to));
+        if (source.entry.kind != kind)
+            return failure(Errc::not_found, "rename",
+                           "the store has no " + std::string(kind) + " " + std::string(from));
+        if (from == to) return true;
+        if (!target.entry.kind.empty())
+            return failure(Errc::exists, "rename",
+                           "the store already has a " + target.entry.kind + " " + target.entry.name);
+        if (!source.bytes || source.key == map_catalogue_key) { // an entry of kvilt 0.6.0 first needs its own key
+            KVILT_TRY(catalogue.replace(source, source.entry));
+            return false;
+        }
+        KVILT_TRY_ASSIGN(ready, catalogue.prepare(target));
+        KVILT_TRY(catalogue.make_durable());
+        CatalogueEntry moved = source.entry;
+        moved.name = to;
+        moved.generation = catalogue.next_generation(std::max(moved.generation, target.entry.generation), moved.number);
+        CatalogueEntry left = vacated(moved);
+        left.name = from;
+        left.garbage = target.entry.garbage;
+        RowCommit<RowBackend> commit(backend, source.key);
+        KVILT_TRY(commit.read());
+        if (!ready || commit.stored() != *source.bytes) return false;
+        commit.expect(target.key, target.bytes);
+        commit.put(source.key, ValueBytes<CatalogueEntry>(left));
+        commit.put(target.key, ValueBytes<CatalogueEntry>(moved));
+        KVILT_TRY_ASSIGN(done, commit.commit({}));
+        KVILT_TRY(catalogue.make_durable());
+        return done;
+    });
 }
 
 // Completes the drops that a crash has interrupted, and the one of `name`.
@@ -22,7 +61,7 @@ inline Result<void> finish_drops(const Catalogue& catalogue, std::string_view na
         KVILT_TRY_ASSIGN(entry, catalogue.find(one));
         KVILT_TRY(erase_garbage(catalogue, std::move(entry), work));
     }
-    for (const std::uint64_t number : seen.garbage) KVILT_TRY(work.erase(work.backend, number));
+    for (const std::uint64_t number : seen.garbage) KVILT_TRY(work.erase(work, number));
     if (!is_listed) return {};
     KVILT_TRY(catalogue.make_durable()); // the root may not forget rows that are still there
     return catalogue.change_root([&](CatalogueRoot& root) {

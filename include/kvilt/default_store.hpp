@@ -1,0 +1,39 @@
+// The store behind Database::open(), and the definition of that function.
+// docs/database.md
+#pragma once
+
+#include <kvilt/database/handle.hpp>
+#include <kvilt/expiry.hpp>
+#include <kvilt/log/mapped.hpp>
+#include <kvilt/store.hpp>
+#include <kvilt/table/lsm.hpp>
+
+#include <string>
+#include <type_traits>
+#include <utility>
+
+namespace kvilt {
+
+/// The store that Database::open() opens. Open the same directory with this type for the options and features that a
+/// Database lacks, such as backups and bulk loads.
+using DefaultStore = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::Single,
+                           replication::None, conflict::Expiring>;
+
+template <class Unused>
+Result<Database> Database::open(const std::string& directory, const DatabaseOptions& options) {
+    using S = std::conditional_t<std::is_void_v<Unused>, DefaultStore, Unused>; // dependent, so instantiated on use
+    const typename S::Options chosen{.memtable = {.bytes_max = options.memtable_bytes_max},
+                                     .log = {.sync = options.sync_every_write ? Sync::every_write : Sync::never},
+                                     .read_only = options.read_only,
+                                     .create = options.create,
+                                     .lock_timeout = options.lock_timeout};
+    KVILT_TRY_ASSIGN(store, S::open(directory, chosen,
+                                    options.environment != nullptr ? *options.environment : Environment::system()));
+    return Database(std::move(store));
+}
+
+#ifdef KVILT_SEPARATE_COMPILATION
+extern template Result<Database> Database::open<>(const std::string&, const DatabaseOptions&);
+#endif
+
+} // namespace kvilt

@@ -1,0 +1,187 @@
+// The passes over all rows of a collection.
+#pragma once
+
+#include <kvilt/detail/collections/change_value.hpp>
+#include <kvilt/detail/collections/erase_rows.hpp>
+#include <kvilt/detail/collections/row_commit.hpp>
+#include <kvilt/detail/collections/schema/rewrite_rows.hpp>
+#include <kvilt/detail/collections/schema/schema_history.hpp>
+#include <kvilt/detail/collections/visit_keys.hpp>
+
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kvilt::collections {
+
+// Steps 2 and 4 of an upgrade: see Opener.
+class Upgrade {
+public:
+    Upgrade(const RowWork& work, const Definition& table)
+        : backend_(*work.backend), entries_of_(work.entries_of), table_(table), rows_(rows_of(table.entry)),
+          staging_(row_prefix(table.entry.staging)) {}
+
+    Result<void> build(const Declaration& program) {
+        for (const CatalogueIndex& own : program.indexes) {
+            indexes_.push_back(table_.entry.find_index(own));
+            prefixes_.push_back(row_prefix(indexes_.back()->number, table_marker));
+        }
+        return visit_keys(backend_, rows_, every_row,
+                          [&](const std::string& key) { return until_committed([&] { return build_row(key); }); });
+    }
+
+    Result<void> move_staged() {
+        return visit_keys(backend_, staging_, every_row,
+                          [&](const std::string& key) { return until_committed([&] { return move_row(key); }); });
+    }
+
+private:
+    Result<std::vector<IndexEntry>> entries_of(Bytes row, Bytes row_key) const {
+        std::vector<IndexEntry> entries(prefixes_.size());
+        if (!entries.empty()) KVILT_TRY(entries_of_(row, row_key, prefixes_.data(), entries.data()));
+        return entries;
+    }
+
+    Result<std::optional<std::string>> read(Bytes key) const {
+        std::optional<std::string> value;
+        KVILT_TRY(detail::view_value(backend_, key, {}, [&](Bytes bytes) { value = bytes; }));
+        return value;
+    }
+
+    Result<bool> build_row(const std::string& key) {
+        RowCommit<RowBackend> commit(backend_, key, table_.fence);
+        KVILT_TRY_ASSIGN(present, commit.read());
+        if (!present) return true;
+        KVILT_TRY(commit.choose_deadline(WriteOptions(), true));
+        const Bytes row_key = Bytes(key).substr(rows_.size());
+        KVILT_TRY_ASSIGN(row, table_.is_tagged ? table_.history->upgrade(commit.stored())
+                                               : Result<std::string>(commit.stored()));
+        KVILT_TRY_ASSIGN(after, entries_of(row, row_key));
+        std::vector<IndexEntry> before(after.size());
+        const std::string staged_key = staging_ + std::string(row_key);
+        std::optional<std::string> staged;
+        if (table_.entry.staging != 0 && table_.history->needs_function(commit.stored())) {
+            // An interrupted attempt may have staged this row, with a function that has been corrected since.
+            KVILT_TRY_ASSIGN(found, read(staged_key));
+            staged = std::move(found);
+            if (staged) {
+                KVILT_TRY_ASSIGN(earlier, table_.history->upgrade(*staged));
+                KVILT_TRY_ASSIGN(entries, entries_of(earlier, row_key));
+                before = std::move(entries);
+            }
+            commit.expect(staged_key, staged);
+            set_tag(row, table_.tag);
+            commit.put(staged_key, row);
+        }
+        for (std::size_t n = 0; n < after.size(); ++n) {
+            if (before[n] == after[n]) before[n] = {}; // a cancellation may have erased the entry
+            if (indexes_[n]->state == IndexState::building)
+                KVILT_TRY(commit.change_entry(table_.entry, *indexes_[n], before[n], after[n]));
+        }
+        return commit.commit({});
+    }
+
+    Result<bool> move_row(const std::string& staged_key) {
+        const std::string key = rows_ + staged_key.substr(staging_.size());
+        RowCommit<RowBackend> commit(backend_, key, table_.fence);
+        KVILT_TRY_ASSIGN(present, commit.read());
+        KVILT_TRY_ASSIGN(staged, read(staged_key));
+        if (!staged) return true;
+        KVILT_TRY(commit.choose_deadline(WriteOptions(), true));
+        commit.expect(staged_key, staged);
+        commit.erase(staged_key);
+        if (present && table_.history->needs_function(commit.stored())) commit.put(key, *staged);
+        return commit.commit({});
+    }
+
+    RowBackend backend_;
+    RowWork::EntriesOf entries_of_;
+    const Definition& table_;
+    std::string rows_;
+    std::string staging_;
+    std::vector<const CatalogueIndex*> indexes_{}; // in the program's order
+    std::vector<std::string> prefixes_{};
+};
+
+// Returns the entry with `state` for each schema that the program's type supersedes.
+inline CatalogueEntry with_state(const Definition& current, SchemaState state) {
+    CatalogueEntry entry = current.entry;
+    for (std::size_t n = 0; n < entry.schemas.size(); ++n)
+        if (entry.schemas[n].state != SchemaState::retired && current.history->supersedes(n))
+            entry.schemas[n].state = state;
+    return entry;
+}
+
+class RowConverter {
+public:
+    RowConverter(detail::AnyBackend& backend, const Collection& collection)
+        : backend_(backend), collection_(collection) {}
+
+    Result<std::uint64_t> run() {
+        for (;;) {
+            KVILT_TRY_ASSIGN(current, collection_.writable());
+            // First no program may add rows of these schemas, then all rows are rewritten, and then they are retired.
+            const CatalogueEntry draining = with_state(*current, SchemaState::draining);
+            const CatalogueEntry retired = with_state(*current, SchemaState::retired);
+            if (retired == current->entry) return converted_;
+            const Catalogue& catalogue = collection_.catalogue();
+            auto exclusive = catalogue.in_use()->add(retired.number, collection_.program().signature(), true);
+            if (!exclusive)
+                return failure(Errc::locked, "convert rows", retired.name + ": " + exclusive.error().subject);
+            const bool is_draining = draining == current->entry;
+            if (is_draining) {
+                const Result<void> done = convert_all(*current);
+                if (!current->fence.holds()) continue;
+                KVILT_TRY(done);
+            }
+            StoredEntry stored = current->stored();
+            KVILT_TRY(catalogue.replace(stored, is_draining ? retired : draining));
+        }
+    }
+
+private:
+    Result<void> convert_all(const Definition& current) {
+        const auto is_other = [&](Bytes row) { return coding::Reader(row).fixed<std::uint32_t>() != current.tag; };
+        return visit_keys(backend_, collection_.rows(), is_other, [&](const std::string& key) {
+            return until_committed([&] { return convert_row(current, key); });
+        });
+    }
+
+    Result<bool> convert_row(const Definition& current, Bytes key) {
+        KVILT_TRY_ASSIGN(stored, read_replaced(backend_, collection_, current, key));
+        if (!stored) return true;
+        KVILT_TRY_ASSIGN(is_older, current.history->supersedes_row(*stored));
+        if (!is_older) return true;
+        KVILT_TRY_ASSIGN(row, current.history->upgrade(*stored));
+        set_tag(row, current.tag);
+        KVILT_TRY_ASSIGN(written, swap_value(backend_, current, key, stored, Bytes(row), WriteOptions()));
+        converted_ += written;
+        return written;
+    }
+
+    RowBackend backend_;
+    const Collection& collection_;
+    std::uint64_t converted_ = 0;
+};
+
+KVILT_DECL Result<void> build_rows(const RowWork& work, const Definition& table, const Declaration& program) {
+    return Upgrade(work, table).build(program);
+}
+
+KVILT_DECL Result<void> move_staged_rows(const RowWork& work, const Definition& table) {
+    return Upgrade(work, table).move_staged();
+}
+
+KVILT_DECL Result<void> erase_number(const RowWork& work, std::uint64_t number) {
+    RowBackend backend(*work.backend);
+    for (const Bytes marker : {row_marker, table_marker}) // a number belongs to one of them
+        for (std::size_t shard = 0; shard < backend.shard_count(); ++shard)
+            KVILT_TRY(erase_rows_of_shard(backend, shard, prefix(row_prefix(number, marker))));
+    return {};
+}
+
+KVILT_DECL Result<std::uint64_t> convert_rows(detail::AnyBackend& backend, const Collection& collection) {
+    return RowConverter(backend, collection).run();
+}
+
+} // namespace kvilt::collections

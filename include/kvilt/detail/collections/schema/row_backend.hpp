@@ -1,0 +1,37 @@
+// The type-erased view of a store on which migrations, renames and drops run.
+#pragma once
+
+#include <kvilt/detail/database/backend_adapter.hpp>
+#include <kvilt/detail/database/erased_backend.hpp>
+
+namespace kvilt::collections {
+
+// Callers check that the real backend has the operations that they use. Fences are ignored by one that has none.
+class RowBackend : public detail::ErasedOperations {
+public:
+    static constexpr Capabilities provides =
+        detail::row_work_capabilities | Capabilities{Capability::type_erased, Capability::deadlines};
+    using PutOptions = WriteOptions;
+
+    using ErasedOperations::ErasedOperations;
+
+    // Callers take a stamp for a deadline, so the stamps of other conflict policies must not reach them.
+    template <class Use>
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        return ErasedOperations::read(key, at, [&](Record record) {
+            if (!any().actual.has(Capability::deadlines)) record.cell.stamp = {};
+            use(record);
+        });
+    }
+};
+
+// Returns an AnyBackend for a RowBackend, or a reference to the one that `backend` already has.
+template <class B>
+decltype(auto) erase_type(B& backend) {
+    if constexpr (Provides<B, Capability::type_erased>)
+        return backend.any();
+    else
+        return detail::BackendAdapter<detail::AnyBackend, B, RowBackend>(&backend);
+}
+
+} // namespace kvilt::collections

@@ -1,0 +1,36 @@
+// Visits the keys of many rows, for callers that change each row by a commit of its own.
+#pragma once
+
+#include <kvilt/detail/collections/backend_access.hpp>
+
+#include <string>
+#include <vector>
+
+namespace kvilt::collections {
+
+// Calls visit(key) for each key with this prefix whose value select() accepts. No scan is open meanwhile, because it
+// would hold back what is freed.
+template <class Backend, class Select, class Visitor>
+Result<void> visit_keys(Backend& backend, const std::string& first, Select select, Visitor visit) {
+    constexpr std::size_t rows_max = 1'000;
+    for (std::size_t shard = 0; shard < shard_count(backend); ++shard) {
+        Range rest = prefix(first);
+        for (std::size_t seen = rows_max; seen == rows_max;) {
+            std::vector<std::string> keys;
+            {
+                auto rows = shard_cursor(backend, shard, rest);
+                for (seen = 0; seen < rows_max && rows.next(); ++seen) {
+                    rest.from = rows.key();
+                    if (select(rows.value())) keys.push_back(rest.from);
+                }
+                KVILT_TRY(rows.status());
+            }
+            rest.from.push_back('\0');
+            for (const std::string& key : keys) KVILT_TRY(visit(key));
+        }
+    }
+    return {};
+}
+inline constexpr auto every_row = [](Bytes) { return true; };
+
+} // namespace kvilt::collections

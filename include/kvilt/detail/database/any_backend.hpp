@@ -1,0 +1,110 @@
+// The Backend contract as abstract classes. BackendAdapter implements them, and ErasedBackend calls them.
+// docs/decisions/0063-a-database-is-a-type-erased-backend.md
+#pragma once
+
+#include <kvilt/core/ttl_options.hpp>
+#include <kvilt/detail/backend/backend.hpp>
+
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+
+namespace kvilt {
+struct Stats;
+} // namespace kvilt
+
+namespace kvilt::detail {
+
+// Refers to a callable for the duration of one call. Fits into two registers.
+template <class... Arguments>
+struct Callback {
+    template <class Function>
+    static Callback to(Function& function) noexcept {
+        return {const_cast<void*>(static_cast<const void*>(__builtin_addressof(function))),
+                [](void* erased, Arguments... arguments) { (*static_cast<Function*>(erased))(arguments...); }};
+    }
+    void operator()(Arguments... arguments) const { call(context, arguments...); }
+
+    void* context;
+    void (*call)(void*, Arguments...);
+};
+
+// A step stores the entry in `key` and `value`, so that it costs one virtual call instead of three.
+class AnyCursor {
+public:
+    virtual ~AnyCursor() = default;
+    virtual void seek(Bytes target) = 0;
+    virtual bool next() = 0;
+    virtual bool prev() = 0;
+    virtual Result<void> status() const = 0;
+
+    Bytes key{};
+    Bytes value{};
+};
+
+// The operations that stores and transactions share. A `snapshot` is null, or a result of take_snapshot(). Callers use
+// only the operations of the capabilities that the adapter was built for. Returned pointers belong to the caller.
+class AnyBackend {
+public:
+    AnyBackend(const void* backend, Capabilities capabilities) noexcept : identity(backend), actual(capabilities) {}
+    AnyBackend(const AnyBackend&) = delete;
+    AnyBackend& operator=(const AnyBackend&) = delete;
+    virtual ~AnyBackend() = default;
+
+    virtual Result<void> write(Bytes key, const std::optional<Bytes>& value, const ExpiringWriteOptions& options,
+                               const Fence* fence) = 0;
+    virtual Result<bool> write_if(Bytes key, const std::optional<Bytes>& value, const Equals& condition,
+                                  const ExpiringWriteOptions& options, const Fence* fence) = 0;
+    virtual Result<void> commit(const Batch& batch, const WriteOptions& options) = 0;
+    virtual Result<bool> commit_if(const Batch& batch, const AllEqual& condition, const WriteOptions& options) = 0;
+    // Without a `shard`, erases in all shards.
+    virtual Result<void> erase_ranges(const std::size_t* shard, const Batch& ranges, const WriteOptions& options) = 0;
+    virtual Result<Deadline> deadline_of(const ExpiringWriteOptions& options) = 0;
+
+    virtual Result<bool> read(Bytes key, const void* snapshot, const Callback<const Record&>& use) const = 0;
+    virtual Result<void> read_many(std::span<const Bytes> keys, const void* snapshot,
+                                   const Callback<std::size_t, const Record&>& use) const = 0;
+    virtual Result<RemainingTtl> ttl(Bytes key, const void* snapshot) const = 0;
+    virtual AnyCursor* cursor(Range&& range, const void* snapshot, KeySpace keys) const = 0;
+    virtual AnyCursor* shard_cursor(std::size_t shard, Range&& range, const void* snapshot) const = 0;
+    virtual std::size_t shard_count() const = 0;
+    virtual std::size_t shard_index(Bytes key) const = 0;
+    virtual const void* take_snapshot() const = 0;
+    virtual void release_snapshot(const void* snapshot) const noexcept = 0;
+
+    const void* const identity; // the address of the real backend
+    const Capabilities actual;  // the capabilities of the real backend
+};
+
+class AnyTransaction : public AnyBackend {
+public:
+    using AnyBackend::AnyBackend;
+
+    virtual void hold_back_writers(std::chrono::steady_clock::duration expected) = 0;
+    virtual Result<bool> try_commit(const WriteOptions& options) = 0;
+};
+
+// Owns a store. Maintenance that does not apply to the store succeeds without doing anything, except checkpoint().
+class AnyOwner : public AnyBackend {
+public:
+    using AnyBackend::AnyBackend;
+
+    virtual AnyTransaction* begin_transaction() = 0;
+    virtual std::shared_ptr<void>& collections_in_use() = 0;
+
+    virtual Result<void> sync() = 0;
+    virtual Result<void> flush() = 0;
+    virtual Result<void> compact() = 0;
+    virtual Result<std::uint64_t> verify() const = 0;
+    virtual Result<void> resume() = 0;
+    virtual Result<void> checkpoint(const std::string& directory) = 0;
+    virtual void wait_for_checkpoint() = 0;
+    virtual Stats stats() const = 0;
+
+    virtual Result<void> check_may_close() const = 0;
+    virtual void stop_events() noexcept = 0;
+    virtual Result<void> close() = 0;
+};
+
+} // namespace kvilt::detail

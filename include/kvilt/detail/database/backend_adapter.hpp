@@ -1,0 +1,249 @@
+// Implements the abstract classes of any_backend.hpp for one real backend.
+// docs/decisions/0063-a-database-is-a-type-erased-backend.md
+#pragma once
+
+#include <kvilt/core/stats.hpp>
+#include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/database/any_backend.hpp>
+#include <kvilt/detail/database/erased_capabilities.hpp>
+#include <kvilt/detail/front/backend_access.hpp>
+
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <type_traits>
+#include <utility>
+
+namespace kvilt::detail {
+
+template <class Cursor>
+class CursorAdapter final : public AnyCursor {
+public:
+    template <class Open>
+    explicit CursorAdapter(Open open) : cursor_(open()) {}
+
+    void seek(Bytes target) override { cursor_.seek(target); }
+    bool next() override { return cursor_.next() && show_entry(); }
+    bool prev() override { return cursor_.prev() && show_entry(); }
+    Result<void> status() const override { return cursor_.status(); }
+
+private:
+    [[gnu::always_inline]] bool show_entry() {
+        key = cursor_.key();
+        value = cursor_.value();
+        return true;
+    }
+
+    Cursor cursor_;
+};
+
+// Forwards `Interface` to a backend of type B, which must outlive it. It compiles only the operations that both B and
+// the calling backend `Erased` provide. A vtable needs the others too, but the caller's static checks exclude them.
+template <class Interface, class B, class Erased>
+class BackendAdapter : public Interface {
+    // A handle that can hold maps must also be able to migrate and drop them.
+    static constexpr Capabilities wanted =
+        Erased::provides | row_work_capabilities.when(Provides<Erased, Capability::conditional_writes>);
+    template <Capability... needed>
+    static constexpr bool forwards = Provides<B, needed...> && wanted.has(Capabilities{needed...});
+
+public:
+    explicit BackendAdapter(B* backend) noexcept : Interface(backend, B::provides), backend_(*backend) {}
+
+    // ---- writing
+
+    Result<void> write(Bytes key, const std::optional<Bytes>& value, const ExpiringWriteOptions& options,
+                       const Fence* fence) final {
+        if constexpr (std::same_as<typename B::WriteResult, Result<void>>) {
+            return write_fenced(key, value, Always(), options, fence);
+        } else {
+            KVILT_TRY(write_fenced(key, value, Always(), options, fence));
+            return {};
+        }
+    }
+    Result<bool> write_if(Bytes key, const std::optional<Bytes>& value, const Equals& condition,
+                          const ExpiringWriteOptions& options, const Fence* fence) final {
+        if constexpr (forwards<Capability::conditional_writes>)
+            return write_fenced(key, value, condition, options, fence);
+        std::unreachable();
+    }
+    Result<void> commit(const Batch& batch, const WriteOptions& options) final {
+        if constexpr (forwards<Capability::batches>) return backend_.commit(batch, Always(), options);
+        std::unreachable();
+    }
+    Result<bool> commit_if(const Batch& batch, const AllEqual& condition, const WriteOptions& options) final {
+        if constexpr (forwards<Capability::conditional_batches>) return backend_.commit(batch, condition, options);
+        std::unreachable();
+    }
+    Result<void> erase_ranges(const std::size_t* shard, const Batch& ranges, const WriteOptions& options) final {
+        if constexpr (forwards<Capability::range_erase, Capability::sharded>)
+            if (shard != nullptr) return backend_.erase_ranges_in_shard(*shard, ranges, options);
+        if constexpr (forwards<Capability::range_erase>) return backend_.erase_ranges(ranges, options);
+        std::unreachable();
+    }
+    Result<Deadline> deadline_of(const ExpiringWriteOptions& options) final {
+        if constexpr (forwards<Capability::deadlines, Capability::expires>)
+            return backend_.deadline_of(narrow(options));
+        return no_deadline;
+    }
+
+    // ---- reading
+
+    Result<bool> read(Bytes key, const void* snapshot, const Callback<const Record&>& use) const final {
+        return backend_.read(key, at(snapshot), use);
+    }
+    Result<void> read_many(std::span<const Bytes> keys, const void* snapshot,
+                           const Callback<std::size_t, const Record&>& use) const final {
+        if constexpr (Provides<Erased, Capability::multi_get>) {
+            return detail::read_many(backend_, keys, at(snapshot), use);
+        }
+        std::unreachable();
+    }
+    Result<RemainingTtl> ttl(Bytes key, const void* snapshot) const final {
+        if constexpr (forwards<Capability::expires>) return backend_.ttl(key, at(snapshot));
+        std::unreachable();
+    }
+
+    AnyCursor* cursor(Range&& range, const void* snapshot, KeySpace keys) const final {
+        if constexpr (forwards<Capability::ordered_keys, Capability::ordered_placement>)
+            return adapt([&] { return backend_.cursor(std::move(range), at(snapshot), keys); });
+        std::unreachable();
+    }
+    AnyCursor* shard_cursor(std::size_t shard, Range&& range, const void* snapshot) const final {
+        if constexpr (forwards<Capability::ordered_keys>)
+            return adapt([&] { return detail::shard_cursor(backend_, shard, std::move(range), at(snapshot)); });
+        std::unreachable();
+    }
+    std::size_t shard_count() const final { return detail::shard_count(backend_); }
+    std::size_t shard_index(Bytes key) const final { return detail::shard_index(backend_, key); }
+
+    const void* take_snapshot() const final {
+        if constexpr (forwards<Capability::snapshots>) return new ReadPoint(backend_.take_snapshot());
+        std::unreachable();
+    }
+    void release_snapshot(const void* snapshot) const noexcept final {
+        if constexpr (forwards<Capability::snapshots>) {
+            backend_.release_snapshot(*at(snapshot).snapshot);
+            delete at(snapshot).snapshot;
+        }
+    }
+
+protected:
+    B& backend_;
+
+private:
+    using ReadPoint = typename B::ReadPoint;
+
+    static ReadAtOf<B> at(const void* snapshot) noexcept { return {static_cast<const ReadPoint*>(snapshot)}; }
+
+    static decltype(auto) narrow(const ExpiringWriteOptions& options) {
+        using Options = typename B::PutOptions;
+        if constexpr (std::same_as<Options, ExpiringWriteOptions>)
+            return options;
+        else if constexpr (forwards<Capability::expires>)
+            return Options{.expires_in = options.expires_in, .expires_at = options.expires_at, .sync = options.sync};
+        else
+            return Options{.sync = options.sync};
+    }
+
+    template <class Condition>
+    [[gnu::always_inline]] auto write_fenced(Bytes key, const std::optional<Bytes>& value, const Condition& condition,
+                                             const ExpiringWriteOptions& options, const Fence* fence) {
+        if constexpr (forwards<Capability::fences>)
+            if (fence != nullptr) return backend_.write(key, value, condition, narrow(options), *fence);
+        return backend_.write(key, value, condition, narrow(options));
+    }
+
+    template <class Open>
+    static AnyCursor* adapt(Open open) {
+        return new CursorAdapter<decltype(open())>(open);
+    }
+};
+
+// One attempt of a transaction on a backend of type B.
+template <class B, class Erased>
+class TransactionAdapter final : public BackendAdapter<AnyTransaction, typename B::Transaction, Erased> {
+    static_assert(B::Transaction::provides.has(
+        Erased::provides - Capabilities{Capability::type_erased, Capability::multi_get, Capability::sharded}));
+
+public:
+    explicit TransactionAdapter(B& store) : TransactionAdapter::BackendAdapter(&transaction_), transaction_(store) {}
+
+    void hold_back_writers(std::chrono::steady_clock::duration expected) override {
+        transaction_.hold_back_writers(expected);
+    }
+    Result<bool> try_commit(const WriteOptions& options) override { return transaction_.try_commit(options); }
+
+private:
+    typename B::Transaction transaction_;
+};
+
+// Owns an open store of type S, whose backend has type B. The store is only moved, so its handles stay valid.
+template <class S, class B, class Erased>
+class StoreAdapter final : public BackendAdapter<AnyOwner, B, Erased> {
+    static_assert(Backend<Erased>);
+    using StoreAdapter::BackendAdapter::backend_;
+
+    template <Capability needed>
+    static constexpr bool forwards = Provides<B, needed> && Provides<Erased, needed>;
+
+public:
+    explicit StoreAdapter(S&& store)
+        : StoreAdapter::BackendAdapter(&BackendAccess::backend(store)), store_(std::move(store)) {}
+
+    AnyTransaction* begin_transaction() override {
+        if constexpr (forwards<Capability::transactions>) {
+            static_assert(TransactionOf<typename Erased::Transaction, Erased>);
+            return new TransactionAdapter<B, typename Erased::Transaction>(backend_);
+        }
+        std::unreachable();
+    }
+    std::shared_ptr<void>& collections_in_use() override { return backend_.collections_in_use(); }
+
+    // The catalogue of a sharded store needs these two, whichever capabilities the handle lists.
+    Result<void> sync() override {
+        if constexpr (Provides<B, Capability::syncs>) return backend_.sync();
+        return {};
+    }
+    void wait_for_checkpoint() override {
+        if constexpr (Provides<B, Capability::checkpoints, Capability::sharded>) backend_.wait_for_checkpoint();
+    }
+
+    Result<void> flush() override {
+        if constexpr (forwards<Capability::tables>) return backend_.flush();
+        return {};
+    }
+    Result<void> compact() override {
+        if constexpr (forwards<Capability::embedded>) return backend_.compact();
+        return {};
+    }
+    Result<std::uint64_t> verify() const override {
+        if constexpr (forwards<Capability::files>) return backend_.verify();
+        return 0;
+    }
+    Result<void> resume() override {
+        if constexpr (forwards<Capability::files>) return backend_.resume();
+        return {};
+    }
+    Result<void> checkpoint(const std::string& directory) override {
+        if constexpr (forwards<Capability::checkpoints>) return backend_.checkpoint(directory);
+        return failure(Errc::invalid_argument, "checkpoint", "a remote or replicated store has no checkpoints");
+    }
+    Stats stats() const override {
+        if constexpr (forwards<Capability::embedded>) return backend_.stats();
+        return {};
+    }
+
+    Result<void> check_may_close() const override { return detail::check_may_close(backend_); }
+    void stop_events() noexcept override {
+        if constexpr (Provides<B, Capability::monitored>)
+            if (BackendAccess::lifetime(store_) != nullptr) backend_.stop_events(); // close() deletes the backend
+    }
+    Result<void> close() override { return store_.close(); }
+
+private:
+    S store_;
+};
+
+} // namespace kvilt::detail

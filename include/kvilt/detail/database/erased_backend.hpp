@@ -1,0 +1,205 @@
+// Backends whose type names capabilities instead of policies. Each operation is one virtual call.
+// docs/decisions/0063-a-database-is-a-type-erased-backend.md
+#pragma once
+
+#include <kvilt/core/stats.hpp>
+#include <kvilt/detail/database/any_backend.hpp>
+#include <kvilt/detail/database/erased_capabilities.hpp>
+
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <type_traits>
+#include <utility>
+
+namespace kvilt::detail {
+
+// Owns an AnyCursor. A std::unique_ptr would do the same, but takes longer to compile than all of this class.
+class ErasedCursor {
+public:
+    explicit ErasedCursor(AnyCursor* cursor) noexcept : cursor_(cursor) {}
+    ErasedCursor(ErasedCursor&& other) noexcept : cursor_(other.cursor_) { other.cursor_ = nullptr; }
+    ErasedCursor& operator=(ErasedCursor&& other) noexcept {
+        std::swap(cursor_, other.cursor_);
+        return *this;
+    }
+    ~ErasedCursor() { delete cursor_; }
+
+    void seek(Bytes key) { cursor_->seek(key); }
+    bool next() { return cursor_->next(); }
+    bool prev() { return cursor_->prev(); }
+    Bytes key() const noexcept { return cursor_->key; }
+    Bytes value() const noexcept { return cursor_->value; }
+    Result<void> status() const { return cursor_->status(); }
+
+private:
+    AnyCursor* cursor_;
+};
+
+// The members of the Backend contract, forwarded to an AnyBackend. A derived class declares in `provides` which of them
+// may be called.
+class ErasedOperations {
+public:
+    struct ReadPoint {
+        const void* snapshot = nullptr;
+    };
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
+    using ScanCursor = ErasedCursor;
+    using ShardCursor = ErasedCursor;
+
+    explicit ErasedOperations(AnyBackend& backend) noexcept : any_(&backend) {}
+
+    AnyBackend& any() const noexcept { return *any_; }
+    const void* identity() const noexcept { return any_->identity; }
+
+    // ---- writing
+
+    template <class Options>
+    Result<void> write(Bytes key, const std::optional<Bytes>& value, Always, const Options& options) {
+        return any_->write(key, value, widen(options), nullptr);
+    }
+    template <class Options>
+    Result<void> write(Bytes key, const std::optional<Bytes>& value, Always, const Options& options,
+                       const Fence& fence) {
+        return any_->write(key, value, widen(options), &fence);
+    }
+    template <class Options>
+    Result<bool> write(Bytes key, const std::optional<Bytes>& value, const Equals& condition, const Options& options) {
+        return any_->write_if(key, value, condition, widen(options), nullptr);
+    }
+    template <class Options>
+    Result<bool> write(Bytes key, const std::optional<Bytes>& value, const Equals& condition, const Options& options,
+                       const Fence& fence) {
+        return any_->write_if(key, value, condition, widen(options), &fence);
+    }
+
+    Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
+        return any_->commit(batch, options);
+    }
+    Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
+        return any_->commit_if(batch, condition, options);
+    }
+    Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options) {
+        return any_->erase_ranges(nullptr, ranges, options);
+    }
+    Result<void> erase_ranges_in_shard(std::size_t shard, const Batch& ranges, const WriteOptions& options) {
+        return any_->erase_ranges(&shard, ranges, options);
+    }
+    template <class Options>
+    Result<Deadline> deadline_of(const Options& options) {
+        return any_->deadline_of(widen(options));
+    }
+
+    // ---- reading
+
+    template <class Use>
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        return any_->read(key, snapshot_of(at), Callback<const Record&>::to(use));
+    }
+    template <class Use>
+    Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
+        return any_->read_many(keys, snapshot_of(at), Callback<std::size_t, const Record&>::to(use));
+    }
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const { return any_->ttl(key, snapshot_of(at)); }
+
+    ErasedCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
+        return ErasedCursor(any_->cursor(std::move(range), snapshot_of(at), keys));
+    }
+    ErasedCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const {
+        return ErasedCursor(any_->shard_cursor(shard, std::move(range), snapshot_of(at)));
+    }
+    std::size_t shard_count() const { return any_->shard_count(); }
+    std::size_t shard_index(Bytes key) const { return any_->shard_index(key); }
+
+    ReadPoint take_snapshot() const { return {any_->take_snapshot()}; }
+    void release_snapshot(const ReadPoint& at) const noexcept { any_->release_snapshot(at.snapshot); }
+
+private:
+    static const void* snapshot_of(ReadAt<ReadPoint> at) noexcept {
+        return at.snapshot == nullptr ? nullptr : at.snapshot->snapshot;
+    }
+    static const ExpiringWriteOptions& widen(const ExpiringWriteOptions& options) noexcept { return options; }
+    static ExpiringWriteOptions widen(const WriteOptions& options) noexcept { return {.sync = options.sync}; }
+
+    AnyBackend* any_;
+};
+
+// The capabilities of the store behind `backend`, even if its type is erased.
+template <class B>
+constexpr Capabilities actual_capabilities([[maybe_unused]] const B& backend) noexcept {
+    if constexpr (Provides<B, Capability::type_erased>)
+        return backend.any().actual;
+    else
+        return B::provides;
+}
+
+// Owns a store.
+class ErasedOwner : public ErasedOperations {
+public:
+    template <class Adapter, class S>
+    ErasedOwner(std::in_place_type_t<Adapter>, S& store) : ErasedOperations(*new Adapter(std::move(store))) {}
+    ErasedOwner(const ErasedOwner&) = delete;
+    ErasedOwner& operator=(const ErasedOwner&) = delete;
+    ~ErasedOwner() { delete &any(); }
+
+    AnyOwner& owner() const noexcept { return static_cast<AnyOwner&>(any()); }
+
+    std::shared_ptr<void>& collections_in_use() { return owner().collections_in_use(); }
+
+    Result<void> sync() { return owner().sync(); }
+    Result<void> flush() { return owner().flush(); }
+    Result<void> compact() { return owner().compact(); }
+    Result<std::uint64_t> verify() const { return owner().verify(); }
+    Result<void> resume() { return owner().resume(); }
+    Result<void> checkpoint(const std::string& directory) { return owner().checkpoint(directory); }
+    void wait_for_checkpoint() { owner().wait_for_checkpoint(); }
+    Stats stats() const { return owner().stats(); }
+
+    Result<void> check_may_close() const { return owner().check_may_close(); }
+    void stop_events() noexcept { owner().stop_events(); }
+    Result<void> close() { return owner().close(); }
+};
+
+// One attempt of a transaction on the ErasedBackend `Store`.
+template <class Store>
+class ErasedTransaction : public ErasedOperations {
+public:
+    static constexpr Capabilities provides = erased_transaction_capabilities(Store::provides);
+    using PutOptions = typename Store::PutOptions;
+
+    explicit ErasedTransaction(Store& store)
+        : ErasedOperations(*store.owner().begin_transaction()), store_(store.identity()) {}
+    ErasedTransaction(const ErasedTransaction&) = delete;
+    ErasedTransaction& operator=(const ErasedTransaction&) = delete;
+    ~ErasedTransaction() { delete &any(); }
+
+    const void* store() const noexcept { return store_; }
+    void hold_back_writers(std::chrono::steady_clock::duration expected) { transaction().hold_back_writers(expected); }
+    Result<bool> try_commit(const WriteOptions& options) { return transaction().try_commit(options); }
+
+private:
+    AnyTransaction& transaction() const noexcept { return static_cast<AnyTransaction&>(any()); }
+
+    const void* store_;
+};
+
+// The backend of a BasicDatabase<listed...>.
+template <Capability... listed>
+class ErasedBackend : public ErasedOwner {
+public:
+    static constexpr Capabilities required = required_capabilities({listed...});
+    static constexpr Capabilities provides = erased_capabilities(required);
+    using PutOptions = std::conditional_t<provides.has(Capability::expires), ExpiringWriteOptions, WriteOptions>;
+    using Transaction = ErasedTransaction<ErasedBackend>;
+
+    using ErasedOwner::ErasedOwner;
+};
+
+// Spelled out again by the base of Database, so that a map can name its backend while Database is incomplete.
+using DatabaseBackend =
+    ErasedBackend<Capability::ordered_keys, Capability::ordered_placement, Capability::durable, Capability::syncs,
+                  Capability::threads_many, Capability::expires, Capability::transactions>;
+
+} // namespace kvilt::detail

@@ -1,0 +1,98 @@
+// The capabilities that a BasicDatabase offers, and those that it requires of a store.
+// docs/database.md
+#pragma once
+
+#include <kvilt/core/policy.hpp>
+
+namespace kvilt::detail {
+
+// These change the types or the set of operations of a backend in ways that AnyBackend does not cover.
+inline constexpr Capabilities never_erased{
+    Capability::replicated,     Capability::siblings,       Capability::consistency_levels,
+    Capability::in_transaction, Capability::monitored,      Capability::lists_keys,
+    Capability::pipelining,     Capability::tagged_batches, Capability::schema_guard};
+
+// What the passes over all rows of a collection use, as far as the store has it.
+inline constexpr Capabilities row_work_capabilities{
+    Capability::ordered_keys, Capability::sharded, Capability::conditional_writes,
+    Capability::fences,       Capability::batches, Capability::conditional_batches,
+    Capability::range_erase};
+
+// Completes the template arguments of a BasicDatabase with the capabilities on which their operations rely.
+constexpr Capabilities required_capabilities(Capabilities all) noexcept {
+    if (all.has(Capability::transactions)) all |= {Capability::snapshots, Capability::conditional_batches};
+    if (all.has({Capability::transactions, Capability::ordered_keys})) all |= {Capability::range_erase};
+    if (all.has(Capability::conditional_batches))
+        all |= {Capability::batches, Capability::conditional_writes, Capability::fences};
+    if (all.has({Capability::expires, Capability::batches})) all |= {Capability::deadlines};
+    return all;
+}
+
+// Adds the capabilities that an adapter emulates if the store lacks them.
+constexpr Capabilities erased_capabilities(Capabilities all) noexcept {
+    all |= {Capability::type_erased, Capability::multi_get, Capability::embedded};
+    if (all.has(Capability::ordered_keys)) all |= {Capability::sharded};
+    if (all.has(Capability::durable)) all |= {Capability::tables, Capability::files, Capability::checkpoints};
+    return all;
+}
+
+constexpr Capabilities erased_transaction_capabilities(Capabilities store) noexcept {
+    return (store | Capabilities{Capability::in_transaction}) -
+           Capabilities{Capability::transactions, Capability::syncs, Capability::tables,
+                        Capability::embedded,     Capability::files, Capability::checkpoints};
+}
+
+// Returns Capability::count_ if nothing is missing. Policies' capabilities come first, and they name the cure best.
+constexpr Capability first_missing(Capabilities required, Capabilities store) noexcept {
+    unsigned number = 0;
+    while (Capability(number) != Capability::count_ && !(required - store).has(Capability(number))) ++number;
+    return Capability(number);
+}
+
+// Fails with one sentence, unless `missing` is Capability::count_.
+template <Capability missing>
+struct StoreLacks {
+    static constexpr Capabilities explained{
+        Capability::ordered_keys, Capability::ordered_placement, Capability::snapshots, Capability::durable,
+        Capability::syncs,        Capability::threads_many,      Capability::expires,   Capability::count_};
+
+    static_assert(missing != Capability::ordered_keys,
+                  "kvilt: this database needs ordered keys, so use memtable::Art in the store, or a BasicDatabase "
+                  "without Capability::ordered_keys.");
+    static_assert(missing != Capability::ordered_placement,
+                  "kvilt: this database needs scans across shards, so use partition::Range or ScatterGather in the "
+                  "store, or a BasicDatabase without Capability::ordered_placement.");
+    static_assert(missing != Capability::snapshots,
+                  "kvilt: this database needs snapshots, which rings, caches and Redis lack, so use a BasicDatabase "
+                  "without Capability::snapshots and Capability::transactions.");
+    static_assert(missing != Capability::durable && missing != Capability::syncs,
+                  "kvilt: this database needs a write-ahead log, so add log::Mapped to the store, or use a "
+                  "BasicDatabase without Capability::durable and Capability::syncs.");
+    static_assert(missing != Capability::threads_many,
+                  "kvilt: this database must be thread-safe, so give the store's memtable threads::Many, or use a "
+                  "BasicDatabase without Capability::threads_many.");
+    static_assert(missing != Capability::expires,
+                  "kvilt: this database needs TTLs, so add conflict::Expiring to the store, or use a BasicDatabase "
+                  "without Capability::expires.");
+    static_assert(explained.has(missing),
+                  "kvilt: the store lacks the capability that StoreLacks<...> names in this message, so use a "
+                  "BasicDatabase that does not require it.");
+};
+
+// Maps and tables adapt their writes to some capabilities. A handle that can hold them must not hide these.
+template <class Erased, class Real>
+struct HidesNothing {
+    static constexpr Capabilities hidden =
+        Erased::provides.has(Capability::conditional_writes) ? Real::provides - Erased::provides : Capabilities();
+
+    static_assert(!hidden.has(Capability::evicting),
+                  "kvilt: a cache needs a BasicDatabase with Capability::evicting, so that nobody opens a map in it.");
+    static_assert(!hidden.has(Capability::expires),
+                  "kvilt: a store with TTLs needs a BasicDatabase with Capability::expires, so that its maps keep and "
+                  "clear them correctly.");
+    static_assert(!hidden.has(Capability::fences) || !Real::provides.has(Capability::remote),
+                  "kvilt: etcd needs a BasicDatabase with Capability::fences or Capability::transactions, so that its "
+                  "maps notice the schema changes of other processes.");
+};
+
+} // namespace kvilt::detail

@@ -1,0 +1,4 @@
+// Part of kvilt::compiled: the store that Database::open() opens.
+#include <kvilt/default_store.hpp>
+
+template kvilt::Result<kvilt::Database> kvilt::Database::open<>(const std::string&, const kvilt::DatabaseOptions&);
