@@ -1,0 +1,68 @@
+// The conformance suite on each kind of ring, and on the clients of a ring.
+#include <kvilt/expiry.hpp>
+#include <kvilt/ring/session.hpp>
+
+#include "../../conformance/conformance.hpp"
+#include "ring.hpp"
+
+using namespace kvilt;
+using conformance::Operation;
+
+namespace {
+
+using LastWriteWins = ring::Of<replication::Quorum<3, 2, 2>, conflict::ExpiringLastWriteWins<>>;
+using VectorClocks = ring::Of<replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
+using Leader = ring::Of<replication::LeaderFollower<3>, conflict::Overwrite>;
+
+template <template <class> class Client>
+struct OfClient : conformance::Fixture<LastWriteWins, Client<detail::RingOf<LastWriteWins>>> {
+    using OfClient::Fixture::Fixture;
+    static constexpr bool holds_collections = false;
+
+    auto& writer() { return client; }
+    const auto& reader() { return client; }
+
+    Client<detail::RingOf<LastWriteWins>> client{this->store.via(NodeId{1})};
+};
+
+// `holes` are those that other rings do not have.
+template <class F>
+void test_ring(const char* name, std::vector<conformance::Hole> holes) {
+    using S = typename F::Store;
+    for (const Operation one : {Operation::snapshot, Operation::apply, Operation::erase_range, Operation::transact})
+        holes.push_back({one, conformance::no_common_order});
+    MemoryWorld world;
+    int number = 0;
+    const auto open = [&] { return S::open(std::to_string(++number), ring::small<S>(3), world.environment()).value(); };
+    conformance::Suite<F> suite(name, open, std::move(holes));
+    suite.wait = [&] { world.clock().advance(std::chrono::milliseconds(10)); };
+    test_all(std::move(suite));
+}
+
+const conformance::Hole no_compare_and_set{Operation::compare_and_set, conformance::no_arbiter};
+const conformance::Hole no_ttl{Operation::ttl, conformance::no_ttl_policy};
+
+} // namespace
+
+TEST_CASE("a ring with last-write-wins passes the conformance suite") {
+    test_ring<conformance::OfStore<LastWriteWins>>("`Store`: ring, last write wins", {no_compare_and_set});
+}
+
+TEST_CASE("a ring with vector clocks passes the conformance suite") {
+    test_ring<conformance::OfStore<VectorClocks>>("`Store`: ring, vector clocks", {no_compare_and_set, no_ttl});
+}
+
+TEST_CASE("a ring with leaders passes the conformance suite") {
+    test_ring<conformance::OfStore<Leader>>("`Store`: ring, leaders",
+                                            {{Operation::compare_and_set, conformance::no_leader_condition}, no_ttl});
+}
+
+TEST_CASE("a client and a session pass the conformance suite") {
+    using conformance::client_of_keys;
+    const std::vector<conformance::Hole> holes{no_compare_and_set,
+                                               {Operation::scan, client_of_keys},
+                                               {Operation::sync, client_of_keys},
+                                               {Operation::collections, client_of_keys}};
+    test_ring<OfClient<RingClient>>("`RingClient`", holes);
+    test_ring<OfClient<Session>>("`Session`", holes);
+}
