@@ -1,6 +1,7 @@
 # A project that uses kvilt. USE says how:
 #   installed    the package that was installed, by a program without exceptions
 #   components   the same with the components' libraries, by a CMake that knows no file sets, and by pkg-config
+#   compiled     the same with kvilt::compiled, by a program that also has a header-only file
 #   fetched      a copy of the source, by a project that has its own Boost
 cmake_minimum_required(VERSION 3.20)
 project(consumer LANGUAGES CXX)
@@ -41,6 +42,20 @@ elseif(USE STREQUAL "components")
     else()
         message(STATUS "kvilt.pc is not tried: there is no pkg-config")
     endif()
+elseif(USE STREQUAL "compiled")
+    find_package(kvilt ${VERSION} REQUIRED)
+    find_package(kvilt ${VERSION} REQUIRED) # as each part of a larger project does
+    add_library(header_only STATIC mixed_header_only.cpp)
+    target_compile_options(header_only PRIVATE -O1)
+    target_link_libraries(header_only PRIVATE kvilt::kvilt)
+    set_target_properties(consumer PROPERTIES SOURCES mixed_main.cpp)
+    target_link_libraries(consumer PRIVATE header_only kvilt::compiled)
+
+    # A library that links kvilt::compiled can be exported.
+    add_library(exported INTERFACE)
+    target_link_libraries(exported INTERFACE kvilt::compiled)
+    install(TARGETS exported EXPORT exported)
+    install(EXPORT exported DESTINATION cmake)
 elseif(USE STREQUAL "fetched")
     find_path(boost_dir boost/hana.hpp REQUIRED)
     add_library(boost_headers INTERFACE)
@@ -57,3 +72,10 @@ elseif(USE STREQUAL "fetched")
 endif()
 
 target_link_libraries(consumer PRIVATE kvilt::kvilt)
+
+# Every use offers kvilt::compiled, but only a project that links it pays for building it.
+if(NOT TARGET kvilt::compiled)
+    message(FATAL_ERROR "kvilt does not define the target kvilt::compiled")
+elseif(NOT USE STREQUAL "compiled")
+    target_compile_options(kvilt_compiled PRIVATE --built-although-nothing-links-it)
+endif()

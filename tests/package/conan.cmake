@@ -1,5 +1,5 @@
-# The recipe for Conan's index packages an archive of this source, and a program uses the package. No network is used:
-# stand_in.py replaces the packages that kvilt requires.
+# The recipe for Conan's index packages an archive of this source, and programs use it header-only and compiled. No
+# network is used: stand_in.py replaces the packages that kvilt requires.
 #   cmake -D CONAN=<conan> -D OUT=<directory> -P conan.cmake
 cmake_minimum_required(VERSION 3.23)
 set(ENV{CONAN_HOME} ${OUT}/home)
@@ -16,7 +16,7 @@ run(${CMAKE_COMMAND} -D OUT=${OUT}/ports -D ARCHIVE=file://${OUT}/kvilt.tar.gz -
 
 run(${CONAN} profile detect)
 run(${CONAN} remote disable *)
-set(settings -s compiler.cppstd=23)
+set(settings -s compiler.cppstd=23 -s build_type=Debug) # compiles in half of the time
 file(STRINGS ${root}/conanfile.py requirements REGEX "self.requires\\(")
 foreach(requirement IN LISTS requirements)
     string(REGEX MATCH "\"([a-z0-9]+)/[^0-9]*([0-9.]+)" match "${requirement}")

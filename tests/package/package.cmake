@@ -18,7 +18,7 @@ foreach(component IN LISTS kvilt_components)
         list(APPEND components ${component})
     endif()
 endforeach()
-foreach(use installed components fetched)
+foreach(use installed components compiled fetched)
     add_test(NAME package_${use}
         COMMAND ${CMAKE_CTEST_COMMAND}
             --build-and-test ${CMAKE_CURRENT_SOURCE_DIR}/package ${package_dir}/${use}
@@ -56,4 +56,4 @@ else()
     message(STATUS "vcpkg is not installed, or VCPKG_ROOT is not set: the port is not run here")
 endif()
 
-set_tests_properties(${package_tests} PROPERTIES LABELS package TIMEOUT 300)
+set_tests_properties(${package_tests} PROPERTIES LABELS package TIMEOUT 900)

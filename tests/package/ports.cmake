@@ -82,6 +82,10 @@ kvilt provides CMake targets:
   find_package(kvilt CONFIG REQUIRED)
   target_link_libraries(main PRIVATE kvilt::kvilt)
 
+Or link kvilt::compiled instead. Your project then builds kvilt's cold code once, and your files compile faster:
+
+  target_link_libraries(main PRIVATE kvilt::compiled)
+
 Compressed tables, and stores on etcd and Redis, need a component each, which the feature of that name brings:
 
   find_package(gRPC CONFIG REQUIRED) # only for etcd

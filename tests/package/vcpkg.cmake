@@ -1,5 +1,5 @@
-# vcpkg builds the port of this source, and a program uses the package. No network is used: empty ports replace the
-# libraries that kvilt requires, which the system has.
+# vcpkg builds the port of this source, and programs use it header-only and compiled. No network is used: empty ports
+# replace the libraries that kvilt requires, which the system has.
 #   cmake -D VCPKG=<vcpkg> -D VCPKG_ROOT=<its directory with ports> -D OUT=<directory> -P vcpkg.cmake
 cmake_minimum_required(VERSION 3.23)
 cmake_path(SET root NORMALIZE ${CMAKE_CURRENT_LIST_DIR}/../..)
@@ -44,4 +44,6 @@ endif()
 run(${CMAKE_COMMAND} -S ${CMAKE_CURRENT_LIST_DIR}/test_package -B program -D CMAKE_CXX_STANDARD=23
     -D CMAKE_PREFIX_PATH=${OUT}/installed/${triplet})
 run(${CMAKE_COMMAND} --build program)
-run(program/test_package)
+foreach(program test_package test_header_only test_compiled)
+    run(program/${program})
+endforeach()
