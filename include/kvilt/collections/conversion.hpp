@@ -127,14 +127,14 @@ struct NoIndexes {};
 
 // `program` has its name, kind, key and indexes. `Indexes` is an IndexSet, or NoIndexes.
 template <class Value, class Indexes, class S, class... Functions>
-Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration program, bool creates,
+Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&& program, bool creates,
                                                           const Functions&... functions) {
     static_assert(are_in_order<Functions...>(),
                   "kvilt: pass migrations with consecutive numbers, in order, and no unnumbered function with them.");
     using Backend = BackendOf<S>;
     KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
     Backend& backend = detail::BackendAccess::backend(store);
-    program.type = typed::describe_value_type<Value>();
+    typed::Part<Value>::shape(program.type);
     program.maintains_indexes = CommitsRows<Backend>;
     program.is_shared = detail::actual_capabilities(backend).has({Capability::remote, Capability::fences});
     (add_function<Value>(program, functions), ...);

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/codec/key_argument.hpp>
-#include <kvilt/detail/core/range_tombstones.hpp>
+#include <kvilt/detail/core/record.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <cstddef>
@@ -20,7 +20,7 @@ template <class Key>
 class ErasedRows {
 public:
     ErasedRows(const LogRecord& range, Bytes prefix, std::size_t placed_bytes)
-        : range_(range), prefix_(prefix), placed_bytes_(placed_bytes) {}
+        : from_(range.key()), to_(range.value()), prefix_(prefix), placed_bytes_(placed_bytes) {}
 
     /// Whether `key` is in the erased range. It need not have had a row.
     bool contains(const Key& key) const {
@@ -32,11 +32,12 @@ public:
                 typed::append_key_part(placed, std::get<0>(key));
                 append_placed_bytes(row, placed.size());
             }
-        return range_.contains(row);
+        return from_ <= row && (to_.empty() || row < to_);
     }
 
 private:
-    RangeTombstone range_;
+    Bytes from_;
+    Bytes to_; // empty: there is no end
     Bytes prefix_;
     std::size_t placed_bytes_; // see append_placed_bytes()
 };

@@ -282,7 +282,8 @@ private:
     static Result<Map<Key, Value, Store>> open_or_create(Store& store, std::string_view name, bool creates,
                                                          const Functions&... functions) {
         static_cast<void>(collections::CanHoldCollections<Store>());
-        collections::Declaration program{.name = std::string(name), .kind = "map", .key = typed::key_shape_of<Key>()};
+        collections::Declaration program(name, "map");
+        typed::append_key_shape<Key>(program.key);
         KVILT_TRY_ASSIGN(opened, collections::open_collection<Value, collections::NoIndexes>(store, std::move(program),
                                                                                              creates, functions...));
         return rebind<Store>({detail::BackendAccess::ref(store), std::move(opened)});

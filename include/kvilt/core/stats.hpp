@@ -1,6 +1,8 @@
 // Statistics of a store, to print, to monitor and to test against.
 #pragma once
 
+#include <kvilt/detail/core/platform.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -69,41 +71,13 @@ struct Stats {
     }
 
     // Adds the numbers of another shard.
-    void add(const Stats& other) {
-        std::uint64_t values[32];
-        std::size_t count = 0;
-        for_each(other, [&](std::string_view, std::uint64_t value) { values[count++] = value; });
-        count = 0;
-        for_each(*this, [&](std::string_view, std::uint64_t& value) { value += values[count++]; });
-        shards += other.shards;
-        writable = writable && other.writable;
-        if (last_error.empty()) last_error = other.last_error;
-    }
+    KVILT_DECL void add(const Stats& other);
 
     // Returns one line "name value" for each number.
-    std::string to_string() const {
-        std::string text;
-        for_each(*this, [&](std::string_view name, std::uint64_t value) {
-            text.append(name).append(" ").append(std::to_string(value)).append("\n");
-        });
-        text.append("shards ").append(std::to_string(shards)).append("\n");
-        text.append("writable ").append(writable ? "yes" : "no").append("\n");
-        if (!last_error.empty()) text.append("last_error ").append(last_error).append("\n");
-        return text;
-    }
+    KVILT_DECL std::string to_string() const;
 
     // Returns the text format of Prometheus. All metrics are gauges, and their names begin with `prefix`.
-    std::string prometheus(std::string_view prefix = "kvilt_") const {
-        std::string text;
-        const auto gauge = [&](std::string_view name, std::uint64_t value) {
-            text.append("# TYPE ").append(prefix).append(name).append(" gauge\n");
-            text.append(prefix).append(name).append(" ").append(std::to_string(value)).append("\n");
-        };
-        for_each(*this, gauge);
-        gauge("shards", shards);
-        gauge("writable", writable ? 1 : 0);
-        return text;
-    }
+    KVILT_DECL std::string prometheus(std::string_view prefix = "kvilt_") const;
 
     template <class Stream>
     friend Stream& operator<<(Stream& stream, const Stats& stats) {
@@ -113,3 +87,7 @@ struct Stats {
 };
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/core/stats.ipp>
+#endif

@@ -1,4 +1,5 @@
 // Part of kvilt::compiled: the catalogue, schema changes, and all else of maps and tables that depends on no type.
+#include <kvilt/detail/codec/value_type.ipp>
 #include <kvilt/detail/collections/collection.ipp>
 #include <kvilt/detail/collections/index_entry.ipp>
 #include <kvilt/detail/collections/page_token.ipp>

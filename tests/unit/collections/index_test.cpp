@@ -151,9 +151,11 @@ TEST_CASE("a row gets its unique entry although another thread writes and erases
     auto orders = Table<Order, Key, Unique>::open(store, "orders").value();
     const Order order{"ann", 7, "open", 500};
     const auto listed = collections::catalogue_of(store)->find("orders")->entry;
-    const collections::Declaration declaration{
-        .name = "orders", .kind = "table", .key = listed.key, .indexes = listed.indexes};
-    const auto table = collections::open_collection<Order, collections::NoIndexes>(store, declaration, false).value();
+    collections::Declaration declaration("orders", "table");
+    declaration.key = listed.key;
+    declaration.indexes = listed.indexes;
+    const auto table =
+        collections::open_collection<Order, collections::NoIndexes>(store, std::move(declaration), false).value();
     const collections::IndexSet<Order, Unique> indexes(*table);
     std::string key = indexes.rows();
     collections::append_row_key<std::string, std::int64_t>(key, order.user, order.id);

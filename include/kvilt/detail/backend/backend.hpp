@@ -16,8 +16,8 @@
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <concepts>
-#include <condition_variable> // has the durations, and takes less time to compile than <chrono>
 #include <memory>
+#include <mutex> // has the durations, and takes less time to compile than <chrono>
 #include <optional>
 #include <span>
 #include <string>

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 #include <atomic>
-#include <condition_variable> // has the clocks, and takes less time to compile than <chrono>
+#include <mutex> // has the clocks, and takes less time to compile than <chrono>
 
 namespace kvilt::detail {
 

@@ -16,10 +16,13 @@ struct ShapeWithDefaults : ShapeText {
 
     template <class T>
     void begin_struct() {
-        std::vector<std::string>& members = defaults.emplace_back();
+        add_struct();
         const T object{};
-        for_each_member(object, [&]<class M>(const M& member) { Part<M>::append(members.emplace_back(), member); });
+        for_each_member(object, [&]<class M>(const M& member) { Part<M>::append(add_member(), member); });
     }
+
+    KVILT_DECL void add_struct();
+    KVILT_DECL std::string& add_member(); // to the last struct
 };
 
 // Whether stored values begin with their schema. Strings, and values with a codec of the user's own, do not.
@@ -34,3 +37,7 @@ ShapeWithDefaults describe_value_type() {
 }
 
 } // namespace kvilt::typed
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/codec/value_type.ipp>
+#endif

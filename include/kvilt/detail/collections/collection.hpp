@@ -26,6 +26,9 @@ namespace kvilt::collections {
 
 class SchemaHistory;
 
+// Registers a user of a collection until the last copy is gone.
+using CollectionUse = std::shared_ptr<const void>;
+
 // Returns `stored` as it must be before the program may write, except for the program's new indexes.
 // Errc::incompatible: the program is older than a migration.
 KVILT_DECL Result<CatalogueEntry> declare(const CatalogueEntry& stored, const Declaration& program);

@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/collections/collection.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 
 #include <algorithm>

@@ -6,7 +6,6 @@
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/collection.hpp>
-#include <kvilt/detail/core/range_tombstones.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <optional>

@@ -47,11 +47,10 @@ struct IndexList {
     // Returns the name, the key and the indexes of a table, as the catalogue lists them.
     template <class Row, class Key>
     static Result<Declaration> declare(std::string_view name) {
-        Declaration entry{.name = std::string(name), .kind = "table"};
+        Declaration entry(name, "table");
         bool stored = Key::template append_shape<Row>(entry.key);
         [[maybe_unused]] const auto add = [&]<class One>(std::type_identity<One>) {
-            CatalogueIndex& index = entry.indexes.emplace_back();
-            index.unique = One::unique;
+            CatalogueIndex& index = entry.add_index(One::unique);
             stored = One::template append_shape<Row>(index.members) && stored;
         };
         (add(std::type_identity<Indexes>()), ...);

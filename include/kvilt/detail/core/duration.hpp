@@ -5,9 +5,9 @@
 #include <kvilt/detail/core/deadline.hpp>
 
 #include <algorithm>
-#include <condition_variable> // has the clocks, and takes less time to compile than <chrono>
 #include <cstdint>
 #include <limits>
+#include <mutex> // has the clocks, and takes less time to compile than <chrono>
 #include <ratio>
 #include <type_traits>
 

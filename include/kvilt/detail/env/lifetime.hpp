@@ -26,16 +26,9 @@
 
 namespace kvilt::detail {
 
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> handle_is_closed() {
-    return failure(Errc::closed, "use store",
-                   "this object was moved from, or its store was closed or its transaction has ended; get a new one "
-                   "from an open store");
-}
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> handle_is_closed();
 
-[[noreturn, gnu::cold, gnu::noinline]] inline void throw_handle_is_closed() {
-    Result<void>(handle_is_closed()).value();
-    std::abort();
-}
+[[noreturn, gnu::cold]] KVILT_DECL void throw_handle_is_closed();
 
 // Whether a backend may still be used, and the list of its leases.
 class Lifetime {
@@ -46,6 +39,8 @@ public:
         Link* newer = nullptr;
         Link* older = nullptr;
     };
+
+    KVILT_DECL static std::shared_ptr<Lifetime> make();
 
     bool is_open() const noexcept { return open_.load(std::memory_order_relaxed); }
 
@@ -211,11 +206,10 @@ class BackendOwner {
 public:
     BackendOwner() = default; // as after close()
     explicit BackendOwner(std::unique_ptr<Backend> backend)
-        : lifetime_(std::make_shared<Lifetime>()), backend_(backend.release()) {}
+        : lifetime_(Lifetime::make()), backend_(backend.release()) {}
 
     // Does not delete the backend, which must outlive this object. Handles that come from here end with this object.
-    explicit BackendOwner(Backend& borrowed)
-        : lifetime_(std::make_shared<Lifetime>()), backend_(&borrowed), owns_(false) {}
+    explicit BackendOwner(Backend& borrowed) : lifetime_(Lifetime::make()), backend_(&borrowed), owns_(false) {}
 
     BackendOwner(BackendOwner&& other) noexcept
         : lifetime_(std::move(other.lifetime_)), backend_(std::exchange(other.backend_, nullptr)),
@@ -277,3 +271,7 @@ private:
 };
 
 } // namespace kvilt::detail
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/env/lifetime.ipp>
+#endif

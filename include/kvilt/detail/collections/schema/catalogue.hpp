@@ -4,12 +4,10 @@
 
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
-#include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/database/erased_backend.hpp>
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -17,6 +15,8 @@
 #include <vector>
 
 namespace kvilt::collections {
+
+class CollectionsInUse;
 
 // An entry, with the key and value from which it was read.
 struct StoredEntry {
@@ -41,14 +41,7 @@ public:
     // For a store of type S. `backend` must outlive every call.
     template <class S>
     static Catalogue of(BackendOf<S>& backend) {
-        Catalogue catalogue;
-        catalogue.backend_ = &backend;
-        catalogue.read_ = read_from<S>;
-        catalogue.swap_ = swap_in<S>;
-        catalogue.sync_ = sync_shards<S>;
-        catalogue.settle_ = settle_shards<S>;
-        catalogue.in_use_ = CollectionsInUse::of(backend);
-        return catalogue;
+        return {&backend, {read_from<S>, swap_in<S>, sync_shards<S>, settle_shards<S>}, backend.collections_in_use()};
     }
 
     const std::shared_ptr<CollectionsInUse>& in_use() const noexcept { return in_use_; }
@@ -89,10 +82,29 @@ public:
     KVILT_DECL Result<bool> is_replica() const;
 
     // Over shards, a device may keep a row and lose the entry that describes it, which is on another shard.
-    Result<void> make_durable() const { return sync_(backend_); }
+    KVILT_DECL Result<void> make_durable() const;
 
 private:
-    Catalogue() = default;
+    struct Calls {
+        Result<Value> (*read)(void*, Bytes);
+        Result<bool> (*swap)(void*, Bytes, const Value&, Bytes);
+        Result<void> (*sync)(void*);
+        Result<void> (*settle)(void*);
+    };
+
+    // Holds CollectionsInUse::ring_mutex().
+    class RingLock {
+    public:
+        KVILT_DECL explicit RingLock(std::shared_ptr<void>& in_use);
+        RingLock(const RingLock&) = delete;
+        RingLock& operator=(const RingLock&) = delete;
+        KVILT_DECL ~RingLock();
+
+    private:
+        CollectionsInUse& in_use_;
+    };
+
+    KVILT_DECL Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use);
 
     // On a ring with vector clocks, a key of the catalogue has siblings if a write has missed an earlier one, as after
     // a network partition. Every reader merges them in the same way, and stores the result as read repair does.
@@ -122,8 +134,7 @@ private:
     static Result<bool> swap_in(void* erased, Bytes key, const Value& expected, Bytes desired) {
         auto& backend = *static_cast<BackendOf<S>*>(erased);
         if constexpr (S::template has<Capability::replicated>) {
-            const auto in_use = CollectionsInUse::of(backend);
-            const std::lock_guard lock(in_use->ring_mutex());
+            const RingLock lock(backend.collections_in_use());
             std::vector<std::string> siblings;
             KVILT_TRY_ASSIGN(context, backend.read_unmerged(key, siblings));
             KVILT_TRY_ASSIGN(present, merge_siblings(key, std::move(siblings)));
@@ -161,12 +172,9 @@ private:
         return sync_shards<S>(backend);
     }
 
-    void* backend_ = nullptr;
-    Result<Value> (*read_)(void*, Bytes) = nullptr;
-    Result<bool> (*swap_)(void*, Bytes, const Value&, Bytes) = nullptr;
-    Result<void> (*sync_)(void*) = nullptr;
-    Result<void> (*settle_)(void*) = nullptr;
-    std::shared_ptr<CollectionsInUse> in_use_{};
+    void* backend_;
+    Calls calls_;
+    std::shared_ptr<CollectionsInUse> in_use_;
 };
 
 // Errc::closed: the store is closed, or belongs to the parent process. Errc::invalid_argument: the function of a

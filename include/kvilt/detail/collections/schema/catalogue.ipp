@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/declaration.hpp>
 
 #include <algorithm>
@@ -26,12 +27,23 @@ inline bool describes_rows(const CatalogueEntry& before, const CatalogueEntry& a
                std::count_if(after.schemas.begin(), after.schemas.end(), is_retired);
 }
 
+KVILT_DECL Catalogue::Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use)
+    : backend_(backend), calls_(calls), in_use_(CollectionsInUse::at(in_use)) {}
+
+KVILT_DECL Catalogue::RingLock::RingLock(std::shared_ptr<void>& in_use) : in_use_(*CollectionsInUse::at(in_use)) {
+    in_use_.ring_mutex().lock();
+}
+
+KVILT_DECL Catalogue::RingLock::~RingLock() { in_use_.ring_mutex().unlock(); }
+
+KVILT_DECL Result<void> Catalogue::make_durable() const { return calls_.sync(backend_); }
+
 KVILT_DECL Result<StoredEntry> Catalogue::find(std::string_view name) const {
     KVILT_TRY_ASSIGN(root, read_root());
     StoredEntry stored{{.name = std::string(name), .generation = root.root.first_generation},
                        catalogue_key(entry_key_prefix, name)};
     if (!root.bytes || !is_legacy_list(*root.bytes)) {
-        KVILT_TRY_ASSIGN(bytes, read_(backend_, stored.key));
+        KVILT_TRY_ASSIGN(bytes, calls_.read(backend_, stored.key));
         stored.bytes = std::move(bytes);
     }
     if (stored.bytes) {
@@ -42,7 +54,7 @@ KVILT_DECL Result<StoredEntry> Catalogue::find(std::string_view name) const {
     for (const LegacyEntry& legacy : list.entries)
         if (legacy.name == name)
             return with_entry({stored.entry, std::string(map_catalogue_key), root.bytes}, import_entry(legacy));
-    KVILT_TRY_ASSIGN(of_ring, read_(backend_, catalogue_key(ring_entry_key_prefix, name)));
+    KVILT_TRY_ASSIGN(of_ring, calls_.read(backend_, catalogue_key(ring_entry_key_prefix, name)));
     if (!of_ring) return stored;
     KVILT_TRY_ASSIGN(legacy, ValueCodec<LegacyEntry>::decode(*of_ring));
     return with_entry(std::move(stored), import_entry(legacy));
@@ -67,9 +79,9 @@ KVILT_DECL Result<bool> Catalogue::replace(StoredEntry& stored, CatalogueEntry n
     if (!ready) return false;
     const std::uint64_t number = next.number;
     next.generation = next_generation(stored.entry.generation, number);
-    if (describes_rows(stored.entry, next)) KVILT_TRY(settle_(backend_));
+    if (describes_rows(stored.entry, next)) KVILT_TRY(calls_.settle(backend_));
     std::string bytes(ValueBytes<CatalogueEntry>{next});
-    KVILT_TRY_ASSIGN(replaced, swap_(backend_, stored.key, stored.bytes, bytes));
+    KVILT_TRY_ASSIGN(replaced, calls_.swap(backend_, stored.key, stored.bytes, bytes));
     if (!replaced) return false;
     in_use_->observe(number, next.generation);
     if (!stored.bytes && !stored.entry.kind.empty()) KVILT_TRY(retire_ring_entry(next.name));
@@ -103,7 +115,7 @@ KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view ki
     }
     candidates.insert(candidates.end(), root.root.names.begin(), root.root.names.end());
     for (std::uint64_t page = 0; page < root.root.pages; ++page) {
-        KVILT_TRY_ASSIGN(bytes, read_(backend_, page_key(page)));
+        KVILT_TRY_ASSIGN(bytes, calls_.read(backend_, page_key(page)));
         if (!bytes) return failure(Errc::corruption, "list collections", "a page of their names is lost");
         KVILT_TRY_ASSIGN(more, ValueCodec<std::vector<std::string>>::decode(*bytes));
         candidates.insert(candidates.end(), more.begin(), more.end());
@@ -118,7 +130,7 @@ KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view ki
 }
 
 KVILT_DECL Result<Catalogue::StoredRoot> Catalogue::read_root() const {
-    KVILT_TRY_ASSIGN(bytes, read_(backend_, map_catalogue_key));
+    KVILT_TRY_ASSIGN(bytes, calls_.read(backend_, map_catalogue_key));
     if (!bytes) return StoredRoot();
     KVILT_TRY_ASSIGN(root, decode_root(*bytes));
     return StoredRoot{std::move(root), std::move(bytes)};
@@ -134,11 +146,11 @@ KVILT_DECL Result<void> Catalogue::change_root(const std::function<void(Catalogu
         if (root.names.size() >= page_names) {
             const std::string key = page_key(root.pages++);
             const std::string page(ValueBytes<std::vector<std::string>>{std::exchange(root.names, {})});
-            KVILT_TRY_ASSIGN(present, read_(backend_, key));
-            KVILT_TRY(swap_(backend_, key, present, page));
+            KVILT_TRY_ASSIGN(present, calls_.read(backend_, key));
+            KVILT_TRY(calls_.swap(backend_, key, present, page));
         }
         change(root);
-        KVILT_TRY_ASSIGN(done, swap_(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{root}));
+        KVILT_TRY_ASSIGN(done, calls_.swap(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{root}));
         if (done) return {};
     }
 }
@@ -148,15 +160,15 @@ KVILT_DECL Result<bool> Catalogue::import_legacy_list() const {
     if (stored.root.importing.empty()) return false;
     if (is_legacy_list(*stored.bytes)) {
         KVILT_TRY(decode_legacy_list(stored.root));
-        KVILT_TRY(swap_(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{stored.root}));
+        KVILT_TRY(calls_.swap(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{stored.root}));
         KVILT_TRY(import_legacy_list());
         return true;
     }
     KVILT_TRY_ASSIGN(list, decode_legacy_list(stored.root));
     for (const LegacyEntry& legacy : list.entries) {
         KVILT_TRY_ASSIGN(entry, import_entry(legacy));
-        KVILT_TRY(swap_(backend_, catalogue_key(entry_key_prefix, entry.name), std::nullopt,
-                        ValueBytes<CatalogueEntry>{entry}));
+        KVILT_TRY(calls_.swap(backend_, catalogue_key(entry_key_prefix, entry.name), std::nullopt,
+                              ValueBytes<CatalogueEntry>{entry}));
     }
     KVILT_TRY(change_root([&](CatalogueRoot& root) {
         if (std::exchange(root.importing, {}).empty()) return;
@@ -168,9 +180,9 @@ KVILT_DECL Result<bool> Catalogue::import_legacy_list() const {
 }
 
 KVILT_DECL Result<bool> Catalogue::is_replica() const {
-    KVILT_TRY_ASSIGN(position_key, read_(backend_, catalogue_key(replica_key_prefix, "")));
+    KVILT_TRY_ASSIGN(position_key, calls_.read(backend_, catalogue_key(replica_key_prefix, "")));
     if (!position_key) return false;
-    KVILT_TRY_ASSIGN(position, read_(backend_, *position_key));
+    KVILT_TRY_ASSIGN(position, calls_.read(backend_, *position_key));
     return position.has_value();
 }
 
@@ -223,8 +235,8 @@ KVILT_DECL Result<Catalogue::Value> Catalogue::merge_siblings(Bytes key, std::ve
 
 KVILT_DECL Result<void> Catalogue::retire_ring_entry(std::string_view name) const {
     const std::string key = catalogue_key(ring_entry_key_prefix, name);
-    KVILT_TRY_ASSIGN(legacy, read_(backend_, key));
-    KVILT_TRY(swap_(backend_, key, legacy, "moved"));
+    KVILT_TRY_ASSIGN(legacy, calls_.read(backend_, key));
+    KVILT_TRY(calls_.swap(backend_, key, legacy, "moved"));
     return {};
 }
 

@@ -16,9 +16,6 @@
 
 namespace kvilt::collections {
 
-// Registers a user of a collection until the last copy is gone.
-using CollectionUse = std::shared_ptr<const void>;
-
 // Thread-safe. No call runs code of the store or of the user.
 class CollectionsInUse {
 public:
@@ -28,6 +25,9 @@ public:
         return at(backend.collections_in_use());
     }
 
+    // The one in a backend's collections_in_use(), which is created on first use.
+    KVILT_DECL static std::shared_ptr<CollectionsInUse> at(std::shared_ptr<void>& place);
+
     // Raises the newest known generation of a collection, which breaks the fences of all earlier ones. Whoever has read
     // an entry calls this before writing a row for it. The result lives as long as this object.
     KVILT_DECL const std::atomic<std::uint64_t>& observe(std::uint64_t number, std::uint64_t generation);
@@ -36,8 +36,10 @@ public:
     KVILT_DECL void invalidate();
 
     // `signature` identifies the user's type and indexes. An `exclusive` use rewrites rows or indexes, and tolerates
-    // only users with the same signature. Errc::locked: another use is in the way.
-    KVILT_DECL Result<CollectionUse> add(std::uint64_t number, const std::string& signature, bool exclusive);
+    // only users with the same signature. The use lasts until the last copy of the result is gone.
+    // Errc::locked: another use is in the way.
+    KVILT_DECL Result<std::shared_ptr<const void>> add(std::uint64_t number, const std::string& signature,
+                                                       bool exclusive);
 
     KVILT_DECL bool is_used(std::uint64_t number);
 
@@ -53,8 +55,6 @@ private:
         std::atomic<std::uint64_t> generation{0};
         std::vector<std::weak_ptr<const Use>> uses{};
     };
-
-    KVILT_DECL static std::shared_ptr<CollectionsInUse> at(std::shared_ptr<void>& place);
 
     std::mutex mutex_{};
     std::map<std::uint64_t, State> collections_{}; // never shrinks: a slow open() may still hold an old entry

@@ -18,8 +18,8 @@ KVILT_DECL void CollectionsInUse::invalidate() {
     for (auto& [number, collection] : collections_) collection.generation.fetch_add(1);
 }
 
-KVILT_DECL Result<CollectionUse> CollectionsInUse::add(std::uint64_t number, const std::string& signature,
-                                                       bool exclusive) {
+KVILT_DECL Result<std::shared_ptr<const void>> CollectionsInUse::add(std::uint64_t number, const std::string& signature,
+                                                                     bool exclusive) {
     const std::lock_guard lock(mutex_);
     std::vector<std::weak_ptr<const Use>>& uses = collections_[number].uses;
     erase_where(uses, [](const auto& one) { return one.expired(); });

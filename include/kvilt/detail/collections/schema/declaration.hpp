@@ -15,20 +15,27 @@ namespace kvilt::collections {
 // A function of the user that turns an older type into a newer one.
 struct Conversion {
     std::uint32_t number = 0; // of the migration; 0 for an unnumbered function
-    typed::ShapeWithDefaults from{};
-    std::string to{};
-    std::function<Result<std::string>(Bytes value)> convert{}; // takes and returns what ValueCodec encodes
+    typed::ShapeWithDefaults from;
+    std::string to;
+    std::function<Result<std::string>(Bytes value)> convert; // takes and returns what ValueCodec encodes
 };
 
-// A collection as one program declares it to open().
+// A collection as one program declares it to open(). Its special members are out of line, so that a file which opens
+// a collection instantiates none of these containers.
 struct Declaration {
-    std::string name{};
-    std::string kind{};
-    std::string key{};
-    typed::ShapeWithDefaults type{};
-    std::vector<CatalogueIndex> indexes{}; // without numbers
-    std::uint32_t migration = 0;           // the highest number
-    std::vector<Conversion> conversions{};
+    KVILT_DECL Declaration(std::string_view collection_name, std::string_view collection_kind);
+    KVILT_DECL Declaration(Declaration&&) noexcept;
+    KVILT_DECL ~Declaration();
+
+    KVILT_DECL CatalogueIndex& add_index(bool unique);
+
+    std::string name;
+    std::string kind;
+    std::string key;
+    typed::ShapeWithDefaults type;
+    std::vector<CatalogueIndex> indexes; // without numbers
+    std::uint32_t migration = 0;         // the highest number
+    std::vector<Conversion> conversions;
     bool maintains_indexes = false; // the store can commit a row together with index entries
     bool is_shared = false;         // other processes may change the catalogue
     // Set if there are unnumbered functions, so that other programs do not compile it: see conversion.hpp.

@@ -1,9 +1,20 @@
-// The signature of a declaration, and the tag of a schema.
+// The members of Declaration, and the tag of a schema.
 #pragma once
 
 #include <kvilt/detail/collections/schema/declaration.hpp>
 
 namespace kvilt::collections {
+
+KVILT_DECL Declaration::Declaration(std::string_view collection_name, std::string_view collection_kind)
+    : name(collection_name), kind(collection_kind) {}
+KVILT_DECL Declaration::Declaration(Declaration&&) noexcept = default;
+KVILT_DECL Declaration::~Declaration() = default;
+
+KVILT_DECL CatalogueIndex& Declaration::add_index(bool unique) {
+    CatalogueIndex& index = indexes.emplace_back();
+    index.unique = unique;
+    return index;
+}
 
 KVILT_DECL std::string Declaration::signature() const {
     std::string text = type.text + '@' + std::to_string(migration);

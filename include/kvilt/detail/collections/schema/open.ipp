@@ -2,6 +2,7 @@
 // docs/decisions/0049-schema-changes.md
 #pragma once
 
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/open.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/core/exceptions.hpp>

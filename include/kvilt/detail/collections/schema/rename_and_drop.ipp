@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/codec/shape_tree.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
 
 #include <algorithm>

@@ -4,6 +4,7 @@
 #include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/erase_rows.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/collections/visit_keys.hpp>
