@@ -170,6 +170,25 @@ concept KeepsMaintenancePromises = requires(B& b, const B& reader) {
     requires !Provides<B, Capability::checkpoints, Capability::sharded> || requires { b.wait_for_checkpoint(); };
 };
 
+// The capabilities that only monitors, type-erased handles and Redis have.
+template <class B>
+concept KeepsSpecialPromises = requires(B& b, Bytes key, const Batch& batch, const typename B::PutOptions& options) {
+    requires !Provides<B, Capability::monitored> || requires { b.stop_events(); };
+    requires !Provides<B, Capability::type_erased> || requires {
+        { b.identity() } -> std::same_as<const void*>;
+    };
+    requires !Provides<B, Capability::lists_keys> || requires(Visit (*visit)(Bytes)) {
+        { b.for_each_key(visit) } -> ResultOf<void>;
+    };
+    requires !Provides<B, Capability::pipelining> || requires(std::span<const Bytes> keys) {
+        { b.write_each(batch) } -> ResultOf<void>;
+        { b.read_each(keys, UseNthRecord()) } -> ResultOf<void>;
+    };
+    requires !Provides<B, Capability::schema_guard> || requires {
+        { b.put_over_same_tag(key, key, options) } -> ResultOf<bool>;
+    };
+};
+
 } // namespace detail
 
 /// A store of byte keys and byte values, as the typed front end, maps, tables and transactions see it.
@@ -183,6 +202,7 @@ concept Backend = requires(B& backend, const B& reader, Bytes key, ReadAtOf<B> a
     requires detail::WritesWith<B, typename B::PutOptions> && detail::WritesWith<B, typename B::EraseOptions>;
     { reader.read(key, at, detail::UseRecord()) } -> detail::ResultOf<bool>;
     requires detail::KeepsBatchPromises<B> && detail::KeepsReadPromises<B> && detail::KeepsMaintenancePromises<B>;
+    requires detail::KeepsSpecialPromises<B>;
     requires !Provides<B, Capability::deadlines> || requires(const typename B::PutOptions& options) {
         { backend.deadline_of(options) } -> detail::ResultOf<Deadline>;
     };

@@ -1,0 +1,51 @@
+#include <kvilt/store.hpp>
+
+#include <doctest/doctest.h>
+
+using namespace kvilt;
+
+namespace {
+
+// Has what every backend needs and nothing else, whatever it declares.
+template <Capability... declared>
+struct Minimal {
+    using ReadPoint = NoReadPoint;
+    using PutOptions = WriteOptions;
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
+    static constexpr Capabilities provides{declared...};
+
+    Result<void> write(Bytes, std::optional<Bytes>, Always, const WriteOptions&) { return {}; }
+    Result<bool> read(Bytes, ReadAt<ReadPoint>, auto&&) const { return false; }
+    std::shared_ptr<void>& collections_in_use() { return in_use; }
+
+    std::shared_ptr<void> in_use{};
+};
+
+template <Capability... each>
+constexpr bool each_is_refused = (!kvilt::Backend<Minimal<each>> && ...);
+
+} // namespace
+
+TEST_CASE("a type that declares a capability without its members is no backend") {
+    using enum Capability;
+    CHECK(kvilt::Backend<Minimal<>>);
+    CHECK(each_is_refused<conditional_writes, fences, batches, conditional_batches, range_erase, multi_get, snapshots,
+                          consistency_levels, replicated, expires, deadlines, transactions, syncs, tables, embedded,
+                          files, checkpoints, monitored, type_erased, lists_keys, pipelining, schema_guard>);
+    CHECK(!kvilt::Backend<Minimal<ordered_keys, ordered_placement>>);
+    CHECK(!kvilt::Backend<Minimal<ordered_keys, sharded>>);
+}
+
+TEST_CASE("an engine refuses every form of write once its fence is broken") {
+    Store<> store;
+    auto& engine = kvilt::detail::BackendAccess::backend(store);
+    std::atomic<std::uint64_t> newest{0};
+    const Fence fence{.newest = &newest};
+    engine.write("key", "old", Always(), {}, fence).value();
+    newest = 1;
+    CHECK(engine.write("key", "new", Always(), {}, fence).error() == Errc::conflict);
+    CHECK(engine.write("key", std::nullopt, Always(), {}, fence).error() == Errc::conflict);
+    CHECK(engine.write("key", "new", Equals{"old"}, {}, fence).error() == Errc::conflict);
+    CHECK(store.get("key").value() == "old");
+}
