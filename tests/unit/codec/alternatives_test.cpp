@@ -1,5 +1,6 @@
 // A stored alternative of a variant is read as the same alternative, or not at all.
 #include <kvilt/detail/codec/alternatives.hpp>
+#include <kvilt/detail/codec/shape_resolution.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 
