@@ -152,12 +152,13 @@ public:
         }));
         return context;
     }
-    // For the catalogue, whose siblings the policy's merge function must not see. Returns the context.
+    // For the catalogue, whose siblings the policy's merge function must not see. Returns the context, if a write
+    // needs one.
     Result<std::string> read_unmerged(Bytes key, std::vector<std::string>& values) const {
         std::string context;
         KVILT_TRY(read(key, ConsistencyLevel::standard, front(), [&](const std::optional<Cell>& cell, const auto&) {
             if (!cell) return;
-            context = C::context(*cell);
+            if constexpr (C::needs_current_value) context = C::context(*cell);
             C::for_each_value(*cell, [&](Bytes value) { values.emplace_back(value); });
         }));
         return context;

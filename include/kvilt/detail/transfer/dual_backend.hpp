@@ -111,6 +111,9 @@ public:
     Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         return first_.read_siblings(key, at, std::forward<Use>(use));
     }
+    Result<std::string> read_unmerged(Bytes key, std::vector<std::string>& values) const {
+        return first_.read_unmerged(key, values);
+    }
     static constexpr bool offers(ConsistencyLevel level) noexcept { return First::offers(level); }
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const { return first_.ttl(key, at); }
     Result<Deadline> deadline_of(const PutOptions& options) { return first_.deadline_of(options); }
