@@ -51,6 +51,13 @@ TEST_CASE("shards with a monitor pass the conformance suite") {
                                                  opener<Shards>(directory, {.partition = {.shards = 3}})));
 }
 
+TEST_CASE("a Database passes the conformance suite") {
+    const TemporaryDirectory directory;
+    int number = 0;
+    const auto open = [&] { return Database::open(directory / std::to_string(++number).c_str()).value(); };
+    test_all(Suite<conformance::OfStore<Database>>("`Database`", open));
+}
+
 TEST_CASE("a snapshot passes the conformance suite") {
     const TemporaryDirectory directory;
     using conformance::read_only;
