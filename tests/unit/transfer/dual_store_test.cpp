@@ -253,17 +253,18 @@ TEST_CASE("maps, tables and deadlines move with the pairs, also to a ring and fr
         auto both = write_to_both(remote, sorted).value();
         auto names = Map<int, std::string>::open(both, "names").value();
         names.put(1, "one").value();
-        names.put(2, "two", {.expires_in = 10'000h}).value();
+        constexpr auto century = 24h * 36'525; // the clock of the remote store stands at 1970
+        names.put(2, "two", {.expires_in = century}).value();
         CHECK(names.update(1, [](std::string& name) { name += "!"; }).value());
-        both.put("key", "value", {.expires_in = 10'000h}).value();
+        both.put("key", "value", {.expires_in = century}).value();
         CHECK(both.finish().error() == Errc::invalid_argument); // nothing was copied yet
         both.copy().value();
         both.finish().value();
     }
     const auto names = Map<int, std::string>::open(sorted, "names").value();
     CHECK(names.get(1).value() == "one!");
-    CHECK(names.ttl(2).value() != forever);
-    CHECK(sorted.ttl("key").value() != forever);
+    CHECK(names.ttl(2).value().value() != forever);
+    CHECK(sorted.ttl("key").value().value() != forever);
     auto orders = Orders::open(sorted, "orders").value();
     CHECK(!orders.get("bob", 8).value());
 
