@@ -86,6 +86,18 @@ TEST_CASE("a snapshot shows maps, tables and indexes as they were") {
     CHECK(by_guest.count().error() == Errc::closed);
 }
 
+TEST_CASE("a query of a snapshot does not erase entries that it has never shown") {
+    Store<> store;
+    auto words = Words::open(store, "words").value();
+    auto seats = Seats::open(store, "seats").value();
+    const auto empty = store.snapshot();
+    words.put("a", 1).value();
+    seats.put({1, 1, "ann"}).value();
+    CHECK(words.erase(empty.in(words).query()).error() == Errc::invalid_argument);
+    CHECK(seats.erase(empty.in(seats).query()).error() == Errc::invalid_argument);
+    CHECK(words.contains("a").value());
+}
+
 TEST_CASE("a snapshot that is older than an index does not answer queries by it") {
     Store<> store;
     PlainSeats::open(store, "seats").value().put({1, 1, "ann"}).value();

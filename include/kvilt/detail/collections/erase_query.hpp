@@ -67,6 +67,11 @@ private:
     // Writes one range tombstone if it can. Otherwise it calls erase_one(selected, key, value, options) for each entry.
     template <bool indexed, class Query, class EraseOne>
     Result<void> erase_selected(const Query& query, const WriteOptions& options, EraseOne erase_one) const {
+        // The range would also take the entries that were written after the snapshot.
+        if constexpr (is_snapshot<typename decltype(query.source_)::Store>)
+            return failure(Errc::invalid_argument, "erase",
+                           "the query reads from a snapshot, but erase() removes the current entries: pass a query of "
+                           "the map or table itself, or erase the keys one by one");
         KVILT_TRY_ASSIGN(selected, query.selected());
         if (static_cast<const void*>(query.source_.backend.get()) != &backend_ ||
             query.source_.collection->rows() != collection_.rows() || !is_declared(query.first_))
