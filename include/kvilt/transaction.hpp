@@ -72,7 +72,8 @@ public:
     /// Returns the map or table within this transaction, with all its operations: `t.in(links).put("k3x", link)`.
     ///
     /// After a failed write through it, nothing is committed and transact() returns that error, unless the function
-    /// returns an error of its own. Throws kvilt::Exception if the collection belongs to another store.
+    /// returns an error of its own. The exception is Errc::exists from put_if_absent() or update() of a table, which
+    /// the function may handle. Throws kvilt::Exception if the collection belongs to another store.
     template <class Collection>
     [[nodiscard]] auto in(const Collection& collection) {
         return detail::CollectionAccess::in_transaction(collection, *this, kept_.store(), error_);

@@ -121,7 +121,8 @@ public:
     {
         return put_row(row, options);
     }
-    /// In a transaction the result may be ignored: after any failed write, transact() returns that error.
+    /// In a transaction the result may be ignored: after any failed write, transact() returns that error. To go on
+    /// after a clash in a unique index, call put_if_absent() or update().
     WriteResult put(const Row& row, const PutOptions& options = {})
         requires collections::is_transaction<S>
     {
@@ -129,6 +130,8 @@ public:
     }
 
     /// Writes a row if there is none with its key. Returns whether it wrote.
+    ///
+    /// @retval Errc::exists Another row has the same members of a unique index. A transaction can still commit.
     [[nodiscard]] Answer<bool> put_if_absent(const Row& row, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
@@ -138,7 +141,7 @@ public:
             old = row;
             return true;
         };
-        return this->write([&](const Definition& current) {
+        return this->write_conditionally([&](const Definition& current) {
             if constexpr (collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current))
                     return indexes().change_row(*backend_, current, key, options, false, insert);
@@ -150,6 +153,7 @@ public:
     ///
     /// @return Whether it wrote: not if there is no such row, nor if `change` returns false.
     /// @retval Errc::invalid_argument `change` has changed the key of the row.
+    /// @retval Errc::exists Another row has the same members of a unique index. A transaction can still commit.
     template <class Change>
     [[nodiscard]] Answer<bool> update(Argument<partition> first, Argument<sort>... rest, Change&& change,
                                       const PutOptions& options = {}) {
@@ -442,7 +446,7 @@ private:
             return failure(Errc::invalid_argument, "update",
                            "the function has changed the key of the row: erase the row, and put one with the new key");
         };
-        return this->write([&](const Definition& current) -> Result<bool> {
+        return this->write_conditionally([&](const Definition& current) -> Result<bool> {
             if constexpr (collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current))
                     return indexes().change_row(*backend_, current, *key, options, true, checked);

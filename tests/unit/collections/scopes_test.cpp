@@ -138,6 +138,20 @@ TEST_CASE("an ignored failure of a write commits nothing") {
     CHECK(bytes.query().count().value() == 0);
 }
 
+TEST_CASE("a transaction can go on after a conditional write has clashed in a unique index") {
+    Store<> store;
+    auto seats = Seats::open(store, "seats").value();
+    seats.put({1, 1, "ann"}).value();
+    seats.put({1, 2, "bob"}).value();
+    transact(store, [&](Transaction<Store<>>& t) {
+        CHECK(t.in(seats).put_if_absent({2, 1, "ann"}).error() == Errc::exists);
+        CHECK(t.in(seats).update(1, 2, [](Seat& seat) { seat.guest = "ann"; }).error() == Errc::exists);
+        CHECK(t.in(seats).put_if_absent({2, 2, "carl"}).value());
+    }).value();
+    CHECK(guests_of(seats.query()) == "ann bob carl ");
+    CHECK(seats.verify().value() == 3);
+}
+
 TEST_CASE("a range has the same bounds in a store and in a map") {
     Store<> store;
     auto words = Words::open(store, "words").value();

@@ -136,6 +136,19 @@ protected:
             return collection_->write(attempt);
     }
 
+    // Like write(), for a call whose result is [[nodiscard]] in a transaction too. A clash in a unique index has
+    // written nothing, so the caller may handle it and go on.
+    template <class Attempt>
+    Result<bool> write_conditionally(Attempt attempt) {
+        if constexpr (is_transaction<S>) {
+            Result<bool> written = collection_->write(attempt);
+            if (!written && written.error() == Errc::exists) return written;
+            return abort_on_error(std::move(written));
+        } else {
+            return collection_->write(attempt);
+        }
+    }
+
     // A failed write keeps its transaction from committing, even if the caller ignores the result.
     template <class Written>
     Written abort_on_error(Written written) {
