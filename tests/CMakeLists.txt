@@ -238,6 +238,20 @@ set_tests_properties(tidy PROPERTIES LABELS house)
 
 include(headers_alone.cmake)
 
+# The sanitizers' presets use clang. With g++, -fsanitize=undefined changes what is a constant expression.
+file(CONFIGURE OUTPUT nested_structs.cpp CONTENT [[
+#include <kvilt/codec/value_codec.hpp>
+#include <vector>
+struct Leaf { int x; };
+struct Tree { Leaf leaf; std::vector<Tree> children; };
+struct Forest { Leaf a; Leaf b; Tree t; };
+static_assert(kvilt::ValueCodec<Forest>::schema == 289069642);
+]])
+add_test(NAME schema_hash_with_ubsan
+    COMMAND ${CMAKE_CXX_COMPILER} -std=c++23 -fsanitize=undefined -fsyntax-only -I${CMAKE_SOURCE_DIR}/include
+        ${CMAKE_CURRENT_BINARY_DIR}/nested_structs.cpp)
+set_tests_properties(schema_hash_with_ubsan PROPERTIES LABELS house)
+
 # What must not compile: under this compiler, and under clang too where g++ leads.
 set(compilers ${CMAKE_CXX_COMPILER})
 find_program(KVILT_SECOND_COMPILER clang++-19)

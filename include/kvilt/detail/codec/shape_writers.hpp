@@ -19,6 +19,17 @@ struct OpenStruct {
 template <class T>
 inline constexpr char type_mark = 0;
 
+// With -fsanitize=undefined, g++ 12 assumes that two variables may both be at address 0. At compile time it can then
+// only prove that two addresses are equal, but not that they differ.
+constexpr bool is_same_mark(const char* a, const char* b) noexcept {
+#ifndef __clang__
+    if consteval {
+        return __builtin_constant_p(a == b) && a == b;
+    }
+#endif
+    return a == b;
+}
+
 constexpr bool is_name_character(char c) noexcept {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '.' ||
            static_cast<unsigned char>(c) >= 0x80;
@@ -34,7 +45,7 @@ struct ShapeWriter {
     constexpr std::size_t levels_up_to(const char* type) noexcept {
         std::size_t levels = 1;
         for (const OpenStruct* at = innermost; at != nullptr; at = at->outer, ++levels) {
-            if (at->type != type) continue;
+            if (!is_same_mark(at->type, type)) continue;
             if (at->outer == nullptr) contains_itself = true;
             return levels;
         }
