@@ -265,7 +265,7 @@ public:
     }
 
     /// Returns the number of entries, which it reads to count them.
-    [[nodiscard]] Result<std::uint64_t> count() const {
+    [[nodiscard]] Answer<std::uint64_t> count() const {
         KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
         std::uint64_t count = 0;
         while (detail::step(rows, direction())) ++count;

@@ -36,7 +36,8 @@ inline Range between(KeyView first, KeyView last) {
     return bounds;
 }
 
-// All keys that begin with the bytes of `head`. For composite keys, pass kvilt::key() of their first members.
+// All keys that begin with the bytes of `head`. For composite keys, pass kvilt::key() of a tuple of their first
+// members, also of only one: kvilt::key<std::string>("ann") is a prefix of the keys of "anna" too.
 inline Range prefix(KeyView head) {
     Range bounds = from(head);
     std::string end = bounds.from;

@@ -5,6 +5,7 @@
 
 #include <concepts>
 #include <expected>
+#include <optional>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -59,7 +60,7 @@ public:
     T operator*() && { return std::move(Base::operator*()); }
 };
 
-/// The Result of a call that answers a question: a lookup, whose T is a std::optional or bool, or a conditional write.
+/// The Result of a call that answers a question: a lookup, a count, or a conditional write.
 ///
 /// It converts to and from Result<T>, but not to bool: `if (map.contains(key))` would test whether the call has
 /// succeeded, and so be true for an absent key. Write what you mean:
@@ -91,6 +92,21 @@ public:
     template <std::same_as<bool> Bool>
     bool operator==(const Bool&) const noexcept {
         return static_cast<bool>(*this);
+    }
+
+    /// Returns the answer, or `fallback` after an error. If T is an optional, `fallback` must be one too: `value_or(0)`
+    /// would look like a default for an absent key, but leave the optional empty and turn an error into 0.
+    template <class U = T>
+    T value_or(U&& fallback) const& {
+        return Answer(*this).value_or(std::forward<U>(fallback));
+    }
+    template <class U = T>
+    T value_or(U&& fallback) && {
+        using Given = std::remove_cvref_t<U>;
+        static_assert(std::is_arithmetic_v<T> || std::same_as<Given, T> || std::same_as<Given, std::nullopt_t>,
+                      "kvilt: value_or() of this result replaces an error, not an absent value: write "
+                      ".value().value_or(x) for a default, or .value_or(std::nullopt) to take an error for absence.");
+        return static_cast<Base&&>(*this).value_or(std::forward<U>(fallback));
     }
 };
 

@@ -77,6 +77,9 @@ public:
     template <class Expected, class Value, class Self = Derived>
     [[nodiscard]] Answer<bool> compare_and_set(KeyView key, const Expected& expected, const Value& desired,
                                                const typename Self::PutOptions& options = {}) {
+        static_assert(!std::is_arithmetic_v<Expected> || !std::is_arithmetic_v<Value> || std::same_as<Expected, Value>,
+                      "kvilt: these two numbers have different types, so compare_and_set() would change the type of "
+                      "the stored value: give both the type that it was put as.");
         const ValueBytes<Expected> current(expected);
         const ValueBytes<Value> next(desired);
         Answer<bool> written = write(key, Bytes(next), Equals{Bytes(current)}, options);

@@ -56,5 +56,9 @@ TEST_CASE("an Answer converts to and from a Result, and keeps no apart from an e
     };
     CHECK(negate(false).value());
     CHECK(negate(failed).error() == Errc::io);
+    const Answer<std::optional<int>> found = std::optional(7);
+    CHECK(found.value_or(std::nullopt) == 7);
+    CHECK(Answer<std::optional<int>>(failure(Errc::io, "read")).value_or(std::nullopt) == std::nullopt);
+    CHECK(contains(failed).value_or(true));
     static_assert(sizeof(Answer<bool>) == sizeof(Result<bool>));
 }

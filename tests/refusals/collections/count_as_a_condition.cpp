@@ -1,0 +1,5 @@
+// expect: kvilt: as a condition, this result could mean either
+#include <kvilt/map.hpp>
+#include <kvilt/store.hpp>
+
+bool refused(kvilt::Map<int, int, kvilt::Store<>>& map) { return map.query().from(7).count() ? true : false; }
