@@ -291,16 +291,18 @@ public:
     /// of replicas in it are 0. All other ways to read a query fail with Errc::siblings at a key with several values.
     [[nodiscard]] auto fetch() const {
         static_cast<void>(collections::HasSiblings<typename Source::Store>());
-        using Element = typename decltype(fetch_entry(source_.stored_cursor({}, {})))::value_type;
-        return [&]() -> OwningResult<PageOf<Element>> {
-            KVILT_TRY_ASSIGN(selection, selected());
-            if (selection.empty()) return PageOf<Element>();
-            const detail::RunningCallback running(detail::identity_of(*source_.backend)); // a migration function
-            auto rows = source_.stored_cursor(placed_key(), std::move(selection));
-            rows.keep_siblings();
-            return read_page<Element>(
-                rows, [&] { return fetch_entry(rows); }, [](Bytes key) { return std::string(key); });
-        }();
+        if constexpr (Source::Store::template has<Capability::replicated>) {
+            using Element = typename decltype(fetch_entry(source_.stored_cursor({}, {})))::value_type;
+            return [&]() -> OwningResult<PageOf<Element>> {
+                KVILT_TRY_ASSIGN(selection, selected());
+                if (selection.empty()) return PageOf<Element>();
+                const detail::RunningCallback running(detail::identity_of(*source_.backend)); // a migration function
+                auto rows = source_.stored_cursor(placed_key(), std::move(selection));
+                rows.keep_siblings();
+                return read_page<Element>(
+                    rows, [&] { return fetch_entry(rows); }, [](Bytes key) { return std::string(key); });
+            }();
+        }
     }
 
 private:
@@ -450,8 +452,8 @@ namespace collections {
 template <class Entry, class Keys, class Source, class... Named>
 auto make_query(Source source, Bytes prefix, const Named&... named) {
     using Layout = KeyLayout<Keys, Source::is_map>;
-    static_assert(sizeof...(Named) <= std::tuple_size_v<typename Layout::Members>,
-                  "kvilt: the key has fewer members than this query names.");
+    constexpr bool fits = sizeof...(Named) <= std::tuple_size_v<typename Layout::Members>;
+    static_assert(fits, "kvilt: the key has fewer members than this query names.");
     std::optional<std::string> key(prefix);
     std::size_t placed = 0;
     const auto appended = [&](typed::Fit fit) {
@@ -459,10 +461,13 @@ auto make_query(Source source, Bytes prefix, const Named&... named) {
         return fit == typed::Fit::exact;
     };
     const bool possible = [&]<std::size_t... n>(std::index_sequence<n...>) {
-        return (appended(Layout::template append<n>(*key, named)) && ...);
+        if constexpr (fits)
+            return (appended(Layout::template append<n>(*key, named)) && ...);
+        else
+            return false;
     }(std::index_sequence_for<Named...>());
     if (!possible) key.reset();
-    return Query<Source, Entry, Keys, sizeof...(Named)>(std::move(source), key, placed);
+    return Query<Source, Entry, Keys, fits ? sizeof...(Named) : 0>(std::move(source), key, placed);
 }
 
 } // namespace collections

@@ -103,6 +103,10 @@ protected:
     template <class EncodeKey>
     auto fetch_values(EncodeKey encode_key) const {
         static_cast<void>(HasSiblings<S>());
+        if constexpr (S::template has<Capability::replicated>) return fetch_from_ring(encode_key);
+    }
+    template <class EncodeKey>
+    auto fetch_from_ring(EncodeKey encode_key) const {
         using Returned = OwningResult<Fetched<Value>>;
         if (!backend_.is_open()) return Returned(detail::handle_is_closed());
         const auto key = encode_key();
@@ -217,18 +221,26 @@ protected:
     template <class Backend, class Guard>
     Rows<Value, SnapshotOf<S>> in_snapshot(const detail::BackendRef<Backend>& backend, const Guard& guard) const {
         static_assert(std::same_as<Backend, BackendOf<S>>,
-                      "kvilt: this map or table belongs to another type of store than the snapshot.");
+                      "kvilt: this map or table belongs to another type of store than the snapshot; the snapshot "
+                      "of a transaction takes t.in(map).");
         if (backend.is_open()) check_store(detail::identity_of(*backend), "snapshot");
-        return {backend, collection_, {guard}};
+        if constexpr (std::same_as<Backend, BackendOf<S>>)
+            return {backend, collection_, {guard}};
+        else
+            std::unreachable();
     }
 
     template <ConsistencyLevel L>
     Rows at_level() const {
         static_assert(S::template has<Capability::replicated>,
                       "kvilt: only a ring has consistency levels, and this store has no replicas.");
-        static_assert(BackendOf<S>::offers(L),
-                      "kvilt: the replication policy of this ring does not offer this consistency level.");
-        return {backend_, collection_, {L}};
+        if constexpr (S::template has<Capability::replicated>) {
+            static_assert(BackendOf<S>::offers(L),
+                          "kvilt: the replication policy of this ring does not offer this consistency level.");
+            return {backend_, collection_, {L}};
+        } else {
+            return *this;
+        }
     }
 
     // For the converting constructors of Map and Table.
