@@ -141,9 +141,9 @@ Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&
     constexpr bool may_upgrade = sizeof...(Functions) != 0 || !std::is_same_v<Indexes, NoIndexes>;
     if constexpr (may_upgrade && CommitsRows<Backend> && S::template has<Capability::ordered_keys>) {
         auto&& erased = erase_type(backend);
-        RowWork work{.backend = &erased, .build = build_rows, .erase = erase_number};
+        RowWork work{.backend = &erased, .build = build_rows<>, .erase = erase_number<>};
         if constexpr (!std::is_same_v<Indexes, NoIndexes>) work.entries_of = Indexes::entries_of_encoded;
-        if constexpr (sizeof...(Functions) != 0) work.move_staged = move_staged_rows;
+        if constexpr (sizeof...(Functions) != 0) work.move_staged = move_staged_rows<>;
         return open_declared(catalogue, std::move(program), work, creates);
     } else {
         return open_declared(catalogue, std::move(program), {}, creates);

@@ -226,7 +226,8 @@ public:
                           S::template has<Capability::ordered_keys>,
                       "kvilt: drop_index() needs a store that can have indexes, and cannot be part of a transaction.");
         auto&& erased = collections::erase_type(*backend_);
-        return collections::drop_index(*collection_, fields, {.backend = &erased, .erase = collections::erase_number});
+        return collections::drop_index(*collection_, fields,
+                                       {.backend = &erased, .erase = collections::erase_number<>});
     }
 
     // ---- reading

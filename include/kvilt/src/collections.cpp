@@ -11,3 +11,14 @@
 #include <kvilt/detail/collections/schema/rename_and_drop.ipp>
 #include <kvilt/detail/collections/schema/rewrite_rows.ipp>
 #include <kvilt/detail/collections/unique_violation.ipp>
+
+namespace kvilt::collections {
+
+template Result<void> build_rows<>(const RowWork&, const Definition&, const Declaration&);
+template Result<void> move_staged_rows<>(const RowWork&, const Definition&);
+template Result<void> erase_number<>(const RowWork&, std::uint64_t);
+template Result<std::uint64_t> convert_rows<>(detail::AnyBackend&, const Collection&);
+template Result<void> rename_entry<>(const Catalogue&, detail::AnyBackend&, std::string_view, std::string_view,
+                                     std::string_view);
+
+} // namespace kvilt::collections

@@ -11,9 +11,10 @@
 
 namespace kvilt::collections {
 
-// Moves an entry to another name, in one commit of both keys.
-KVILT_DECL Result<void> rename(const Catalogue& catalogue, detail::AnyBackend& erased, std::string_view kind,
-                               std::string_view from, std::string_view to);
+// Moves an entry to another name, in one commit of both keys. See rewrite_rows.hpp on the template parameter.
+template <class Backend = RowBackend>
+Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased, std::string_view kind,
+                          std::string_view from, std::string_view to);
 
 template <class S>
 Result<void> rename(S& store, std::string_view kind, std::string_view from, std::string_view to) {
@@ -25,7 +26,7 @@ Result<void> rename(S& store, std::string_view kind, std::string_view from, std:
                        "this store cannot change two keys atomically: copy the " + std::string(kind) + " instead");
     } else {
         auto&& erased = erase_type(detail::BackendAccess::backend(store));
-        return rename(catalogue, erased, kind, from, to);
+        return rename_entry(catalogue, erased, kind, from, to);
     }
 }
 
@@ -42,7 +43,7 @@ Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
                   "kvilt: a DualStore cannot drop a map or table, so drop it in both of its stores.");
     KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
     auto&& erased = erase_type(detail::BackendAccess::backend(store));
-    return drop(catalogue, kind, name, {.backend = &erased, .erase = erase_number});
+    return drop(catalogue, kind, name, {.backend = &erased, .erase = erase_number<>});
 }
 
 // Drops the indexes on exactly these fields that the program does not declare. Returns whether there were any.

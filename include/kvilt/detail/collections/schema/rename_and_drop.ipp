@@ -15,9 +15,10 @@ inline CatalogueEntry vacated(const CatalogueEntry& entry) {
     return {.name = entry.name, .number = entry.number, .generation = entry.generation, .garbage = entry.garbage};
 }
 
-KVILT_DECL Result<void> rename(const Catalogue& catalogue, detail::AnyBackend& erased, std::string_view kind,
-                               std::string_view from, std::string_view to) {
-    RowBackend backend(erased);
+template <class Backend>
+Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased, std::string_view kind,
+                          std::string_view from, std::string_view to) {
+    Backend backend(erased);
     return until_committed([&]() -> Result<bool> {
         KVILT_TRY_ASSIGN(source, catalogue.find(from));
         KVILT_TRY_ASSIGN(target, catalogue.find(to));
@@ -40,7 +41,7 @@ KVILT_DECL Result<void> rename(const Catalogue& catalogue, detail::AnyBackend& e
         CatalogueEntry left = vacated(moved);
         left.name = from;
         left.garbage = target.entry.garbage;
-        RowCommit<RowBackend> commit(backend, source.key);
+        RowCommit<Backend> commit(backend, source.key);
         KVILT_TRY(commit.read());
         if (!ready || commit.stored() != *source.bytes) return false;
         commit.expect(target.key, target.bytes);

@@ -10,14 +10,21 @@
 
 namespace kvilt::collections {
 
+// These templates have one instance each, which kvilt::compiled contains. As inline functions, they would be compiled
+// by every header-only file that includes a map, although few programs call them.
+
 // The functions of RowWork.
-KVILT_DECL Result<void> build_rows(const RowWork& work, const Definition& table, const Declaration& program);
-KVILT_DECL Result<void> move_staged_rows(const RowWork& work, const Definition& table);
-KVILT_DECL Result<void> erase_number(const RowWork& work, std::uint64_t number);
+template <class Backend = RowBackend>
+Result<void> build_rows(const RowWork& work, const Definition& table, const Declaration& program);
+template <class Backend = RowBackend>
+Result<void> move_staged_rows(const RowWork& work, const Definition& table);
+template <class Backend = RowBackend>
+Result<void> erase_number(const RowWork& work, std::uint64_t number);
 
 // Rewrites the rows whose schemas the program's type supersedes, concurrently with writers, and retires these schemas.
 // Returns how many rows it has written. No index entry changes, because no field does.
-KVILT_DECL Result<std::uint64_t> convert_rows(detail::AnyBackend& backend, const Collection& collection);
+template <class Backend = RowBackend>
+Result<std::uint64_t> convert_rows(detail::AnyBackend& backend, const Collection& collection);
 
 // Calls attempt() until it returns true or an error.
 template <class Attempt>

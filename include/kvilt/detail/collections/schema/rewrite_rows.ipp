@@ -16,6 +16,7 @@
 namespace kvilt::collections {
 
 // Steps 2 and 4 of an upgrade: see Opener.
+template <class Backend>
 class Upgrade {
 public:
     Upgrade(const RowWork& work, const Definition& table)
@@ -50,7 +51,7 @@ private:
     }
 
     Result<bool> build_row(const std::string& key) {
-        RowCommit<RowBackend> commit(backend_, key, table_.fence);
+        RowCommit<Backend> commit(backend_, key, table_.fence);
         KVILT_TRY_ASSIGN(present, commit.read());
         if (!present) return true;
         KVILT_TRY(commit.choose_deadline(WriteOptions(), true));
@@ -84,7 +85,7 @@ private:
 
     Result<bool> move_row(const std::string& staged_key) {
         const std::string key = rows_ + staged_key.substr(staging_.size());
-        RowCommit<RowBackend> commit(backend_, key, table_.fence);
+        RowCommit<Backend> commit(backend_, key, table_.fence);
         KVILT_TRY_ASSIGN(present, commit.read());
         KVILT_TRY_ASSIGN(staged, read(staged_key));
         if (!staged) return true;
@@ -95,7 +96,7 @@ private:
         return commit.commit({});
     }
 
-    RowBackend backend_;
+    Backend backend_;
     RowWork::EntriesOf entries_of_;
     const Definition& table_;
     std::string rows_;
@@ -113,6 +114,7 @@ inline CatalogueEntry with_state(const Definition& current, SchemaState state) {
     return entry;
 }
 
+template <class Backend>
 class RowConverter {
 public:
     RowConverter(detail::AnyBackend& backend, const Collection& collection)
@@ -160,29 +162,33 @@ private:
         return written;
     }
 
-    RowBackend backend_;
+    Backend backend_;
     const Collection& collection_;
     std::uint64_t converted_ = 0;
 };
 
-KVILT_DECL Result<void> build_rows(const RowWork& work, const Definition& table, const Declaration& program) {
-    return Upgrade(work, table).build(program);
+template <class Backend>
+Result<void> build_rows(const RowWork& work, const Definition& table, const Declaration& program) {
+    return Upgrade<Backend>(work, table).build(program);
 }
 
-KVILT_DECL Result<void> move_staged_rows(const RowWork& work, const Definition& table) {
-    return Upgrade(work, table).move_staged();
+template <class Backend>
+Result<void> move_staged_rows(const RowWork& work, const Definition& table) {
+    return Upgrade<Backend>(work, table).move_staged();
 }
 
-KVILT_DECL Result<void> erase_number(const RowWork& work, std::uint64_t number) {
-    RowBackend backend(*work.backend);
+template <class Backend>
+Result<void> erase_number(const RowWork& work, std::uint64_t number) {
+    Backend backend(*work.backend);
     for (const Bytes marker : {row_marker, table_marker}) // a number belongs to one of them
         for (std::size_t shard = 0; shard < backend.shard_count(); ++shard)
             KVILT_TRY(erase_rows_of_shard(backend, shard, prefix(row_prefix(number, marker))));
     return {};
 }
 
-KVILT_DECL Result<std::uint64_t> convert_rows(detail::AnyBackend& backend, const Collection& collection) {
-    return RowConverter(backend, collection).run();
+template <class Backend>
+Result<std::uint64_t> convert_rows(detail::AnyBackend& backend, const Collection& collection) {
+    return RowConverter<Backend>(backend, collection).run();
 }
 
 } // namespace kvilt::collections
