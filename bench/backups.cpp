@@ -1,7 +1,7 @@
 // Makes ten backups of a store, with one row of a hundred changed before each: how many bytes each writes, and how long
 // it takes. Then restores all of them, and compares each with what the store had at that time.
 #include <kvilt/backup.hpp>
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/kvilt.hpp>
 
 #include "measuring.hpp"

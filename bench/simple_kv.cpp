@@ -1,6 +1,6 @@
 // The benchmark that the database course requires of its store: 10,000 writes of 100-byte values, then 10,000 random
 // reads.
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/presets.hpp>
 
 #include "measuring.hpp"

@@ -1,7 +1,7 @@
 // Orders in which the workloads use keys: permutations, and the distributions of YCSB.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 
 #include <bit>
 #include <cmath>

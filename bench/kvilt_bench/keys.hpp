@@ -1,7 +1,7 @@
 // Keys and values of the workloads. They are computed from numbers, so that every value that is read can be checked.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
 #include "engine.hpp"

@@ -1,7 +1,7 @@
 #include "limits.hpp"
 
 #include <kvilt/core/bytes.hpp>
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 
 #include "../measuring.hpp"
 #include <algorithm>

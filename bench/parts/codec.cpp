@@ -1,7 +1,7 @@
 // Benchmarks of everything that encodes bytes: compression, checksums, numbers in files, typed keys and values.
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/codec/value_codec.hpp>
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/table/block_builder.hpp>
 

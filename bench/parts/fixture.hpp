@@ -2,8 +2,8 @@
 // reused.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
-#include <kvilt/detail/core/record.hpp>
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/core/storage/record.hpp>
 
 #include <algorithm>
 #include <benchmark/benchmark.h>

@@ -2,7 +2,7 @@
 // other features.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
 #include <cstddef>

@@ -2,7 +2,7 @@
 // docs/recipes.md, docs/formats/backup.md
 #pragma once
 
-#include <kvilt/detail/backend/backend.hpp>
+#include <kvilt/backend/backend.hpp>
 #include <kvilt/detail/backup/backup_nodes.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>

@@ -1,7 +1,7 @@
 // The work whose instructions are counted, in phases that callgrind tells apart: see compare.py.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/store.hpp>
 
 #include <cstdlib>

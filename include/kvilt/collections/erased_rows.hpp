@@ -2,8 +2,8 @@
 // docs/changes.md
 #pragma once
 
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
-#include <kvilt/detail/core/record.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <cstddef>

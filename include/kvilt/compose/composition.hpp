@@ -3,8 +3,8 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/detail/compose/facts.hpp>
-#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/log/concept.hpp>
 #include <kvilt/memtable/concept.hpp>

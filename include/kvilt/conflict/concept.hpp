@@ -4,8 +4,8 @@
 
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/core/policy.hpp>
-#include <kvilt/detail/core/deadline.hpp>
-#include <kvilt/detail/core/record.hpp>
+#include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/core/storage/record.hpp>
 
 #include <string>
 
@@ -58,7 +58,7 @@ struct WriteStamp {
 // A policy that provides the capability `expires` has in addition:
 //   PutOptions           options of a write: `sync`, has_deadline(), and deadline(Deadline now)
 //   ttl(Deadline, Deadline now)    the same for a reader
-// If stamp_bytes == 0, the stamp is the deadline (detail/core/deadline.hpp), and the policy also has:
+// If stamp_bytes == 0, the stamp is the deadline (core/storage/deadline.hpp), and the policy also has:
 //   Options::clock, system_clock()       the time of a store in memory
 // Otherwise replicas store deadlines in their cells, and a write gets its deadline (u64) as its context:
 //   Deadline deadline(const Cell&)       no_deadline if the cell has none

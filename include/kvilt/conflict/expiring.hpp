@@ -3,9 +3,9 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
+#include <kvilt/core/duration.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/ttl_options.hpp>
-#include <kvilt/detail/core/deadline.hpp>
-#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/env/posix_clock.hpp>
 
 #include <algorithm>

@@ -6,7 +6,7 @@
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/core/consistency_level.hpp>
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 
 #include <optional>
 #include <string>

@@ -3,8 +3,8 @@
 
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/fence.hpp>
-#include <kvilt/detail/core/record.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 

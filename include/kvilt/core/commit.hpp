@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/batch.hpp>
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <condition_variable> // has the clocks, and takes less time to compile than <chrono>

@@ -1,8 +1,8 @@
 // Histograms of durations: their percentiles are at most an eighth too high.
 #pragma once
 
+#include <kvilt/core/duration.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/duration.hpp>
 
 #include <algorithm>
 #include <array>

@@ -2,9 +2,9 @@
 // and is always ahead of the times that it has seen. Nodes stamp their writes with it.
 #pragma once
 
+#include <kvilt/core/duration.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/duration.hpp>
 
 #include <algorithm>
 #include <atomic>

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/codec.hpp>
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <utility>
@@ -50,5 +51,8 @@ inline Range prefix(KeyView head) {
 
 // What the visitor of a scan returns: whether to go on.
 enum class Visit : bool { more, stop };
+
+// The keys that a scan returns: all of them, or only the keys of the store itself, without the rows of collections.
+enum class KeySpace : bool { all, user };
 
 } // namespace kvilt

@@ -1,8 +1,8 @@
 // Options of each write to a store with TTLs. Includes no policy, so that a Database can offer them.
 #pragma once
 
-#include <kvilt/detail/core/deadline.hpp>
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 
 #include <algorithm>
 #include <optional>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 
 #include <cstddef>
 

@@ -1,7 +1,7 @@
 // The clock interface that stores use, so that tests can replace the clock.
 #pragma once
 
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 
 #include <cstdint>
 

@@ -1,7 +1,7 @@
 // The interface for background work, so that tests can control when it runs.
 #pragma once
 
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 
 #include <functional>
 #include <memory>

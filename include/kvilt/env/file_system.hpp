@@ -4,7 +4,7 @@
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 
 #include <cerrno>

@@ -2,7 +2,7 @@
 // duplicates or loses it.
 #pragma once
 
-#include <kvilt/detail/core/message.hpp>
+#include <kvilt/env/message.hpp>
 
 namespace kvilt {
 

@@ -1,7 +1,7 @@
 // Random numbers that depend only on a seed.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/env/random.hpp>
 
 #include <atomic>

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/commit.hpp>
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/commit_reader.hpp>
 #include <kvilt/detail/env/lifetime.hpp>

@@ -4,8 +4,8 @@
 #pragma once
 
 #include <kvilt/core/policy.hpp>
+#include <kvilt/core/storage/frame.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/frame.hpp>
 #include <kvilt/detail/core/search.hpp>
 #include <kvilt/env/environment.hpp>
 

@@ -1,7 +1,7 @@
 // The options of all logs with files. docs/policies/log.md
 #pragma once
 
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/detail/log/segment_table.hpp>
 
 namespace kvilt::log {

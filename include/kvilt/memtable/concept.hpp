@@ -3,8 +3,8 @@
 #pragma once
 
 #include <kvilt/core/policy.hpp>
-#include <kvilt/detail/core/epoch.hpp>
-#include <kvilt/detail/core/record.hpp>
+#include <kvilt/core/storage/epoch.hpp>
+#include <kvilt/core/storage/record.hpp>
 
 namespace kvilt {
 
@@ -14,8 +14,8 @@ namespace kvilt {
 //
 // One thread at a time writes (put, replace, erase). Under threads::Many any number of threads read meanwhile, without
 // locks, each with an epoch pin. The index never frees at once what it replaces, but retires it through `epochs` (born
-// 0). Readers and writer access its root pointer with memory_order_seq_cst (see detail/core/epoch.hpp). If put() throws
-// std::bad_alloc the index is unchanged.
+// 0). Readers and writer access its root pointer with memory_order_seq_cst (see core/storage/epoch.hpp). If put()
+// throws std::bad_alloc the index is unchanged.
 //
 //   Index(const Options&, Epochs<Threads>&)
 //   LogRecord* put(LogRecord* record)          makes `record` the head of its key: sets record->older to the former

@@ -3,7 +3,7 @@
 // William Pugh: Skip Lists: A Probabilistic Alternative to Balanced Trees. CACM 33 (6), 1990.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/node_pool.hpp>
 #include <kvilt/memtable/options.hpp>
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/activity.hpp>
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 
 #include <array>
 #include <cstdint>

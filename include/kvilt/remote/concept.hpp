@@ -2,7 +2,7 @@
 // docs/beyond_one_machine.md
 #pragma once
 
-#include <kvilt/detail/backend/backend.hpp>
+#include <kvilt/backend/backend.hpp>
 
 #include <concepts>
 #include <memory>

@@ -1,7 +1,7 @@
 // The request load of a ring, by shard and by key.
 #pragma once
 
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 
 #include <cstdint>
 #include <string>

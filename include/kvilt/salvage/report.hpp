@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/range.hpp>
-#include <kvilt/detail/core/record.hpp>
+#include <kvilt/core/storage/record.hpp>
 
 #include <algorithm>
 #include <cstdint>

@@ -3,9 +3,9 @@
 #pragma once
 
 #include <kvilt/core/policy.hpp>
-#include <kvilt/detail/core/deadline.hpp>
-#include <kvilt/detail/core/epoch.hpp>
-#include <kvilt/detail/core/record.hpp>
+#include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/core/storage/epoch.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <algorithm>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/range.hpp>
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 
 #include <string>
 #include <vector>

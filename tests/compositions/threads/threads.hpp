@@ -2,7 +2,7 @@
 // state.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/env/posix.hpp>
 #include <kvilt/store.hpp>
 

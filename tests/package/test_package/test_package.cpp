@@ -1,5 +1,5 @@
 // Needs kvilt's headers, xxHash, Boost and the libraries of the components; compiles in a moment.
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 
 #include <boost/hana/version.hpp>
 

@@ -1,9 +1,9 @@
 // Random values of all types that have a codec, including special cases.
 #pragma once
 
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/codec/members.hpp>
 #include <kvilt/detail/codec/scalars.hpp>
-#include <kvilt/detail/core/checksum.hpp>
 
 #include "../../from_environment.hpp"
 #include <array>

@@ -1,5 +1,5 @@
 // Compares our slots with the documentation of Redis and, if one is installed, with a Redis server.
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/partition/redis_slots.hpp>
 
 #include <doctest/doctest.h>

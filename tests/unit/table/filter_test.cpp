@@ -1,6 +1,6 @@
 // Filters always accept keys that exist, and rarely accept others.
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/filter_locator.hpp>
 #include <kvilt/table/filter_none.hpp>

@@ -2,7 +2,7 @@
 // docs/backend.md
 #pragma once
 
-#include <kvilt/detail/backend/backend.hpp>
+#include <kvilt/backend/backend.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 
 #include <utility>

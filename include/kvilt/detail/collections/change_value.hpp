@@ -2,10 +2,10 @@
 // docs/decisions/0049-schema-changes.md
 #pragma once
 
+#include <kvilt/core/duration.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/collection.hpp>
 #include <kvilt/detail/collections/update_function.hpp>
-#include <kvilt/detail/core/duration.hpp>
 
 #include <optional>
 #include <string>

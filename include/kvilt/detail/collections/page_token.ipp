@@ -1,8 +1,8 @@
 // Encodes and checks page tokens.
 #pragma once
 
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/collections/page_token.hpp>
-#include <kvilt/detail/core/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
 namespace kvilt::collections {

@@ -3,11 +3,11 @@
 #pragma once
 
 #include <kvilt/core/batch.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
 #include <kvilt/detail/collections/unique_violation.hpp>
-#include <kvilt/detail/core/deadline.hpp>
 
 #include <optional>
 #include <string>

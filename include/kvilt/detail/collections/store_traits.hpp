@@ -1,10 +1,10 @@
 // The types that a map or table needs to know about its store in order to declare its members.
 #pragma once
 
+#include <kvilt/backend/backend.hpp>
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/write_options.hpp>
-#include <kvilt/detail/backend/backend.hpp>
 #include <kvilt/detail/database/erased_backend.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 #include <kvilt/front/snapshot.hpp>

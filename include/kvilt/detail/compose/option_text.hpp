@@ -1,8 +1,8 @@
 // Formats the value of an option. Structs are reflected, so a policy needs no code to have its options printed.
 #pragma once
 
+#include <kvilt/core/duration.hpp>
 #include <kvilt/detail/codec/members.hpp>
-#include <kvilt/detail/core/duration.hpp>
 
 #include <boost/hana/for_each.hpp>
 #include <boost/hana/range.hpp>

@@ -2,7 +2,7 @@
 // them.
 #pragma once
 
-#include <kvilt/detail/core/epoch.hpp>
+#include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/pages.hpp>
 

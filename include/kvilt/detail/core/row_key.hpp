@@ -5,6 +5,7 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/core/range.hpp>
 #include <kvilt/core/result.hpp>
 
 #include <string>
@@ -55,9 +56,6 @@ inline std::size_t load_placed_bytes(Bytes key) noexcept {
 [[gnu::always_inline]] inline Bytes placed_part(Bytes key) noexcept {
     return is_row_key(key) ? placed_part_of_row(key) : key;
 }
-
-// The keys that a scan returns: all of them, or only the keys of the store itself, without the rows of collections.
-enum class KeySpace : bool { all, user };
 
 [[gnu::cold, gnu::noinline]] inline std::unexpected<Error> refuse_row_key() {
     return failure(

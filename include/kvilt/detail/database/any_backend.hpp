@@ -2,8 +2,8 @@
 // docs/decisions/0063-a-database-is-a-type-erased-backend.md
 #pragma once
 
+#include <kvilt/backend/backend.hpp>
 #include <kvilt/core/ttl_options.hpp>
-#include <kvilt/detail/backend/backend.hpp>
 
 #include <memory>
 #include <optional>

@@ -2,9 +2,9 @@
 // docs/formats/backup.md
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/core/storage/frame.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/frame.hpp>
 #include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/env/environment.hpp>
 

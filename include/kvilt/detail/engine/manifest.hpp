@@ -4,8 +4,8 @@
 // docs/formats/manifest.md
 #pragma once
 
+#include <kvilt/core/storage/frame.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/frame.hpp>
 #include <kvilt/detail/engine/manifest_state.hpp>
 #include <kvilt/env/environment.hpp>
 

@@ -2,9 +2,9 @@
 // docs/formats/manifest.md
 #pragma once
 
+#include <kvilt/core/storage/frame.hpp>
+#include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/erase.hpp>
-#include <kvilt/detail/core/frame.hpp>
-#include <kvilt/detail/core/range_tombstones.hpp>
 #include <kvilt/log/concept.hpp>
 #include <kvilt/table/concept.hpp>
 

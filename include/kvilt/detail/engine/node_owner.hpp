@@ -2,7 +2,7 @@
 // docs/formats/stamps.md, docs/decisions/0054-node-directories-have-one-owner.md
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/env/file_system.hpp>

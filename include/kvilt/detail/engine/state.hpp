@@ -1,9 +1,9 @@
 // All data of one engine, for the parts of the engine that work on it.
 #pragma once
 
+#include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/range_tombstones.hpp>
 #include <kvilt/detail/engine/gc/reserved_space.hpp>
 #include <kvilt/detail/engine/health.hpp>
 #include <kvilt/detail/engine/policies.hpp>

@@ -1,7 +1,7 @@
 // The clocks of the operating system.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/env/clock.hpp>
 
 #include <ctime>

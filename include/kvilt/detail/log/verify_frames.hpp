@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/core/frame.hpp>
+#include <kvilt/core/storage/frame.hpp>
 
 #include <algorithm>
 #include <string>

@@ -1,10 +1,10 @@
 // The nodes of the adaptive radix tree. docs/policies/memtable.md
 #pragma once
 
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
-#include <kvilt/detail/core/record.hpp>
 
 #include <algorithm>
 #include <array>

@@ -1,11 +1,11 @@
 // A small hash table with open addressing. The hash index consists of such buckets and grows by one at a time.
 #pragma once
 
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
-#include <kvilt/detail/core/record.hpp>
 
 #include <atomic>
 #include <bit>

@@ -1,7 +1,7 @@
 // Shared code of the policies with a fixed number of hash slots.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/partition/node_list.hpp>
 #include <kvilt/partition/concept.hpp>
 #include <kvilt/partition/topology.hpp>

@@ -1,8 +1,8 @@
 // Counts the calls that are inside a node, so that closing the node can wait for them.
 #pragma once
 
+#include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/epoch.hpp>
 
 #include <atomic>
 #include <thread>

@@ -3,8 +3,8 @@
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/checksum.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/ring/load.hpp>

@@ -1,8 +1,8 @@
 // Lets requests wait while a fence runs or a shard arrives at another node, so that none of them fails for that reason.
 #pragma once
 
+#include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/epoch.hpp>
 #include <kvilt/detail/env/exclusive_use.hpp>
 
 #include <atomic>

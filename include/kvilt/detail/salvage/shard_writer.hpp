@@ -1,7 +1,7 @@
 // Writes the files of a new engine from sorted records, without knowing the policies of the store.
 #pragma once
 
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/engine/checkpoint.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
 #include <kvilt/detail/table/builder.hpp>

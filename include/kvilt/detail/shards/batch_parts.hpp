@@ -3,8 +3,8 @@
 // docs/formats/log.md
 #pragma once
 
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/record.hpp>
 
 #include <optional>
 #include <string>

@@ -7,10 +7,10 @@
 // The payload is the body, compressed or not.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
-#include <kvilt/detail/core/record.hpp>
 #include <kvilt/table/compression.hpp>
 
 #include <algorithm>

@@ -1,8 +1,8 @@
 // A cache of checked and unpacked blocks, for all table files of one store.
 #pragma once
 
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/checksum.hpp>
 #include <kvilt/detail/table/block.hpp>
 
 #include <algorithm>

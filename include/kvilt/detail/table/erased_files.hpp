@@ -2,7 +2,7 @@
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 #pragma once
 
-#include <kvilt/detail/core/range_tombstones.hpp>
+#include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/table/version.hpp>
 
 #include <optional>

@@ -2,7 +2,7 @@
 // docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/table/retention.hpp>
 
 #include <utility>

@@ -4,7 +4,7 @@
 //   blocks | zeros to 64 | filter | index | properties | footer
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/table/compression.hpp>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/core/record.hpp>
+#include <kvilt/core/storage/record.hpp>
 
 #include <algorithm>
 #include <string>

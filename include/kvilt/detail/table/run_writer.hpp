@@ -1,7 +1,7 @@
 // Writes the files of one run, for flushes and compactions.
 #pragma once
 
-#include <kvilt/detail/core/range_tombstones.hpp>
+#include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/table/direct_writer.hpp>
 #include <kvilt/detail/table/retention.hpp>
 #include <kvilt/detail/table/version.hpp>

@@ -1,8 +1,8 @@
 // Sorts the records of a batch by their keys.
 #pragma once
 
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/record.hpp>
 #include <kvilt/detail/table/block.hpp>
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 // A version: the set of runs at one moment.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/table/compaction.hpp>
 #include <kvilt/table/concept.hpp>

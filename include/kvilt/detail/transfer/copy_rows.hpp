@@ -4,11 +4,11 @@
 
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/core/batch.hpp>
+#include <kvilt/core/duration.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
-#include <kvilt/detail/core/deadline.hpp>
-#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/transfer/copy_options.hpp>

@@ -1,7 +1,7 @@
 // Scans within a transaction: merges the snapshot of the store with the transaction's own writes.
 #pragma once
 
-#include <kvilt/detail/backend/backend.hpp>
+#include <kvilt/backend/backend.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/txn/write_set.hpp>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/batch.hpp>
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
 #include <kvilt/detail/engine/read/read_set.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>

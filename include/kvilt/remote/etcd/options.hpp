@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/env/clock.hpp>
 #include <kvilt/remote/options.hpp>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/detail/remote/endpoint.hpp>
 #include <kvilt/remote/options.hpp>
 

@@ -3,8 +3,8 @@
 #pragma once
 
 #include <kvilt/core/batch.hpp>
-#include <kvilt/detail/core/checksum.hpp>
-#include <kvilt/detail/core/range_tombstones.hpp>
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/core/storage/range_tombstones.hpp>
 
 #include <functional>
 #include <map>

@@ -3,7 +3,7 @@
 // docs/testing.md
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/testing/checkers/register_model.hpp>
 #include <kvilt/testing/checkers/required_states.hpp>
 

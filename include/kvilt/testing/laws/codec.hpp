@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/codec.hpp>
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 
 #include <memory>
 #include <string>

@@ -1,7 +1,7 @@
 // The laws of the conflict slot, for any policy.
 #pragma once
 
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/testing/laws/conflict_harness.hpp>
 
 #include <functional>

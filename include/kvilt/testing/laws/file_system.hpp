@@ -2,7 +2,7 @@
 // by itself.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/env/file_system.hpp>
 
 #include <algorithm>

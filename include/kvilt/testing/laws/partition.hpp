@@ -2,7 +2,7 @@
 // docs/policies/partition.md
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/partition/concept.hpp>
 
 #include <algorithm>

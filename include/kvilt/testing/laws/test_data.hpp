@@ -1,9 +1,9 @@
 // Test data for the laws: random numbers, records, and keys that are edge cases.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/record.hpp>
 
 #include <algorithm>
 #include <memory>

@@ -1,7 +1,7 @@
 // Decides which unsynced changes survive a power loss in the in-memory environment.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 
 #include <functional>
 #include <string>

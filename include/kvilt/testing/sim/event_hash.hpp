@@ -2,7 +2,7 @@
 // docs/testing.md
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 
 #include <initializer_list>
 

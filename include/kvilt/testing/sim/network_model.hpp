@@ -2,8 +2,8 @@
 // docs/testing.md
 #pragma once
 
+#include <kvilt/core/duration.hpp>
 #include <kvilt/core/node_id.hpp>
-#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
 #include <algorithm>

@@ -2,7 +2,7 @@
 // docs/testing.md
 #pragma once
 
-#include <kvilt/detail/core/message.hpp>
+#include <kvilt/env/message.hpp>
 
 #include <string>
 #include <utility>

@@ -1,7 +1,7 @@
 // Random numbers for simulations. Integers only, so that every compiler and machine gets the same numbers.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 
 namespace kvilt::sim {
 

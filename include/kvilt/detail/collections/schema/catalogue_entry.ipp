@@ -1,8 +1,8 @@
 // The functions of catalogue entries and of their keys.
 #pragma once
 
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
-#include <kvilt/detail/core/checksum.hpp>
 
 #include <algorithm>
 #include <bit>

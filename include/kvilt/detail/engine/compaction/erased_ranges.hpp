@@ -2,8 +2,8 @@
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 #pragma once
 
+#include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/range_tombstones.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
 #include <algorithm>

@@ -3,7 +3,7 @@
 // docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/expiry/expiring_snapshots.hpp>
 #include <kvilt/detail/engine/expiry/expiry_sweeper.hpp>

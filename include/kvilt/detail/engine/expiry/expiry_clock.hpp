@@ -2,10 +2,10 @@
 // docs/decisions/0031-expired-records-are-tombstones.md, docs/formats/expiry.md
 #pragma once
 
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/deadline.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/env/environment.hpp>
 

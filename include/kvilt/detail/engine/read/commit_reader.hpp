@@ -2,7 +2,7 @@
 // docs/decisions/0036-followers-read-the-log.md
 #pragma once
 
-#include <kvilt/detail/core/frame.hpp>
+#include <kvilt/core/storage/frame.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 
 #include <mutex>

@@ -2,8 +2,8 @@
 // Maged Michael: Hazard Pointers: Safe Memory Reclamation for Lock-Free Objects. IEEE TPDS 15 (6), 2004.
 #pragma once
 
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/record.hpp>
 
 #include <algorithm>
 #include <array>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/range.hpp>
-#include <kvilt/detail/core/range_tombstones.hpp>
+#include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <algorithm>

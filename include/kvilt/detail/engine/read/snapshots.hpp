@@ -1,9 +1,9 @@
 // The sequences at which snapshots and scans read. Flushes, compactions and the cleaner keep what these see.
 #pragma once
 
+#include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/deadline.hpp>
-#include <kvilt/detail/core/record.hpp>
 
 #include <algorithm>
 #include <optional>

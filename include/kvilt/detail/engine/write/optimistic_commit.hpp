@@ -3,7 +3,7 @@
 // docs/decisions/0051-a-starving-transaction-holds-back-writers.md
 #pragma once
 
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/commits_since.hpp>
 #include <kvilt/detail/engine/read/read_set.hpp>

@@ -3,7 +3,7 @@
 // others.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/engine/state.hpp>
 

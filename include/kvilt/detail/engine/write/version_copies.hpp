@@ -1,9 +1,9 @@
 // Old versions that only snapshots see, in stores without tables: copies outside of the log.
 #pragma once
 
-#include <kvilt/detail/core/epoch.hpp>
+#include <kvilt/core/storage/epoch.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/record.hpp>
 
 #include <cstring>
 #include <new>

@@ -11,9 +11,9 @@
 #pragma once
 
 #include <kvilt/core/commit.hpp>
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/duration.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/remote/etcd/backend.hpp>
 

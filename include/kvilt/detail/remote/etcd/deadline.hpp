@@ -3,7 +3,7 @@
 // docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
 #pragma once
 
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 
 #include <cstdint>
 

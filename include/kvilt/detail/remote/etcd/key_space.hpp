@@ -3,7 +3,7 @@
 
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/range.hpp>
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/remote/etcd/client.hpp>
 #include <kvilt/detail/remote/etcd/deadline.hpp>
 #include <kvilt/detail/remote/etcd/messages.hpp>

@@ -1,7 +1,7 @@
 // The moment from which a snapshot or a transaction reads.
 #pragma once
 
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/remote/etcd/messages.hpp>
 
 #include <algorithm>

@@ -2,9 +2,9 @@
 #pragma once
 
 #include <kvilt/core/batch.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/operations.hpp>
-#include <kvilt/detail/core/deadline.hpp>
 #include <kvilt/detail/remote/forked.hpp>
 #include <kvilt/detail/remote/key_prefix.hpp>
 #include <kvilt/detail/remote/redis/client.hpp>

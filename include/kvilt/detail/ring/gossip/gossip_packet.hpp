@@ -2,7 +2,7 @@
 // recognised by their checksum.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/ring/gossip/peer_state.hpp>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/ring/gossip/gossip_packet.hpp>
 #include <kvilt/detail/ring/gossip/swim_options.hpp>
 

@@ -2,7 +2,7 @@
 // docs/scale.md
 #pragma once
 
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 
 #include <algorithm>
 #include <cstddef>

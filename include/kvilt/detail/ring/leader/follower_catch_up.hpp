@@ -2,7 +2,7 @@
 // docs/decisions/0011-leader-and-followers.md
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/ring/leader/catch_up_chunk.hpp>
 #include <kvilt/detail/ring/leader/leader_operation.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>

@@ -2,12 +2,12 @@
 // docs/decisions/0011-leader-and-followers.md
 #pragma once
 
-#include <kvilt/detail/core/message.hpp>
 #include <kvilt/detail/ring/leader/catch_up_chunk.hpp>
 #include <kvilt/detail/ring/leader/group_state.hpp>
 #include <kvilt/detail/ring/leader/leader_order.hpp>
 #include <kvilt/detail/ring/leader/recent_writes.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
+#include <kvilt/env/message.hpp>
 
 #include <mutex>
 #include <optional>

@@ -1,7 +1,7 @@
 // What a node keeps about itself across restarts, as records of its own engine.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/ring/node/stored_key.hpp>

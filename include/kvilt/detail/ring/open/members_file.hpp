@@ -3,7 +3,7 @@
 // docs/formats/stamps.md
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/ring/placement/member_table.hpp>
 #include <kvilt/env/file_system.hpp>
 

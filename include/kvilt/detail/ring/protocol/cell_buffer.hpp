@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 
 #include <cstring>
 #include <memory>

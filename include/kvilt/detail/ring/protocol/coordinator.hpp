@@ -3,8 +3,8 @@
 
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/core/hybrid_clock.hpp>
+#include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/checksum.hpp>
 #include <kvilt/detail/ring/placement/grouped_shard_placement.hpp>
 #include <kvilt/detail/ring/protocol/failure_detector.hpp>
 #include <kvilt/detail/ring/protocol/leader_cache.hpp>

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/core/message.hpp>
+#include <kvilt/env/message.hpp>
 
 #include <optional>
 #include <utility>

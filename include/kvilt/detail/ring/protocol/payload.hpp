@@ -2,8 +2,8 @@
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/record.hpp>
 
 #include <string>
 #include <vector>

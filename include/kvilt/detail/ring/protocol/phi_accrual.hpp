@@ -2,8 +2,8 @@
 // N. Hayashibara, X. Defago, R. Yared, T. Katayama: The phi accrual failure detector, 2004.
 #pragma once
 
+#include <kvilt/core/duration.hpp>
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/duration.hpp>
 #include <kvilt/detail/ring/protocol/failure_detector.hpp>
 #include <kvilt/env/clock.hpp>
 

@@ -2,7 +2,7 @@
 // docs/testing.md
 #pragma once
 
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/testing/sim/nemesis.hpp>
 
 #include <algorithm>

@@ -2,7 +2,7 @@
 // docs/testing.md
 #pragma once
 
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/testing/checkers/sibling_operations.hpp>
 #include <kvilt/testing/sim/ring/ring_node.hpp>
 #include <kvilt/testing/sim/ring/sites.hpp>

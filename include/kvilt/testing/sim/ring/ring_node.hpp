@@ -3,7 +3,7 @@
 // docs/testing.md
 #pragma once
 
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/detail/ring/member.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/testing/sim/failure_detector.hpp>

@@ -2,7 +2,7 @@
 // docs/testing.md
 #pragma once
 
-#include <kvilt/detail/core/duration.hpp>
+#include <kvilt/core/duration.hpp>
 #include <kvilt/detail/ring/gossip/swim_options.hpp>
 #include <kvilt/testing/sim/nemesis.hpp>
 #include <kvilt/testing/sim/ring/ring_clients.hpp>

@@ -2,7 +2,7 @@
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 #pragma once
 
-#include <kvilt/detail/core/record.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/search.hpp>
 
 #include <memory>

@@ -3,7 +3,7 @@
 
 #include <kvilt/core/error.hpp>
 #include <kvilt/core/node_id.hpp>
-#include <kvilt/detail/core/record.hpp>
+#include <kvilt/core/storage/record.hpp>
 
 #include <optional>
 

@@ -9,9 +9,9 @@
 // an earlier use of a recycled file, or was copied from another file or another offset.
 #pragma once
 
-#include <kvilt/detail/core/checksum.hpp>
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/record.hpp>
 
 #include <compare>
 #include <optional>

@@ -8,11 +8,11 @@
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/result.hpp>
+#include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
-#include <kvilt/detail/core/deadline.hpp>
 #include <kvilt/detail/core/fence.hpp>
-#include <kvilt/detail/core/record.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <concepts>

@@ -2,8 +2,8 @@
 // docs/formats/stamps.md
 #pragma once
 
+#include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/record.hpp>
 
 #include <algorithm>
 #include <array>

@@ -2,7 +2,7 @@
 // when they are converted from another unit.
 #pragma once
 
-#include <kvilt/detail/core/deadline.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 
 #include <algorithm>
 #include <cstdint>
