@@ -84,14 +84,14 @@ BENCHMARK(block_check)->Name("block/check");
 
 template <class Filter, class Reads>
 struct Table {
-    using Reader = TableReader<Filter, compression::None, Reads, threads::One>;
+    using Reader = table_file::TableReader<Filter, compression::None, Reads, threads::One>;
     using Cursor = typename Reader::Cursor;
 
     // Contains every `stride`th key of `keys`, beginning with number `first`.
     Table(const Keys& keys, std::size_t first = 0, std::size_t stride = 1) {
         const TableContext context{
             .environment = Environment::system(), .directory = directory.path(), .identity = 7, .read_only = false};
-        auto builder = TableBuilder<Filter, compression::None>::create(context, 1).value();
+        auto builder = table_file::TableBuilder<Filter, compression::None>::create(context, 1).value();
         for (std::size_t n = first; n < keys.size(); n += stride) builder.add(record_of(keys[n])).value();
         const TableFile file = builder.finish().value();
         reader = Reader::open(context, file, std::make_shared<typename Reader::Cache>(64_MiB)).value();
@@ -167,10 +167,10 @@ struct Runs {
     explicit Runs(std::size_t count) : keys(even_keys(table_records)), lookups(odd_keys(table_records).shuffled()) {
         for (std::size_t run = 0; run < count; ++run) tables.push_back(std::make_unique<MergedTable>(keys, run, count));
     }
-    Merge<MergedTable::Cursor> merge() const {
+    kvilt::detail::Merge<MergedTable::Cursor> merge() const {
         std::vector<MergedTable::Cursor> cursors;
         for (const auto& table : tables) cursors.emplace_back(*table->reader);
-        return Merge<MergedTable::Cursor>(std::move(cursors));
+        return kvilt::detail::Merge<MergedTable::Cursor>(std::move(cursors));
     }
 
     Keys keys;

@@ -142,9 +142,10 @@ Result<void> FrozenFiles::copy_manifest(const std::string& place) {
 Result<void> FrozenFiles::link_tables(const std::string& place) {
     KVILT_TRY_ASSIGN(manifest, Manifest::read(kvilt::Environment::system(), directory_ + "/" + place));
     for (const kvilt::TableFile& table : manifest.state().tables) {
-        const std::string name = place + kvilt::table_name(table.number);
+        const std::string name = place + kvilt::table_file::table_name(table.number);
         int file = ::open((store_ + "/" + name).c_str(), O_RDONLY | O_CLOEXEC);
-        if (file == -1) file = ::open((store_ + "/" + name + kvilt::new_table_suffix).c_str(), O_RDONLY | O_CLOEXEC);
+        if (file == -1)
+            file = ::open((store_ + "/" + name + kvilt::table_file::new_table_suffix).c_str(), O_RDONLY | O_CLOEXEC);
         if (file == -1) return system_failure(store_ + "/" + name);
         KVILT_TRY(add(name, file));
     }

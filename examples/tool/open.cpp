@@ -50,7 +50,7 @@ Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory
     using kvilt::table_file::Footer;
     KVILT_TRY_ASSIGN(manifest, kvilt::engine::Manifest::read(kvilt::Environment::system(), directory));
     for (const kvilt::TableFile& table : manifest.state().tables) {
-        const std::string path = directory + "/" + kvilt::table_name(table.number);
+        const std::string path = directory + "/" + kvilt::table_file::table_name(table.number);
         KVILT_TRY_ASSIGN(file, files.open(path, kvilt::OpenMode::read));
         std::string end(Footer::bytes, '\0');
         KVILT_TRY(file->read_at(std::max<std::uint64_t>(table.bytes, end.size()) - end.size(), end.data(), end.size()));

@@ -47,7 +47,7 @@ struct MonitoredBackendOf<P, Backend> {
 //
 // During a transaction of any monitored store, the thread's events wait until the attempt ends. They are dropped if
 // their store is closed before. Until then, do not hand a store with threads::One to another thread.
-template <class S, class Hook = NoHook>
+template <class S, class Hook = detail::NoHook>
 using Monitored = typename detail::MonitoredStore<S, Hook>::type;
 
 // Returns what the monitor has measured since the store was opened. Throws kvilt::Exception after close().
@@ -64,7 +64,7 @@ template <class S>
 // The monitor measures each attempt of a transaction as a whole, from its beginning to the end of its commit. The hook
 // runs after the attempt: inside it, its writes would be refused or wait for the locks of the transaction.
 template <class Local>
-struct TransactionMonitor<cluster::MonitoredBackend<Local>> {
+struct detail::TransactionMonitor<cluster::MonitoredBackend<Local>> {
     using Backend = cluster::MonitoredBackend<Local>;
     using Unmonitored = Local;
 

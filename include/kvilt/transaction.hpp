@@ -180,13 +180,14 @@ template <class S, class Function>
     for (std::size_t attempt = 1;; ++attempt) {
         KVILT_TRY(detail::BackendAccess::check(store)); // each time: the function may have moved it
         const void* const backend = detail::identity_of(detail::BackendAccess::backend(store));
-        KVILT_TRY(RunningTransaction::check_none(backend, "transact", "use the argument of the function that runs"));
+        KVILT_TRY(
+            detail::RunningTransaction::check_none(backend, "transact", "use the argument of the function that runs"));
         const detail::WorkTimer timer;
         Transaction<S> transaction(store);
         const bool alone = detail::holds_back_writers(attempt, options);
         if (alone) detail::BackendAccess::backend(transaction).hold_back_writers(longest);
         const auto run = [&]() -> Outcome {
-            const RunningTransaction running(backend);
+            const detail::RunningTransaction running(backend);
             if constexpr (std::is_void_v<Returned>) {
                 function(transaction);
                 return {};

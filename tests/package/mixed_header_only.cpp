@@ -8,5 +8,5 @@
 kvilt::FileSystem* files_of_header_only_file() { return kvilt::Environment::system().files; }
 
 bool header_only_file_can_lock(const std::string& directory) {
-    return kvilt::PosixFileSystem().lock(directory, kvilt::LockMode::exclusive).has_value();
+    return kvilt::detail::PosixFileSystem().lock(directory, kvilt::LockMode::exclusive).has_value();
 }

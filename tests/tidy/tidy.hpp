@@ -188,6 +188,25 @@ inline Violations check_engine_state(Text header, Text text) {
     return violations;
 }
 
+// Finds types that a private header defines directly in namespace kvilt. Forward declarations and specializations refer
+// to public types and are allowed. Relies on the layout that clang-format produces.
+inline Violations check_private_types(Text path, Text text) {
+    Violations violations;
+    std::vector<Text> namespaces;
+    const std::vector<Text> lines = lines_of(text);
+    for (std::size_t i = 0; i < lines.size(); ++i) {
+        const Text line = lines[i];
+        if (line.starts_with("namespace ") && line.ends_with('{')) namespaces.push_back(line);
+        if (line.starts_with("} // namespace") && !namespaces.empty()) namespaces.pop_back();
+        if (namespaces.size() != 1 || namespaces[0] != "namespace kvilt {") continue;
+        if (!one_of(line.substr(0, line.find(' ')), {"class", "struct", "enum", "using", "concept"})) continue;
+        const std::size_t after_name = line.find_first_of("<;:={");
+        if (after_name == Text::npos || (line[after_name] != '<' && line[after_name] != ';'))
+            violations.push_back(at(path, i + 1, "a private type in namespace kvilt: use kvilt::detail"));
+    }
+    return violations;
+}
+
 // ---- Sizes.
 
 // Counts headers and source files. Subfolders count separately, and an .ipp file counts as part of its header.

@@ -165,6 +165,15 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(including("detail/ring/cluster.hpp", "ring.hpp") == 1);
     }
 
+    TEST_CASE("a private type in the public namespace is found") {
+        const auto found = [](const std::string& code) {
+            return tidy::check_private_types("x", "namespace kvilt {\n" + code + "\n} // namespace kvilt\n").size();
+        };
+        CHECK(found("class A : B<int> {\n};\nusing C = int;") == 2);
+        CHECK(found("class Store;\nstruct ValueCodec<A> {\n};") == 0);
+        CHECK(found("namespace detail {\nstruct A {};\n} // namespace detail\nstruct B {};") == 1);
+    }
+
     TEST_CASE("a folder that is in no layer is found") {
         CHECK(tidy::check_includes("detail/engine/read/a.hpp", "").empty());
         CHECK(tidy::check_includes("detail/gadgets/a.hpp", "").size() == 1);
@@ -331,6 +340,14 @@ TEST_SUITE("the repository follows the rules") {
             for (std::string& violation : tidy::check_engine_state(file.below_kvilt(), file.text))
                 violations.push_back(std::move(violation));
             return violations;
+        });
+    }
+
+    TEST_CASE("private headers define no type directly in namespace kvilt") {
+        expect_none([](const File& file, std::size_t& checked) {
+            if (!file.path.starts_with("include/kvilt/detail/")) return tidy::Violations{};
+            ++checked;
+            return tidy::check_private_types(file.path, file.text);
         });
     }
 

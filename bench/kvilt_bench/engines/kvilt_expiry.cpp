@@ -29,7 +29,7 @@ public:
 private:
     std::chrono::microseconds added() const { return std::chrono::microseconds(added_us_.load()); }
 
-    kvilt::PosixClock system_{};
+    kvilt::detail::PosixClock system_{};
     std::atomic<std::int64_t> added_us_{0};
 };
 

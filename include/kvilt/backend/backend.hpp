@@ -212,8 +212,10 @@ concept Backend = requires(B& backend, const B& reader, Bytes key, ReadAtOf<B> a
 };
 
 // The `Transaction` of engines, routers and etcd. The header of such a store includes its definition.
+namespace detail {
 template <class Store>
 class TransactionBackend;
+} // namespace detail
 
 /// The backend of one attempt of a transaction on `Store`. It buffers its writes until try_commit().
 template <class T, class Store>

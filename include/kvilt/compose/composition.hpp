@@ -75,7 +75,7 @@ struct Composition {
         /// The memory budget of the whole store, in bytes. With 0, only the limits of the individual policies apply.
         std::size_t memory_bytes_max = 0;
         /// The event hook. Setting it is a compile-time error unless the store is `Monitored`.
-        [[no_unique_address]] typename EventHookOf<M>::type on_event{};
+        [[no_unique_address]] typename kvilt::detail::EventHookOf<M>::type on_event{};
         /// Opens the store for reading only. open() fails while a writer has the store open.
         bool read_only = false;
         /// Creates the store if it does not exist. Ignored if `read_only` is set.

@@ -38,7 +38,7 @@ struct Expiring {
     using PutOptions = ExpiringWriteOptions;
 
     static const Clock& system_clock() {
-        static const PosixClock clock;
+        static const kvilt::detail::PosixClock clock;
         return clock;
     }
 

@@ -107,8 +107,8 @@ public:
     }
 
     // For maps: the batch may be committed only while the fence holds. Keeps the fence alive until clear().
-    KVILT_DECL void require(const Fence& fence);
-    const std::vector<std::shared_ptr<const Fence>>& fences() const noexcept { return fences_; }
+    KVILT_DECL void require(const detail::Fence& fence);
+    const std::vector<std::shared_ptr<const detail::Fence>>& fences() const noexcept { return fences_; }
 
     // For an engine, which holds its writer lock.
     Result<void> check_fences() const {
@@ -160,7 +160,7 @@ private:
     bool has_row_key_ = false; // put() or erase() got a key that belongs to a map
     bool mixes_stores_ = false;
     const void* maps_of_ = nullptr; // the store whose maps it changes
-    std::vector<std::shared_ptr<const Fence>> fences_{};
+    std::vector<std::shared_ptr<const detail::Fence>> fences_{};
     std::shared_ptr<const Error> refusal_{};
 };
 

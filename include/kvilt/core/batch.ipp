@@ -14,7 +14,7 @@ KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t v
                        " bytes, at most 1 GiB is allowed; split it over several keys");
 }
 
-KVILT_DECL void Batch::require(const Fence& fence) {
+KVILT_DECL void Batch::require(const detail::Fence& fence) {
     for (const auto& known : fences_)
         if (known.get() == &fence) return;
     fences_.push_back(fence.share());
@@ -37,7 +37,7 @@ KVILT_DECL Result<void> Batch::check_entries(const void* store) const {
 KVILT_DECL Result<void> Batch::check_rows(const void* store) const {
     KVILT_TRY(check_entries(store));
     if (maps_of_ == nullptr) return {};
-    return RunningTransaction::check_none(store, "apply batch", "write through the argument of the function");
+    return detail::RunningTransaction::check_none(store, "apply batch", "write through the argument of the function");
 }
 
 KVILT_DECL void Batch::add_oversized(const Record& record) {

@@ -12,10 +12,10 @@ namespace kvilt {
 // There is one per process. It is never destroyed, because stores of static lifetime may use it during exit.
 inline Environment Environment::system() {
     struct System {
-        PosixFileSystem files;
-        PosixClock clock;
+        detail::PosixFileSystem files;
+        detail::PosixClock clock;
         ThreadExecutor executor;
-        PosixRandom random;
+        detail::PosixRandom random;
     };
     static auto* const system = new System;
     return {.files = &system->files, .clock = &system->clock, .executor = &system->executor, .random = &system->random};

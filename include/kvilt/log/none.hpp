@@ -167,7 +167,7 @@ public:
 private:
     struct Segment {
         SegmentNumber number = 0;
-        ZeroedPages pages{};
+        kvilt::detail::ZeroedPages pages{};
         typename Threads::template Atomic<std::uint32_t> end{0};
 
         Bytes span() const noexcept { return {pages.data(), pages.bytes()}; }
@@ -176,11 +176,11 @@ private:
     Log(const LogContext& context, const Options& options)
         : sizes_(options.segment_bytes_min, options.segment_bytes_max, context.segment_bytes_cap) {}
 
-    ZeroedPages pages(std::size_t body_bytes) {
+    kvilt::detail::ZeroedPages pages(std::size_t body_bytes) {
         const std::lock_guard lock(mutex_);
         if (spare_.bytes() >= body_bytes && sizes_.reusable(spare_.bytes()))
-            return std::exchange(spare_, ZeroedPages{});
-        return ZeroedPages(sizes_.capacity(body_bytes));
+            return std::exchange(spare_, kvilt::detail::ZeroedPages{});
+        return kvilt::detail::ZeroedPages(sizes_.capacity(body_bytes));
     }
 
     void grow() noexcept {
@@ -195,7 +195,7 @@ private:
     mutable typename Threads::Mutex mutex_; // guards segments_, spare_ and sizes_; only the writer changes them
     detail::SegmentTable<std::unique_ptr<Segment>> segments_;
     detail::SegmentSizes sizes_;
-    ZeroedPages spare_;
+    kvilt::detail::ZeroedPages spare_;
     Segment* active_ = nullptr; // for the writer only
     bool ended_ = false;        // active_ was ended, and sizes_ already knows how full it was
     SegmentNumber next_ = 1;

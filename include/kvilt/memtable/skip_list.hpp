@@ -165,7 +165,7 @@ private:
         return std::min(height_max, 1 + zeros / 2);
     }
 
-    NodePool<Threads, height_max> pool_;
+    kvilt::detail::NodePool<Threads, height_max> pool_;
     typename Tag::template Atomic<Node*> first_{nullptr}; // the head of the list, before all keys; it has no record
     std::uint64_t random_counter_ = 0;
     typename Tag::template Atomic<std::size_t> count_{0};

@@ -15,7 +15,7 @@ namespace kvilt::reads {
 // The cache of policies that keep none.
 struct NoCache {
     explicit NoCache(std::size_t = 0) noexcept {}
-    BlockCacheStats stats() const noexcept { return {}; }
+    table_file::BlockCacheStats stats() const noexcept { return {}; }
 };
 
 // Maps the files and reads them in place; the kernel's page cache is the only cache. A block is checked when it is
@@ -35,7 +35,7 @@ struct Cached {
     static constexpr std::string_view name = "reads::Cached";
     static constexpr bool mapped = false;
     template <ThreadsTag Threads>
-    using Cache = BlockCache<Threads>;
+    using Cache = table_file::BlockCache<Threads>;
     template <class Compression, ThreadsTag Threads>
     using Blocks = table_file::CachedBlocks<Compression, Threads>;
 };

@@ -41,7 +41,7 @@ TEST_CASE("an engine refuses every form of write once its fence is broken") {
     Store<> store;
     auto& engine = kvilt::detail::BackendAccess::backend(store);
     std::atomic<std::uint64_t> newest{0};
-    const Fence fence{.newest = &newest};
+    const kvilt::detail::Fence fence{.newest = &newest};
     engine.write("key", "old", Always(), {}, fence).value();
     newest = 1;
     CHECK(engine.write("key", "new", Always(), {}, fence).error() == Errc::conflict);

@@ -45,7 +45,7 @@ extern "C" int fallocate(int file, int mode, off_t offset, off_t bytes) {
 
 TEST_CASE("reserving space succeeds although signals interrupt each system call") {
     const TemporaryDirectory directory;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     const auto file = files.open(directory / "f", OpenMode::create).value();
     file->write_at(0, "kept").value();
     interrupts = true;

@@ -36,7 +36,7 @@ public:
 
     void change_to(const char* directory) const { REQUIRE(::chdir((root / directory).c_str()) == 0); }
 
-    PosixFileSystem files{};
+    kvilt::detail::PosixFileSystem files{};
     TemporaryDirectory root{};
 };
 

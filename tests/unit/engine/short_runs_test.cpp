@@ -282,7 +282,7 @@ TEST_CASE_TEMPLATE("a store with more WAL files than the process may open is ope
     REQUIRE(store);
     for (int key = 1; key <= 100; ++key) REQUIRE(store->get(std::to_string(key)).value() == std::to_string(key));
     store->close().value();
-    CHECK(PosixFileSystem().list(path).value().size() <= 16);
+    CHECK(kvilt::detail::PosixFileSystem().list(path).value().size() <= 16);
 }
 
 // Cannot fail on file systems without large folios, or without a device.

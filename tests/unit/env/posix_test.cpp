@@ -75,7 +75,7 @@ TEST_CASE("searching for data skips the holes that the file system knows, includ
 
 TEST_CASE("an error names the process that holds the lock, and the lock ends with that process") {
     const TemporaryDirectory directory;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     ChildProcess other([&] { return files.lock(directory.path(), LockMode::exclusive); });
     REQUIRE(other.succeeded());
     for (const LockMode mode : {LockMode::exclusive, LockMode::shared}) {
@@ -91,7 +91,7 @@ TEST_CASE("an error names the process that holds the lock, and the lock ends wit
 
 TEST_CASE("readers in two processes share a lock, which excludes writers") {
     const TemporaryDirectory directory;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     static_cast<void>(files.lock(directory.path(), LockMode::exclusive).value());
     ChildProcess other([&] { return files.lock(directory.path(), LockMode::shared); });
     REQUIRE(other.succeeded());
@@ -106,7 +106,7 @@ TEST_CASE("readers in two processes share a lock, which excludes writers") {
 
 TEST_CASE("a lock stays valid after its file is deleted") {
     const TemporaryDirectory directory;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     ChildProcess other([&] { return files.lock(directory.path(), LockMode::exclusive); });
     files.remove(directory / "LOCK").value();
     CHECK_FALSE(files.lock(directory.path(), LockMode::exclusive));
@@ -115,7 +115,7 @@ TEST_CASE("a lock stays valid after its file is deleted") {
 
 TEST_CASE("a reader needs no write permission and writes nothing") {
     const TemporaryDirectory directory;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     for (const bool used_before : {false, true}) {
         CAPTURE(used_before);
         if (used_before) static_cast<void>(files.lock(directory.path(), LockMode::exclusive).value());
@@ -141,7 +141,7 @@ TEST_CASE("a reader needs no write permission and writes nothing") {
 
 TEST_CASE("symbolic links are followed for reading, but not for writing") {
     const TemporaryDirectory directory;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     files.open(directory / "target", OpenMode::create).value()->write_at(0, "safe").value();
     REQUIRE(::symlink("target", (directory / "link").c_str()) == 0);
     CHECK(files.open(directory / "link", OpenMode::read));
@@ -158,7 +158,7 @@ TEST_CASE("symbolic links are followed for reading, but not for writing") {
 
 TEST_CASE("a pipe with the name of a file is refused immediately") {
     const TemporaryDirectory directory;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     REQUIRE(::mkfifo((directory / "pipe").c_str(), 0600) == 0);
     CHECK_FALSE(files.open(directory / "pipe", OpenMode::read));
     CHECK_FALSE(files.open(directory / "pipe", OpenMode::write));
@@ -166,7 +166,7 @@ TEST_CASE("a pipe with the name of a file is refused immediately") {
 
 TEST_CASE("reserved space exists on the device, also for holes in the file") {
     const TemporaryDirectory directory;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     const auto file = files.open(directory / "f", OpenMode::create).value();
     const auto taken_bytes = [&] {
         struct stat status{};
@@ -185,7 +185,7 @@ TEST_CASE("reserved space exists on the device, also for holes in the file") {
 
 TEST_CASE("a partial write is continued") {
     const TemporaryDirectory directory;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     const auto write = [&](rlim_t file_bytes_max) {
         return [&files, path = directory / "f", file_bytes_max] {
             ::signal(SIGXFSZ, SIG_IGN);
@@ -205,7 +205,7 @@ TEST_CASE("output of a program with closed standard streams never goes into our 
     const TemporaryDirectory directory;
     const ChildProcess daemon([&] {
         for (const int stream : {0, 1, 2}) ::close(stream);
-        PosixFileSystem files;
+        kvilt::detail::PosixFileSystem files;
         const auto lock = files.lock(directory.path(), LockMode::exclusive).value();
         const auto file = files.open(directory / "f", OpenMode::create).value();
         for (const int stream : {0, 1, 2})
@@ -230,7 +230,7 @@ TEST_CASE("errors of the system have an error code and a message with the cure")
 
 TEST_CASE("a closed file refuses all calls, and closes only once") {
     const TemporaryDirectory directory;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     const auto file = files.open(directory / "f", OpenMode::create).value();
     file->close().value();
     CHECK(file->close());
@@ -245,7 +245,7 @@ TEST_CASE("the system's clock advances, and its random numbers differ") {
     system.clock->sleep_for(2ms);
     CHECK(system.clock->monotonic_time() - before >= 2ms);
     CHECK(system.clock->wall_time() > WallTime(1'700'000'000s));
-    CHECK(system.clock->boot_id() == PosixClock().boot_id());
+    CHECK(system.clock->boot_id() == kvilt::detail::PosixClock().boot_id());
     CHECK(system.random->next() != system.random->next());
     CHECK(Environment::system().files == system.files);
 }
@@ -259,8 +259,8 @@ TEST_CASE("will_need is passed to the kernel only if a page is not in memory") {
             const std::size_t bytes = pages * page_bytes;
             void* at = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
             REQUIRE(at != MAP_FAILED);
-            const PosixMapping mapping(static_cast<char*>(at), bytes,
-                                       MapMode::read); // unmaps it
+            const kvilt::detail::PosixMapping mapping(static_cast<char*>(at), bytes,
+                                                      MapMode::read); // unmaps it
             ::madvise(at, bytes, MADV_NOHUGEPAGE);
             const auto touch = [&](std::size_t page) { mapping.data()[page * page_bytes] = 'x'; };
             for (std::size_t page = 0; page < pages; ++page)

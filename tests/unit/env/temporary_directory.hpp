@@ -24,7 +24,7 @@ public:
 
 private:
     static void clear(const std::string& path) {
-        PosixFileSystem files;
+        kvilt::detail::PosixFileSystem files;
         ::chmod(path.c_str(), 0700);
         if (const auto names = files.list(path))
             for (const std::string& name : *names) clear(path + "/" + name);

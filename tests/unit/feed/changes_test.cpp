@@ -386,7 +386,7 @@ TEST_CASE("a copy has the maps and deadlines of the original, and maps show thei
 TEST_CASE("a follower sleeps until there is news") {
     MemoryWorld world;
     Environment environment = world.environment();
-    PosixClock clock;
+    kvilt::detail::PosixClock clock;
     environment.clock = &clock;
     auto store = Shards::open("store", {.partition = {.shards = 2}}, environment).value();
     auto feed = subscribe(store).value();

@@ -94,13 +94,13 @@ TEST_CASE("a child that destroys a scan of its parent frees nothing that the par
         REQUIRE(scan->begin() != scan->end());
         write(1); // replaces the tables and segments that the scan uses
         store.compact().value();
-        const auto names = PosixFileSystem().list(directory / "db").value();
+        const auto names = kvilt::detail::PosixFileSystem().list(directory / "db").value();
         CHECK(exited_cleanly(fork_child([&] {
             scan.reset();
             snapshot.reset();
             return true;
         })));
-        CHECK(PosixFileSystem().list(directory / "db").value() == names);
+        CHECK(kvilt::detail::PosixFileSystem().list(directory / "db").value() == names);
     }
     write(2);
     store.close().value();

@@ -8,7 +8,7 @@ using namespace kvilt::test;
 
 namespace {
 
-using Cache = BlockCache<threads::Many>;
+using Cache = table_file::BlockCache<threads::Many>;
 
 Cache::Pin block_of(std::size_t bytes, char fill) {
     char* data = nullptr;
@@ -77,7 +77,7 @@ TEST_CASE("reads through a small cache are correct, and with a large one nothing
     const Records records = edge_case_records(11, 300, 2);
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, Lz4>(records, 12, {.block_bytes = 512});
-    using Reader = TableReader<filter::Locator, Lz4, reads::Cached>;
+    using Reader = table_file::TableReader<filter::Locator, Lz4, reads::Cached>;
     for (const std::size_t budget : {std::size_t{0}, std::size_t{4000}, std::size_t{4'000'000}}) {
         const auto cache = std::make_shared<Reader::Cache>(budget);
         const auto reader = Reader::open(fixture.context, file, cache);
@@ -100,7 +100,7 @@ TEST_CASE("a cursor that bypasses the cache adds nothing to it") {
     const Records records = edge_case_records(11, 300, 2);
     Fixture fixture;
     const TableFile file = fixture.build<filter::None, Zstd>(records, 12, {.block_bytes = 512});
-    using Reader = TableReader<filter::None, Zstd, reads::Cached>;
+    using Reader = table_file::TableReader<filter::None, Zstd, reads::Cached>;
     const auto cache = std::make_shared<Reader::Cache>(std::size_t{4'000'000});
     const auto reader = Reader::open(fixture.context, file, cache);
     REQUIRE(reader);
@@ -115,7 +115,7 @@ TEST_CASE_TEMPLATE("many threads can read one file", R, reads::Mapped, reads::Ca
     const Records records = edge_case_records(12, 400, 2);
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>(records, 12, {.block_bytes = 512});
-    using Reader = TableReader<filter::Locator, compression::None, R>;
+    using Reader = table_file::TableReader<filter::Locator, compression::None, R>;
     const auto reader = open_table<Reader>(fixture, file, 20'000); // so small that it always evicts
     std::atomic<int> wrong{0};
     const auto read = [&](std::uint64_t seed) {

@@ -331,7 +331,7 @@ TEST_CASE("only newly written files are checked ahead, and damage is reported on
 
     fixture.flush(5000, 10);
     const auto number = fixture.tables->files(*fixture.tables->current()).front().number;
-    REQUIRE(fixture.world.flip(fixture.context.directory + "/" + table_name(number), 100, 1));
+    REQUIRE(fixture.world.flip(fixture.context.directory + "/" + table_file::table_name(number), 100, 1));
     const auto told = fixture.tables->check_ahead(1_MiB);
     REQUIRE_FALSE(told);
     CHECK(told.error() == Errc::corruption);
@@ -378,8 +378,8 @@ TEST_CASE("a manifest that contradicts the directory or itself is refused with t
     auto deep = files;
     deep[0].level = 4'000'000'000;
     CHECK(refused(deep).find("level") != std::string::npos);
-    REQUIRE(fixture.world.files().remove("/live/" + table_name(files[0].number)).has_value());
-    CHECK(refused(files).find(table_name(files[0].number)) != std::string::npos);
+    REQUIRE(fixture.world.files().remove("/live/" + table_file::table_name(files[0].number)).has_value());
+    CHECK(refused(files).find(table_file::table_name(files[0].number)) != std::string::npos);
 }
 
 TEST_CASE("a flush drops tombstones of keys that no run can contain") {

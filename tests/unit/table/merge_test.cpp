@@ -104,14 +104,14 @@ struct Sources {
     }
 
     template <class Source>
-    Merge<Source> merge() const {
+    kvilt::detail::Merge<Source> merge() const {
         std::vector<Source> sources(each.begin(), each.end());
-        return Merge<Source>(std::move(sources));
+        return kvilt::detail::Merge<Source>(std::move(sources));
     }
 };
 
 template <class Source>
-bool at(const Merge<Source>& merge, const Item& item) {
+bool at(const kvilt::detail::Merge<Source>& merge, const Item& item) {
     const Record record = merge.record();
     return record.key == item.key && record.sequence == item.sequence && merge.source() == item.source;
 }
@@ -183,7 +183,7 @@ TEST_CASE("an error in one source ends the merge, and a new seek starts again") 
     broken.emplace_back(sources.each[0]);
     broken.emplace_back(sources.each[1], 1); // fails to read its "b"
     broken.emplace_back(sources.each[2]);
-    Merge<VectorSource> merge(std::move(broken));
+    kvilt::detail::Merge<VectorSource> merge(std::move(broken));
     std::size_t seen = 0;
     for (merge.seek_first(); merge.valid(); merge.next()) ++seen;
     CHECK(seen == 2); // "a" of the first two sources; the merge cannot trust anything after the error
@@ -194,7 +194,7 @@ TEST_CASE("an error in one source ends the merge, and a new seek starts again") 
 }
 
 TEST_CASE("a merge without sources is empty") {
-    Merge<VectorSource> merge({});
+    kvilt::detail::Merge<VectorSource> merge({});
     merge.seek_first();
     CHECK(!merge.valid());
     merge.seek_before("x");

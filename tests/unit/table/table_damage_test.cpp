@@ -180,7 +180,7 @@ TEST_CASE_TEMPLATE(
 }
 
 TEST_CASE("if many threads use a table file for the first time, only one checks it") {
-    using Reader = TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
     Fixture fixture;
     const Records records = edge_case_records(seed_of_run(), 300, 1);
     const TableFile file = fixture.build<filter::Locator, compression::None>(records, 12, {.block_bytes = 512});
@@ -206,7 +206,7 @@ TEST_CASE("if many threads use a table file for the first time, only one checks 
 
 TEST_CASE_TEMPLATE("damage is detected whether or not blocks were checked ahead", Filter, filter::Locator,
                    filter::Bloom<10>) {
-    using Reader = TableReader<Filter, compression::None, reads::Mapped>;
+    using Reader = table_file::TableReader<Filter, compression::None, reads::Mapped>;
     const std::uint64_t seed = seed_of_run();
     INFO("KVILT_SEED=", seed);
     std::mt19937_64 random(seed);
@@ -241,7 +241,7 @@ TEST_CASE_TEMPLATE("damage is detected whether or not blocks were checked ahead"
 }
 
 TEST_CASE("blocks that are not in memory are not checked ahead") {
-    using Reader = TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>(few_records());
     fixture.bytes()[100] ^= 16;
@@ -359,7 +359,7 @@ TEST_CASE_TEMPLATE("forged table files never crash the reader", C, COMPOSITIONS)
 }
 
 TEST_CASE("if an entry changes on disk after its block was checked, a scan ends with an error") {
-    using Reader = TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
     const TemporaryDirectory directory;
     Fixture fixture;
     fixture.context.environment = Environment::system();
@@ -372,7 +372,8 @@ TEST_CASE("if an entry changes on disk after its block was checked, a scan ends 
     for (cursor.seek_first(); cursor.valid(); cursor.next()) continue;
     REQUIRE(cursor.status());
 
-    auto changed = fixture.context.environment.files->open(table_path(fixture.context, 12), OpenMode::write);
+    auto changed =
+        fixture.context.environment.files->open(table_file::table_path(fixture.context, 12), OpenMode::write);
     REQUIRE(changed);
     REQUIRE((*changed)->write_at(second, std::string(8, '\xff')));
     const auto walk = [&](auto step) {
@@ -396,9 +397,9 @@ TEST_CASE("random bytes are refused as a table file") {
     const std::uint64_t seed = seed_of_run();
     INFO("KVILT_SEED=", seed);
     std::mt19937_64 random(seed);
-    using Reader = TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
     Fixture fixture;
-    auto& content = fixture.files.files[table_path(fixture.context, 12)];
+    auto& content = fixture.files.files[table_file::table_path(fixture.context, 12)];
     for (int round = 0; round < 300; ++round) {
         content = std::make_shared<std::string>(random_bytes(random, random() % 2000));
         TableFile file;

@@ -119,7 +119,7 @@ void check_finds(const Reader& reader, const Records& records, std::uint64_t see
 }
 
 template <class C>
-void check_all(const Records& records, std::uint64_t seed, const TableFileOptions& options) {
+void check_all(const Records& records, std::uint64_t seed, const table_file::TableFileOptions& options) {
     Fixture fixture;
     const TableFile file = fixture.build<typename C::Filter, typename C::Compression>(records, 12, options);
     CHECK(file.entries == records.size());
@@ -172,7 +172,8 @@ TEST_CASE("the wide locator finds values beyond the limit of the narrow one") {
         records.push_back({.key = std::to_string(i), .sequence = 1, .value = std::string(4'000'000, 'v')});
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>(records);
-    const auto reader = open_table<TableReader<filter::Locator, compression::None, reads::Mapped>>(fixture, file);
+    const auto reader =
+        open_table<table_file::TableReader<filter::Locator, compression::None, reads::Mapped>>(fixture, file);
     check_finds(*reader, records, 1);
 }
 
@@ -180,14 +181,15 @@ TEST_CASE("a file can be read with another filter policy and another read policy
     const Records records = edge_case_records(3, 200, 2);
     Fixture fixture;
     const TableFile file = fixture.build<filter::Bloom<10>, compression::None>(records);
-    check_finds(*open_table<TableReader<filter::Locator, compression::None, reads::Mapped>>(fixture, file), records, 1);
-    check_finds(*open_table<TableReader<filter::None, Lz4, reads::Cached>>(fixture, file), records, 1);
+    check_finds(*open_table<table_file::TableReader<filter::Locator, compression::None, reads::Mapped>>(fixture, file),
+                records, 1);
+    check_finds(*open_table<table_file::TableReader<filter::None, Lz4, reads::Cached>>(fixture, file), records, 1);
 }
 
 TEST_CASE("files of another store or another format version are refused") {
     Fixture fixture;
     const TableFile file = fixture.build<filter::None, Lz4>(edge_case_records(3, 20, 1));
-    using Right = TableReader<filter::None, Lz4, reads::Cached>;
+    using Right = table_file::TableReader<filter::None, Lz4, reads::Cached>;
     TableContext other = fixture.context;
     ++other.identity;
     const auto stranger = Right::open(other, file, cache_of<Right>());
@@ -208,7 +210,7 @@ TEST_CASE("a file with another compression is refused, and the error names the c
     } else {
         Fixture fixture;
         const TableFile file = fixture.build<filter::None, Lz4>(edge_case_records(3, 20, 1));
-        using Reader = TableReader<filter::None, Zstd, reads::Cached>;
+        using Reader = table_file::TableReader<filter::None, Zstd, reads::Cached>;
         const auto zstd = Reader::open(fixture.context, file, cache_of<Reader>());
         REQUIRE_FALSE(zstd);
         CHECK(zstd.error() == Errc::incompatible);
@@ -219,7 +221,7 @@ TEST_CASE("a file with another compression is refused, and the error names the c
 TEST_CASE("a file that is not the one in the manifest is refused") {
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>(edge_case_records(3, 20, 2));
-    using Reader = TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
     const auto refused = [&](auto change) {
         TableFile wrong = file;
         change(wrong);
@@ -235,7 +237,8 @@ TEST_CASE("a file that is not the one in the manifest is refused") {
     CHECK(refused([](TableFile& wrong) { wrong.key_first += 'x'; }));
     CHECK(refused([](TableFile& wrong) { wrong.key_last += 'x'; }));
     CHECK_FALSE(refused([](TableFile& wrong) { wrong.level = 5, wrong.run = 9; }));
-    fixture.files.files[table_path(fixture.context, 13)] = fixture.files.files[table_path(fixture.context, 12)];
+    fixture.files.files[table_file::table_path(fixture.context, 13)] =
+        fixture.files.files[table_file::table_path(fixture.context, 12)];
     CHECK(refused([](TableFile& wrong) { wrong.number = 13; }));
     TableFile missing = file;
     missing.number = 14;
@@ -244,7 +247,7 @@ TEST_CASE("a file that is not the one in the manifest is refused") {
 
 TEST_CASE("a builder refuses invalid records and never overwrites a file") {
     Fixture fixture;
-    using Builder = TableBuilder<filter::Locator, compression::None>;
+    using Builder = table_file::TableBuilder<filter::Locator, compression::None>;
     {
         auto builder = Builder::create(fixture.context, 12);
         REQUIRE(builder);
@@ -266,7 +269,7 @@ TEST_CASE("a builder refuses invalid records and never overwrites a file") {
 }
 
 TEST_CASE("scans ask the kernel to read ahead, but rarely if all pages are in memory") {
-    using Reader = TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
+    using Reader = table_file::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
     Fixture fixture;
     Records records;
     for (std::size_t n = 0; n < 100; ++n)
@@ -293,7 +296,7 @@ TEST_CASE("scans ask the kernel to read ahead, but rarely if all pages are in me
 }
 
 TEST_CASE("verify reads many blocks from the device at once") {
-    using Reader = TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
+    using Reader = table_file::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
     Fixture fixture;
     Records records;
     for (std::size_t n = 0; n < 300; ++n) // each has a block of its own
@@ -327,7 +330,8 @@ TEST_CASE("with direct I/O only whole pieces of blocks bypass the page cache, an
     const auto build = [&](bool direct) {
         fixture.files.files.clear();
         fixture.files.writes.clear();
-        auto builder = TableBuilder<filter::Locator, compression::None>::create(fixture.context, 12).value();
+        auto builder =
+            table_file::TableBuilder<filter::Locator, compression::None>::create(fixture.context, 12).value();
         if (direct) builder.use_direct_io(writer);
         const std::string value(100, 'v');
         for (int i = 0; i < 100'000; ++i)
@@ -348,7 +352,7 @@ TEST_CASE("with direct I/O only whole pieces of blocks bypass the page cache, an
 TEST_CASE("an obsolete file is removed when its last reader ends") {
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>({{.key = "a", .sequence = 1}});
-    using Reader = TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
     auto reader = open_table<Reader>(fixture, file);
     auto second = reader;
     reader->mark_obsolete();

@@ -112,8 +112,9 @@ struct Fixture {
     TableContext context{.environment = {.files = &files}, .directory = "d", .identity = 0x1234'5678'9abc'def0ULL};
 
     template <class Filter, class Compression>
-    TableFile build(const Records& records, std::uint64_t number = 12, const TableFileOptions& options = {}) {
-        auto builder = TableBuilder<Filter, Compression>::create(context, number, options);
+    TableFile build(const Records& records, std::uint64_t number = 12,
+                    const kvilt::table_file::TableFileOptions& options = {}) {
+        auto builder = kvilt::table_file::TableBuilder<Filter, Compression>::create(context, number, options);
         REQUIRE(builder);
         for (const OwnedRecord& record : records) {
             const auto added = builder->add(record.record());
@@ -124,7 +125,9 @@ struct Fixture {
         return *file;
     }
 
-    std::string& bytes(std::uint64_t number = 12) { return *files.files.at(table_path(context, number)); }
+    std::string& bytes(std::uint64_t number = 12) {
+        return *files.files.at(kvilt::table_file::table_path(context, number));
+    }
 };
 
 template <class Reader>
@@ -144,8 +147,8 @@ template <class F, class C, class R, class T = threads::Many>
 struct Composition {
     using Filter = F;
     using Compression = C;
-    using Builder = TableBuilder<F, C>;
-    using Reader = TableReader<F, C, R, T>;
+    using Builder = kvilt::table_file::TableBuilder<F, C>;
+    using Reader = kvilt::table_file::TableReader<F, C, R, T>;
 };
 
 } // namespace kvilt::test

@@ -673,13 +673,13 @@ TEST_CASE("a read set does not grow when the same keys are read again and again"
 }
 
 TEST_CASE("a write set keeps only the versions that an open scan sees") {
-    WriteSet writes;
+    kvilt::detail::WriteSet writes;
     const auto versions = [&] { return std::ranges::distance(writes.writes().begin()->second); };
     writes.write("key", "first");
-    const WriteSet::Reader outer(writes);
-    std::optional<WriteSet::Reader> previous;
+    const kvilt::detail::WriteSet::Reader outer(writes);
+    std::optional<kvilt::detail::WriteSet::Reader> previous;
     for (int n = 0; n < 1'000; ++n) {
-        const WriteSet::Reader inner(writes);
+        const kvilt::detail::WriteSet::Reader inner(writes);
         writes.write("key", std::to_string(n));
         previous = inner; // scans that overlap
     }
@@ -719,12 +719,12 @@ TEST_CASE("taking the entries of a queue within a transaction has constant cost 
         for (const std::size_t kept : {std::size_t{0}, std::size_t{1}}) { // at the front, where the scans begin
             const CountingNode node{&detail::BackendAccess::backend(store)};
             const SnapshotGuard snapshot(*node.node);
-            WriteSet writes;
+            kvilt::detail::WriteSet writes;
             engine::ReadSet reads;
             std::size_t taken = 0;
             for (;; ++taken) {
-                TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
-                    {&node, snapshot.mark(), &writes, WriteSet::Reader(writes)}, reads, {},
+                kvilt::detail::TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
+                    {&node, snapshot.mark(), &writes, kvilt::detail::WriteSet::Reader(writes)}, reads, {},
                     range(key<std::size_t>(0), key<std::size_t>(entries)));
                 const auto step = [&] { return reverse ? scan.prev() : scan.next(); };
                 if ((kept == 1 && !step()) || !step()) break;
@@ -744,7 +744,7 @@ TEST_CASE("the read set of a cursor covers exactly the keys that its steps have 
         return static_cast<std::size_t>(std::lower_bound(keys.begin(), keys.end(), key) - keys.begin());
     };
     InMemory store;
-    WriteSet writes;
+    kvilt::detail::WriteSet writes;
     for (std::size_t n = 0; n < keys.size(); ++n) {
         if (random.one_in(4)) store.put(keys[n], "stored").value();
         if (n >= 50 && n < 90)
@@ -758,8 +758,9 @@ TEST_CASE("the read set of a cursor covers exactly the keys that its steps have 
         const std::size_t from = random.below(keys.size());
         const std::size_t to = from + random.below(keys.size() - from);
         engine::ReadSet reads;
-        TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
-            {&node, snapshot.mark(), &writes, WriteSet::Reader(writes)}, reads, {}, {keys[from], keys[to]});
+        kvilt::detail::TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
+            {&node, snapshot.mark(), &writes, kvilt::detail::WriteSet::Reader(writes)}, reads, {},
+            {keys[from], keys[to]});
         std::vector<bool> passed(keys.size());
         std::size_t above = from, below = to; // where next() and prev() begin to look
         for (std::size_t moves = random.below(12); moves > 0; --moves) {

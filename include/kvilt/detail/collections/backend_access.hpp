@@ -61,7 +61,7 @@ public:
     Result<void> check(const detail::BackendRef<BackendOf<S>>& backend) const {
         KVILT_TRY(backend.check());
         if constexpr (on_disk<S> || S::template has<Capability::type_erased>) KVILT_TRY(creator_.check_is_current());
-        return RunningTransaction::check_none(
+        return detail::RunningTransaction::check_none(
             detail::identity_of(*backend), "write",
             "write through the argument of the function, as in t.in(map).put(key, value)");
     }

@@ -42,7 +42,7 @@ struct UnknownIndex {
 
 // One generation of a catalogue entry, as one program sees it. Immutable once it is shared.
 struct Definition {
-    Fence fence{};
+    detail::Fence fence{};
     CatalogueEntry entry{};
     std::shared_ptr<const SchemaHistory> history{};
     std::vector<UnknownIndex> unknown_indexes{};

@@ -103,7 +103,7 @@ private:
     }
 
     template <class Query>
-    Result<void> erase_range(const Query& query, const Range& selected, const Fence& fence,
+    Result<void> erase_range(const Query& query, const Range& selected, const detail::Fence& fence,
                              const WriteOptions& options) const {
         if constexpr (decltype(query.source_)::in_all_shards)
             return erase_rows<S>(backend_, selected, fence, options);

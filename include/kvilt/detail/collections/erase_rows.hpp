@@ -17,7 +17,7 @@ inline void add_range_tombstone(Batch& batch, const Range& rows) {
 
 // Erases the rows of a range, which has an end. They are all in this shard.
 template <class Backend>
-Result<void> erase_range_of_shard(Backend& backend, std::size_t shard, const Range& rows, const Fence& fence,
+Result<void> erase_range_of_shard(Backend& backend, std::size_t shard, const Range& rows, const detail::Fence& fence,
                                   const WriteOptions& options) {
     Batch batch;
     batch.require(fence);
@@ -52,7 +52,7 @@ Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows
 
 // Erases the rows of a range, which has an end, in all shards of a store of type S.
 template <class S, class Backend>
-Result<void> erase_rows(Backend& backend, const Range& rows, const Fence& fence, const WriteOptions& options) {
+Result<void> erase_rows(Backend& backend, const Range& rows, const detail::Fence& fence, const WriteOptions& options) {
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
                   "memtable::Art or remote::Etcd.");

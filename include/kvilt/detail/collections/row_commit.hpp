@@ -24,7 +24,9 @@ class RowCommit {
 public:
     RowCommit(Backend& backend, Bytes key) : backend_(backend), key_(key) {}
     // commit() fails with Errc::conflict unless the fence holds.
-    RowCommit(Backend& backend, Bytes key, const Fence& fence) : backend_(backend), key_(key) { batch_.require(fence); }
+    RowCommit(Backend& backend, Bytes key, const detail::Fence& fence) : backend_(backend), key_(key) {
+        batch_.require(fence);
+    }
 
     // Returns whether the row is present. Its value is then stored().
     Result<bool> read() {

@@ -7,7 +7,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // Stands for the hook of a store that has none. It takes no space.
 struct NoHook {
@@ -30,8 +30,6 @@ template <class MemTable>
 struct EventHookOf<MemTable> {
     using type = typename MemTable::EventHook;
 };
-
-namespace detail {
 
 // While one exists, its thread calls no event hook. The hook may use the store, so it must not run while its thread
 // holds a lock of the library or is inside a transaction. The last one to end delivers the events that had to wait.
@@ -102,6 +100,4 @@ private:
     Mutex mutex_{};
 };
 
-} // namespace detail
-
-} // namespace kvilt
+} // namespace kvilt::detail

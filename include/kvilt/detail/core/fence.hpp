@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // One version of a collection's catalogue entry. A backend commits a fenced write only while that version is current.
 // A local engine calls check() under its writer lock, which costs two loads and no read. A shared backend (etcd) adds
@@ -42,4 +42,4 @@ struct Fence {
     }
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail

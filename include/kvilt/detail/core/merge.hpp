@@ -12,9 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
-
-namespace detail {
+namespace kvilt::detail {
 
 // What the tree of a merge compares: the first sixteen bytes of a source's key. They decide nearly every match, without
 // access to the source itself; eight bytes would often be equal, as in decimal numbers or keys with a common prefix.
@@ -29,8 +27,6 @@ struct Player {
 
     bool ties(const Player& other) const noexcept { return ((first ^ other.first) | (second ^ other.second)) == 0; }
 };
-
-} // namespace detail
 
 // A loser tree (tournament tree) over cursors. Forwards it yields all records by ascending key, and those of one key by
 // descending sequence. Of equal records it yields first that of the source with the lower index, so pass the newest
@@ -206,4 +202,4 @@ private:
     Result<void> status_{};
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail

@@ -13,7 +13,7 @@
 #include <new>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // Only the writer of the index allocates and retires nodes; any thread may call bytes(). A node whose size is a
 // multiple of 128 is aligned to 128 bytes, any other to the largest power of two that divides its size. Memory returns
@@ -207,4 +207,4 @@ private:
     typename Threads::template Atomic<std::size_t> bytes_{0};
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail

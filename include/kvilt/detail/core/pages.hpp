@@ -10,7 +10,7 @@
 #include <sys/mman.h>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // Owns zeroed memory: a multiple of 4096 bytes, aligned to 128. Less than 128 KiB comes from the allocator, which has
 // pages ready: mapping costs page faults, and unmapping interrupts every processor that the process has run on. From 2
@@ -50,13 +50,13 @@ private:
 
     void allocate() {
         block_ = std::calloc(1, bytes_ + alignment); // does not touch pages that are fresh from the kernel
-        if (block_ == nullptr) detail::throw_bad_alloc();
+        if (block_ == nullptr) throw_bad_alloc();
         data_ = static_cast<char*>(block_) + (alignment - reinterpret_cast<std::uintptr_t>(block_) % alignment);
     }
 
     void map() {
         void* at = ::mmap(nullptr, bytes_, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-        if (at == MAP_FAILED) detail::throw_bad_alloc();
+        if (at == MAP_FAILED) throw_bad_alloc();
         data_ = static_cast<char*>(at);
 #ifdef MADV_HUGEPAGE
         if (bytes_ >= (std::size_t{2} << 20)) ::madvise(at, bytes_, MADV_HUGEPAGE);
@@ -68,4 +68,4 @@ private:
     std::size_t bytes_ = 0;
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail

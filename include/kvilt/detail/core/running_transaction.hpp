@@ -6,9 +6,7 @@
 
 #include <utility>
 
-namespace kvilt {
-
-namespace detail {
+namespace kvilt::detail {
 
 // While it exists, this thread is inside a call of one kind on a store. Each `Kind` has its own stack of scopes.
 template <class Kind>
@@ -42,8 +40,6 @@ using RunningCallback = CallScope<struct CallbackKind>;
     return failure(Errc::invalid_argument, "close store", "a callback of this store has called this; close it later");
 }
 
-} // namespace detail
-
 // While it exists, this thread runs the function of a transact().
 class RunningTransaction : detail::CallScope<RunningTransaction> {
 public:
@@ -68,4 +64,4 @@ private:
     }
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail

@@ -55,7 +55,7 @@ public:
     using PutOptions = typename Expiry<P>::PutOptions;
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
-    using Transaction = TransactionBackend<Engine>;
+    using Transaction = detail::TransactionBackend<Engine>;
     using Committer = OptimisticCommit<Engine>;
     static constexpr Capabilities provides =
         P::provides | Capabilities{Capability::ordered_placement, Capability::multi_get};
@@ -89,7 +89,7 @@ public:
 
     // ---- writing
 
-    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    template <class Options = PutOptions, std::same_as<detail::Fence>... Fences>
     [[gnu::always_inline]] Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
                                               const Fences&... fences) {
         const Cell cell{.kind = value ? Kind::put : Kind::tombstone, .value = value.value_or(Bytes())};
@@ -103,7 +103,7 @@ public:
         }
     }
 
-    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    template <class Options = PutOptions, std::same_as<detail::Fence>... Fences>
     Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& condition, const Options& options,
                        const Fences&... fences) {
         std::optional<Deadline> deadline;
@@ -118,7 +118,7 @@ public:
         Deadline current = no_deadline;
         const auto compare = [&]() -> Result<bool> {
             if (!(fences.holds() && ...)) [[unlikely]]
-                return Fence::stale();
+                return detail::Fence::stale();
             equal = !condition.value;
             current = no_deadline;
             KVILT_TRY(read(key, {}, [&](const Record& record) {
@@ -525,12 +525,12 @@ public:
 
     // ---- committing
 
-    template <std::same_as<Fence>... Fences>
+    template <std::same_as<detail::Fence>... Fences>
     Result<void> write_record(const Record& record, const WriteOptions& options, const Fences&... fences) {
         KVILT_TRY(check_sizes(record.key.size(), record.cell.value.size()));
         const auto append_fenced = [&]() -> Result<LogPosition> {
             if (!(fences.holds() && ...)) [[unlikely]]
-                return Fence::stale();
+                return detail::Fence::stale();
             return append(record);
         };
         const bool grows = record.cell.kind == Kind::put;

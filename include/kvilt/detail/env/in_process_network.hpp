@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // Links can be cut and healed, for tests and failure drills. Thread-safe, but no other thread may use the network while
 // it grows or an endpoint is attached. Endpoints must outlive the last message.
@@ -76,4 +76,4 @@ private:
     std::atomic<std::size_t> cuts_{0}; // number of links that are cut now
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail

@@ -9,7 +9,7 @@
 #include <string>
 #include <unistd.h>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 class PosixClock final : public Clock {
 public:
@@ -32,7 +32,7 @@ private:
     }
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix_clock.ipp>

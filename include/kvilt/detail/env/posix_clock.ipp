@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/env/posix_clock.hpp>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 KVILT_DECL void PosixClock::sleep_for(Duration duration) {
     const std::uint64_t end_us = to_us(monotonic_time()) + to_us(duration);
@@ -30,4 +30,4 @@ KVILT_DECL std::string PosixClock::read(const char* path) {
     return std::string(text, count < 0 ? 0 : static_cast<std::size_t>(count));
 }
 
-} // namespace kvilt
+} // namespace kvilt::detail

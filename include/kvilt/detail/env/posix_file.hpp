@@ -11,9 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-namespace kvilt {
-
-namespace detail {
+namespace kvilt::detail {
 
 // Repeats a system call while signals interrupt it.
 template <class Call>
@@ -50,13 +48,11 @@ private:
     int number_ = -1;
 };
 
-} // namespace detail
-
 // Thread-safe except for close(). Continues after short reads and writes and after interruptions by signals.
 class PosixFile final : public File {
 public:
     // `path` is for error messages.
-    PosixFile(detail::FileDescriptor descriptor, std::string path)
+    PosixFile(FileDescriptor descriptor, std::string path)
         : descriptor_(std::move(descriptor)), path_(std::move(path)) {}
 
     KVILT_DECL Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const override;
@@ -67,9 +63,9 @@ public:
     Result<void> write_direct(std::uint64_t offset, Bytes bytes) override {
 #ifdef O_DIRECT
         const int flags = ::fcntl(fd(), F_GETFL);
-        if (flags != -1 && detail::within_file_size_limit(offset + bytes.size()) &&
+        if (flags != -1 && within_file_size_limit(offset + bytes.size()) &&
             ::fcntl(fd(), F_SETFL, flags | O_DIRECT) != -1) {
-            const ssize_t put = detail::retry_interrupted(
+            const ssize_t put = retry_interrupted(
                 [&] { return ::pwrite(fd(), bytes.data(), bytes.size(), static_cast<off_t>(offset)); });
             if (::fcntl(fd(), F_SETFL, flags) == -1) return failed("write");
             if (put > 0) {
@@ -108,7 +104,7 @@ public:
         return offset;
     }
 
-    bool has_other_links() const noexcept override { return detail::link_count(fd()) > 1; }
+    bool has_other_links() const noexcept override { return link_count(fd()) > 1; }
 
     KVILT_DECL Result<std::uint64_t> size() const override;
 
@@ -130,11 +126,11 @@ private:
 
     KVILT_DECL Result<void> write_zeros(std::uint64_t from, std::uint64_t to);
 
-    detail::FileDescriptor descriptor_;
+    FileDescriptor descriptor_;
     std::string path_;
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix_file.ipp>

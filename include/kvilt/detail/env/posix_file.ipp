@@ -22,10 +22,6 @@ KVILT_DECL FileDescriptor::~FileDescriptor() {
     if (number_ != -1) ::close(number_);
 }
 
-} // namespace kvilt::detail
-
-namespace kvilt {
-
 KVILT_DECL Result<std::size_t> PosixFile::read_at(std::uint64_t offset, char* to, std::size_t count) const {
     std::size_t done = 0;
     while (done < count) {
@@ -113,4 +109,4 @@ KVILT_DECL Result<void> PosixFile::write_zeros(std::uint64_t from, std::uint64_t
     return {};
 }
 
-} // namespace kvilt
+} // namespace kvilt::detail

@@ -8,7 +8,7 @@
 #include <climits>
 #include <dirent.h>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // The umask decides who may access new files and directories. Symbolic links are followed within a path and for
 // reading, but never as the last part of the path of a file to be written.
@@ -52,12 +52,12 @@ private:
         const char* name;
     };
 
-    PosixFileSystem(detail::FileDescriptor base, std::string base_path)
+    PosixFileSystem(FileDescriptor base, std::string base_path)
         : base_(std::move(base)), base_path_(std::move(base_path)) {}
 
     KVILT_DECL Place place_of(const std::string& path) const noexcept;
 
-    KVILT_DECL detail::FileDescriptor open_at(const std::string& path, int flags) const noexcept;
+    KVILT_DECL FileDescriptor open_at(const std::string& path, int flags) const noexcept;
     KVILT_DECL int stat_of(const std::string& path, struct stat& status) const noexcept;
     KVILT_DECL int make_directory(const std::string& path) const noexcept;
 
@@ -65,11 +65,11 @@ private:
 
     KVILT_DECL static std::string parent_of(std::string path);
 
-    detail::FileDescriptor base_{}; // the directory that open_directory() keeps open, and the path it had then
+    FileDescriptor base_{}; // the directory that open_directory() keeps open, and the path it had then
     std::string base_path_{};
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix_file_system.ipp>

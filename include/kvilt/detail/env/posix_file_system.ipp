@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/env/posix_file_system.hpp>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 KVILT_DECL Result<std::unique_ptr<File>> PosixFileSystem::open(const std::string& path, OpenMode mode) {
     // Without O_NONBLOCK the call would hang if the path is a named pipe.
@@ -153,4 +153,4 @@ KVILT_DECL std::string PosixFileSystem::parent_of(std::string path) {
     return slash == 0 ? "/" : path.substr(0, slash);
 }
 
-} // namespace kvilt
+} // namespace kvilt::detail

@@ -11,7 +11,7 @@
 #include <pthread.h>
 #include <sys/file.h>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // Locks both the directory itself and the file LOCK in it, with flock(). The lock on the directory needs no write
 // permission and survives the deletion of LOCK; LOCK is for network file systems that cannot lock directories. An
@@ -19,8 +19,8 @@ namespace kvilt {
 class PosixDirectoryLock final : public DirectoryLock {
 public:
     // `path` is the path of LOCK, for error messages.
-    KVILT_DECL static Result<std::unique_ptr<DirectoryLock>> acquire(detail::FileDescriptor directory,
-                                                                     const std::string& path, LockMode mode);
+    KVILT_DECL static Result<std::unique_ptr<DirectoryLock>> acquire(FileDescriptor directory, const std::string& path,
+                                                                     LockMode mode);
 
     // Unlocks explicitly: a process that was forked just now may still hold copies of the descriptors, so closing ours
     // would not release the locks at once.
@@ -45,20 +45,20 @@ private:
         return *instance;
     }
 
-    explicit PosixDirectoryLock(detail::FileDescriptor directory) : directory_(std::move(directory)) {}
+    explicit PosixDirectoryLock(FileDescriptor directory) : directory_(std::move(directory)) {}
 
     KVILT_DECL Result<void> take_directory(const std::string& path, LockMode mode);
 
     KVILT_DECL Result<void> take_file(const std::string& path, LockMode mode);
 
-    KVILT_DECL detail::FileDescriptor open_file(int flags) const noexcept;
+    KVILT_DECL FileDescriptor open_file(int flags) const noexcept;
 
-    KVILT_DECL Result<void> take(const detail::FileDescriptor& what, const std::string& path, LockMode mode) const;
+    KVILT_DECL Result<void> take(const FileDescriptor& what, const std::string& path, LockMode mode) const;
 
     KVILT_DECL std::string holder(bool by_readers) const;
 
-    detail::FileDescriptor directory_;
-    detail::FileDescriptor file_;
+    FileDescriptor directory_;
+    FileDescriptor file_;
     dev_t device_{}; // of the directory, as the next one
     ino_t inode_{};
     PosixDirectoryLock* next_ = nullptr; // in the registry
@@ -67,7 +67,7 @@ private:
     bool wrote_id_ = false; // whether our process id is in LOCK
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix_lock.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/env/posix_lock.hpp>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> PosixDirectoryLock::acquire(detail::FileDescriptor directory,
                                                                               const std::string& path, LockMode mode) {
@@ -107,4 +107,4 @@ KVILT_DECL std::string PosixDirectoryLock::holder(bool by_readers) const {
     return text.empty() ? "another process" : "process " + text;
 }
 
-} // namespace kvilt
+} // namespace kvilt::detail

@@ -8,7 +8,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // Thread-safe. An empty file has a mapping of zero bytes with a null address.
 class PosixMapping final : public Mapping {
@@ -67,7 +67,7 @@ private:
     MapMode mode_;
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix_mapping.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/env/posix_mapping.hpp>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 KVILT_DECL PosixMapping::~PosixMapping() {
     if (bytes_ != 0) ::munmap(data_, bytes_);
@@ -21,4 +21,4 @@ KVILT_DECL bool PosixMapping::is_resident(std::size_t first, std::size_t last, s
     return all(first, pages) && (pages < std::size(status) || all((last - 1) & ~(page_bytes - 1), 1));
 }
 
-} // namespace kvilt
+} // namespace kvilt::detail

@@ -12,7 +12,7 @@ public:
     static constexpr bool appends = true;
 
     Result<void> create(File&, std::size_t capacity) {
-        KVILT_TRY_BLOCK { pages_ = ZeroedPages(capacity); }
+        KVILT_TRY_BLOCK { pages_ = kvilt::detail::ZeroedPages(capacity); }
         KVILT_CATCH(const std::bad_alloc&) { return failure(Errc::full, "open segment", "there is no memory for it"); }
         return {};
     }
@@ -36,7 +36,7 @@ public:
     }
 
 private:
-    ZeroedPages pages_{};
+    kvilt::detail::ZeroedPages pages_{};
 };
 
 } // namespace kvilt::log::detail

@@ -44,7 +44,7 @@ KVILT_DECL bool is_zero_from(Bytes bytes, const File& file, std::size_t at) noex
 
 // The bytes of a file, which may be a copy.
 struct StoredBytes {
-    ZeroedPages copy{};
+    kvilt::detail::ZeroedPages copy{};
     Bytes bytes{};
 };
 

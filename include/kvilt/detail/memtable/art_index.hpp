@@ -308,7 +308,7 @@ private:
         root_.store(Ref(&root), std::memory_order_release);
     }
 
-    NodePool<Threads, art_kinds> pool_;
+    kvilt::detail::NodePool<Threads, art_kinds> pool_;
     Slot root_{Ref{}};
     ArtPathCache<Threads> path_cache_{}; // used by the writer only
     typename Threads::template Atomic<std::size_t> count_{0};

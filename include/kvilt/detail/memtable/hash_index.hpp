@@ -17,7 +17,7 @@ namespace kvilt::memtable::detail {
 // A random seed, the same as long as the process lives. An attacker who does not know it cannot choose keys that share
 // a bucket. Nothing on disk depends on it.
 inline std::uint64_t process_seed() {
-    static const std::uint64_t seed = PosixRandom().next();
+    static const std::uint64_t seed = kvilt::detail::PosixRandom().next();
     return seed;
 }
 
@@ -315,7 +315,7 @@ private:
     const std::uint64_t seed_;
     Epochs<Threads>& epochs_;
     const ReclaimEpoch birth_epoch_;
-    NodePool<Threads, size_classes> pool_;
+    kvilt::detail::NodePool<Threads, size_classes> pool_;
     typename Threads::template Atomic<Directory*> directory_{nullptr};
     typename Threads::template Atomic<std::size_t> directory_bytes_{sizeof(BucketRef)};
     typename Threads::template Atomic<std::size_t> count_{0};

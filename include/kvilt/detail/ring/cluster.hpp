@@ -338,7 +338,7 @@ public:
     bool known(NodeId node) const noexcept { return nodes_.known(node); }
     NodeSlot<Ring>& node_slot(NodeId node) const noexcept { return nodes_.slot(node); }
     Coordinator& front_coordinator() noexcept { return *front_; }
-    InProcessNetwork& network() noexcept { return nodes_.network(); }
+    kvilt::detail::InProcessNetwork& network() noexcept { return nodes_.network(); }
     auto& operator_mutex() noexcept { return operator_mutex_; } // held while nodes start, stop or are repaired
     auto& upkeep() noexcept { return upkeep_; }
     const auto& disk() const noexcept { return opening_->disk(); }

@@ -46,7 +46,7 @@ public:
     NodeId front() const noexcept { return front_; }
     Placement& placement() noexcept { return placement_; }
     const Placement& placement() const noexcept { return placement_; }
-    InProcessNetwork& network() noexcept { return network_; }
+    kvilt::detail::InProcessNetwork& network() noexcept { return network_; }
     Gate& gate() const noexcept { return gate_; }
 
     // Whether the node belongs to the ring, running or not.
@@ -102,7 +102,7 @@ private:
     Placement placement_;
     NodeId front_;
     const Clock& clock_;
-    InProcessNetwork network_;
+    kvilt::detail::InProcessNetwork network_;
     std::vector<std::unique_ptr<NodeSlot<Ring>>> slots_{};
     [[no_unique_address]] mutable Gate gate_{};
 };

@@ -53,7 +53,8 @@ KVILT_DECL Result<void> Inventory::list() {
     if (!names) return names.error() == Errc::not_found ? Result<void>() : std::unexpected(names.error());
     for (const std::string& name : *names) {
         const std::string path = directory + "/" + name;
-        const Bytes stem = Bytes(name).substr(0, name.ends_with(new_table_suffix) ? name.rfind('.') : name.npos);
+        const Bytes stem =
+            Bytes(name).substr(0, name.ends_with(table_file::new_table_suffix) ? name.rfind('.') : name.npos);
         if (const auto table = table::number_of(stem)) tables.emplace(*table, path);
         if (log::detail::segment_file_number(name)) logs.push_back(path);
         if (const auto number = number_behind("manifest-", name)) manifests_.push_back(*number);

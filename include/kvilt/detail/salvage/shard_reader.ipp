@@ -55,7 +55,7 @@ KVILT_DECL Result<Sequence> ShardReader::check_manifest() {
                                             [&](const auto& file) { return !inventory_.tables.contains(file.number); });
     Sequence flushed = manifest.sequence;
     for (const auto& [number, path] : inventory_.tables) {
-        if (path.ends_with(new_table_suffix) || find_listed(number)) continue;
+        if (path.ends_with(table_file::new_table_suffix) || find_listed(number)) continue;
         KVILT_TRY_ASSIGN(newest, highest_in({path, number}));
         if (newest > manifest.sequence || listed_missing) inventory_.lists_all_files = false;
         flushed = std::max(flushed, newest);
@@ -93,7 +93,7 @@ KVILT_DECL std::vector<TableScanner::Table> ShardReader::live_tables() const {
     if (inventory_.lists_all_files)
         for (const TableFile& file : inventory_.manifest.tables)
             if (!inventory_.tables.contains(file.number))
-                live.push_back({inventory_.directory + "/" + table_name(file.number), file.number, file});
+                live.push_back({inventory_.directory + "/" + table_file::table_name(file.number), file.number, file});
     return live;
 }
 

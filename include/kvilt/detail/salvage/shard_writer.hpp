@@ -33,7 +33,7 @@ public:
     const std::string& directory() const noexcept { return context_.directory; }
 
 private:
-    using Builder = TableBuilder<filter::Locator, compression::None>;
+    using Builder = table_file::TableBuilder<filter::Locator, compression::None>;
 
     KVILT_DECL Result<void> finish_table();
 

@@ -42,7 +42,7 @@ public:
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
     using ShardCursor = engine::Scan<P>;
-    using Transaction = TransactionBackend<Router>;
+    using Transaction = kvilt::detail::TransactionBackend<Router>;
     using Committer = engine::OptimisticCommit<Router>;
     static constexpr Capabilities provides = P::provides | Partition::provides | Capabilities{Capability::sharded};
 
@@ -87,7 +87,7 @@ public:
 
     // ---- writing: see Engine
 
-    template <class Condition, class Options = PutOptions, std::same_as<Fence>... Fences>
+    template <class Condition, class Options = PutOptions, std::same_as<kvilt::detail::Fence>... Fences>
     [[gnu::always_inline]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
     write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
           const Fences&... fences) {

@@ -11,7 +11,7 @@
 #include <new>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::table_file {
 
 struct BlockCacheStats {
     std::uint64_t bytes = 0;
@@ -49,7 +49,7 @@ public:
         ~Pin() { release(block_); }
 
         explicit operator bool() const noexcept { return block_ != nullptr; }
-        const table_file::BlockView& view() const noexcept { return block_->view; }
+        const BlockView& view() const noexcept { return block_->view; }
         Bytes bytes() const noexcept { return {block_->data(), block_->bytes}; }
 
     private:
@@ -97,7 +97,7 @@ public:
 
     // Inserts a filled block; `view` refers to its bytes. Returns the block that the cache has for this key, which may
     // come from another thread. A block that is too large for the cache is returned but not inserted.
-    Pin insert(const Key& key, Pin pin, const table_file::BlockView& view) {
+    Pin insert(const Key& key, Pin pin, const BlockView& view) {
         Block* const block = pin.block_;
         block->key = key;
         block->hash = hash_of(key);
@@ -141,7 +141,7 @@ private:
         Key key{};
         std::uint64_t hash = 0;
         std::size_t bytes;
-        table_file::BlockView view{};
+        BlockView view{};
         Block* chained = nullptr; // next in the same bucket
         Block* newer = nullptr;
         Block* older = nullptr;
@@ -221,4 +221,4 @@ private:
     std::vector<Shard> shards_; // never resized
 };
 
-} // namespace kvilt
+} // namespace kvilt::table_file

@@ -15,9 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
-
-namespace table_file {
+namespace kvilt::table_file {
 
 // Appends to a file in pieces of 2 MiB, the size of a huge page, at multiples of that size. Some file systems keep what
 // is written at once in one piece of memory, and can map it as a huge page
@@ -73,8 +71,6 @@ private:
     DirectWriter* direct_ = nullptr;
 };
 
-} // namespace table_file
-
 // Takes records by ascending key and descending sequence, and writes a table file. If it is destroyed before finish()
 // it removes the file. After an error it can only be destroyed. For one thread at a time.
 template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression>
@@ -102,10 +98,10 @@ public:
         KVILT_TRY(check(record, order));
         if (!block_.fits(record)) KVILT_TRY(write_block());
         if (block_.empty() && index_.blocks() > 0)
-            separator_ = record.key.substr(0, table_file::common_prefix(key_last_, record.key) + 1);
+            separator_ = record.key.substr(0, common_prefix(key_last_, record.key) + 1);
         const std::uint64_t address = address_ + block_.add(record);
         if (order != 0) {
-            filter_.add(hash_key(record.key), address / table_file::entry_unit);
+            filter_.add(hash_key(record.key), address / entry_unit);
         } else {
             single_version_ = false;
         }
@@ -115,7 +111,7 @@ public:
 
     // For files that nobody reads soon: their blocks bypass the page cache. Filter and index do not, because each
     // look-up needs them.
-    void use_direct_io(table_file::DirectWriter& writer) noexcept { output_.use_direct_io(writer); }
+    void use_direct_io(DirectWriter& writer) noexcept { output_.use_direct_io(writer); }
 
     // The filter of a finished file may become that of the next one, which then needs no fresh memory.
     FilterBuilder take_filter() {
@@ -140,7 +136,7 @@ public:
 private:
     static constexpr std::size_t default_block_bytes = Compression::kind == compression::Kind::none ? 4_KiB : 16_KiB;
 
-    TableBuilder(std::uint64_t identity, std::uint64_t number, std::size_t block_bytes, table_file::OutputFile output)
+    TableBuilder(std::uint64_t identity, std::uint64_t number, std::size_t block_bytes, OutputFile output)
         : identity_(identity), number_(number), output_(std::move(output)), block_(block_bytes) {}
 
     // `order` is the comparison of the record's key with the one before.
@@ -163,7 +159,7 @@ private:
         sequence_last_ = record.sequence;
     }
 
-    std::uint64_t seed_here() const noexcept { return table_file::seed(identity_, number_, output_.bytes()); }
+    std::uint64_t seed_here() const noexcept { return seed(identity_, number_, output_.bytes()); }
 
     Result<void> write_block();
 
@@ -176,11 +172,11 @@ private:
 
     std::uint64_t identity_;
     std::uint64_t number_;
-    table_file::OutputFile output_;
-    table_file::BlockBuilder block_;
-    table_file::IndexBuilder index_;
+    OutputFile output_;
+    BlockBuilder block_;
+    IndexBuilder index_;
     FilterBuilder filter_;
-    table_file::Properties properties_;
+    Properties properties_;
     std::uint64_t address_ = 0; // of the current block
     std::string separator_;     // of the current block
     std::string packed_;
@@ -191,10 +187,8 @@ private:
 
 template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression>
 Result<void> TableBuilder<Filter, Compression>::write_block() {
-    using table_file::BlockTrailer;
     const std::uint64_t offset = output_.bytes();
-    if (offset >= table_file::file_bytes_max)
-        return failure(Errc::full, "build table", "a table file is limited to 8 TiB");
+    if (offset >= file_bytes_max) return failure(Errc::full, "build table", "a table file is limited to 8 TiB");
     key_last_ = block_.key_last();
     BlockTrailer trailer;
     std::string* stored = &block_.finish(trailer);
@@ -220,14 +214,14 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
     if (properties_.entries == 0)
         return failure(Errc::invalid_argument, "build table", "a table file has at least one record");
     KVILT_TRY(write_block());
-    table_file::Footer footer;
+    Footer footer;
     footer.compression = Compression::kind;
     footer.single_version = single_version_;
     footer.number = number_;
     footer.identity = identity_;
     footer.data_bytes = output_.bytes();
     KVILT_TRY(output_.end_direct_io());
-    KVILT_TRY(output_.pad_to(table_file::filter_alignment));
+    KVILT_TRY(output_.pad_to(filter_alignment));
     const filter::BuiltFilter built = filter_.finish();
     footer.filter = built.kind;
     footer.filter_bytes = built.bytes.size();
@@ -251,7 +245,7 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
     return properties_.table_file(number_, bytes);
 }
 
-} // namespace kvilt
+} // namespace kvilt::table_file
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/table/builder.ipp>

@@ -154,7 +154,7 @@ private:
                   [](const Piece& a, const Piece& b) { return a.sequence > b.sequence; });
         std::vector<RunCursor<Reader>> sources;
         for (const Piece& piece : pieces_) sources.emplace_back(piece.writer->files(), reads::CacheUse::bypass);
-        Merge<RunCursor<Reader>> records(std::move(sources));
+        kvilt::detail::Merge<RunCursor<Reader>> records(std::move(sources));
         const Sequence sequence = committed + ahead_;
         Piece merged{new_writer(SyncFiles::later, long_run_writer()), sequence, true};
         std::string key_before;

@@ -160,7 +160,7 @@ private:
             sources.emplace_back(files.subspan(run, next - run),
                                  reads::CacheUse::bypass); // keeps others' blocks cached
         }
-        merge_ = Merge<RunCursor<Reader>>(std::move(sources));
+        merge_ = kvilt::detail::Merge<RunCursor<Reader>>(std::move(sources));
         merge_.seek_first();
         return true;
     }
@@ -181,7 +181,7 @@ private:
     std::vector<OpenFile<Reader>> merged_{};  // inputs to merge, by group; also keeps them open if the version is freed
     std::vector<std::size_t> group_begins_{}; // in merged_; the key ranges of the groups ascend
     std::size_t next_group_ = 0;
-    Merge<RunCursor<Reader>> merge_{{}};
+    kvilt::detail::Merge<RunCursor<Reader>> merge_{{}};
     bool done_ = false;
     bool failed_ = false;
 };

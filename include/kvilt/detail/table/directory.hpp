@@ -26,7 +26,7 @@ inline std::optional<std::uint64_t> number_of(Bytes name) {
     if (!name.starts_with(prefix)) return std::nullopt;
     std::uint64_t number = 0;
     const auto parsed = std::from_chars(name.data() + prefix.size(), name.data() + name.size(), number);
-    if (parsed.ec != std::errc{} || number > number_max || table_name(number) != name) return std::nullopt;
+    if (parsed.ec != std::errc{} || number > number_max || table_file::table_name(number) != name) return std::nullopt;
     return number;
 }
 
@@ -36,15 +36,15 @@ template <class Filter, class Compression, class Reads, ThreadsTag Threads, clas
 class TableDirectory {
 public:
     using Retention = Retention_;
-    using Builder = TableBuilder<Filter, Compression>;
-    using Reader = TableReader<Filter, Compression, Reads, Threads>;
+    using Builder = table_file::TableBuilder<Filter, Compression>;
+    using Reader = table_file::TableReader<Filter, Compression, Reads, Threads>;
     using Cache = typename Reader::Cache;
 
     std::vector<OpenFile<Reader>> pending{}; // finished files, until a version takes them
 
-    TableDirectory(TableContext context, TableFileOptions options, std::shared_ptr<Cache> cache)
+    TableDirectory(TableContext context, table_file::TableFileOptions options, std::shared_ptr<Cache> cache)
         : context_(std::move(context)), options_(options), cache_(std::move(cache)) {
-        options_.suffix = new_table_suffix;
+        options_.suffix = table_file::new_table_suffix;
     }
 
     // Lists the directory: finds files that are not in the manifest, and the highest number, above which new ones
@@ -59,8 +59,8 @@ public:
         std::sort(known.begin(), known.end());
         KVILT_TRY_ASSIGN(names, files().list(context_.directory));
         for (Bytes name : names) {
-            const bool unnamed = name.ends_with(new_table_suffix);
-            if (unnamed) name.remove_suffix(std::strlen(new_table_suffix));
+            const bool unnamed = name.ends_with(table_file::new_table_suffix);
+            if (unnamed) name.remove_suffix(std::strlen(table_file::new_table_suffix));
             const auto number = number_of(name);
             if (!number) continue;
             last = std::max(last, *number);
@@ -100,7 +100,7 @@ public:
     void name(std::uint64_t number) noexcept {
         KVILT_TRY_BLOCK {
             const std::string named = path(number);
-            static_cast<void>(files().rename(named + new_table_suffix, named));
+            static_cast<void>(files().rename(named + table_file::new_table_suffix, named));
         }
         KVILT_CATCH(const std::bad_alloc&) {}
     }
@@ -120,15 +120,15 @@ public:
         return reader;
     }
 
-    void remove(std::uint64_t number) noexcept { remove_table(context_, number); }
+    void remove(std::uint64_t number) noexcept { table_file::remove_table(context_, number); }
     Result<void> sync() { return files().sync_directory(context_.directory); }
 
     // Makes a hard link of the file in another directory, or a synced copy if that is not possible.
     Result<void> link(std::uint64_t number, const std::string& to_directory) const {
-        const std::string to = to_directory + "/" + table_name(number);
+        const std::string to = to_directory + "/" + table_file::table_name(number);
         std::string from = path(number);
         KVILT_TRY_ASSIGN(named, files().exists(from));
-        if (!named) from += new_table_suffix;
+        if (!named) from += table_file::new_table_suffix;
         const auto linked = files().link(from, to);
         if (linked) return {};
         if (linked.error() == Errc::exists) return linked;
@@ -148,10 +148,10 @@ public:
     Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number) const {
         auto file = files().open(path(number), OpenMode::read);
         if (file || file.error() != Errc::not_found) return file;
-        return files().open(path(number) + new_table_suffix, OpenMode::read);
+        return files().open(path(number) + table_file::new_table_suffix, OpenMode::read);
     }
 
-    std::string path(std::uint64_t number) const { return context_.directory + "/" + table_name(number); }
+    std::string path(std::uint64_t number) const { return context_.directory + "/" + table_file::table_name(number); }
     FileSystem& files() const noexcept { return *context_.environment.files; }
     const std::shared_ptr<Cache>& cache() const noexcept { return cache_; }
 
@@ -193,7 +193,7 @@ private:
     }
 
     TableContext context_;
-    TableFileOptions options_;
+    table_file::TableFileOptions options_;
     std::shared_ptr<Cache> cache_;
     typename Threads::template Atomic<std::uint64_t> number_last_{0};
     std::vector<std::uint64_t> leftovers_;       // not in the manifest when the store was opened

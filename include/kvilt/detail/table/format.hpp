@@ -16,7 +16,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt {
+namespace kvilt::table_file {
 
 // For example "table-000012". A number with more than six digits is written in full.
 KVILT_DECL std::string table_name(std::uint64_t number);
@@ -38,8 +38,6 @@ struct TableFileOptions {
     static constexpr std::size_t block_bytes_min = 512;
     static constexpr std::size_t block_bytes_max = std::size_t{256} << 10;
 };
-
-namespace table_file {
 
 inline constexpr std::uint32_t version = 1;
 inline constexpr std::size_t filter_alignment = 64;
@@ -134,8 +132,7 @@ struct Properties {
     KVILT_DECL TableFile table_file(std::uint64_t number, std::uint64_t bytes) const;
 };
 
-} // namespace table_file
-} // namespace kvilt
+} // namespace kvilt::table_file
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/table/format.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/table/format.hpp>
 
-namespace kvilt {
+namespace kvilt::table_file {
 
 KVILT_DECL std::string table_name(std::uint64_t number) {
     char name[32];
@@ -24,10 +24,6 @@ KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) 
     KVILT_CATCH(const std::bad_alloc&) { // the next opening finds it again
     }
 }
-
-} // namespace kvilt
-
-namespace kvilt::table_file {
 
 KVILT_DECL void Footer::append_to(std::string& to) const {
     const std::size_t from = to.size();

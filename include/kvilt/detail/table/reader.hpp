@@ -12,7 +12,7 @@
 #include <optional>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::table_file {
 
 // Immutable, except that it reads filter and index when it is first used; thread-safe under threads::Many.
 // detail/compose/rules.def refuses compression with mapped reads.
@@ -75,7 +75,7 @@ public:
         if (!loaded_.load(std::memory_order_acquire) || !filter_) return true;
         if constexpr (Filter::locates)
             return filter_->find(hash, [&](std::uint64_t address) {
-                blocks_.prefetch(parts_, address * table_file::entry_unit);
+                blocks_.prefetch(parts_, address * entry_unit);
                 return true;
             });
         else
@@ -101,7 +101,7 @@ public:
     // blocks, and 0 if the index cannot be read.
     std::uint64_t bytes_between(Bytes from, Bytes to) const {
         if (!load()) return 0;
-        const table_file::IndexView& index = parts_.index;
+        const IndexView& index = parts_.index;
         return index.end(to.empty() ? index.blocks() - 1 : index.find(to, true)) -
                index.place(index.find(from, true)).offset;
     }
@@ -137,7 +137,7 @@ private:
 
     Result<std::uint64_t> verify_file() const {
         Blocks blocks{std::shared_ptr<Cache>()};
-        table_file::FileParts parts;
+        FileParts parts;
         KVILT_TRY(parts.open(context_, file_, compression::reads<Compression>, blocks));
         KVILT_TRY(parts.load(file_, blocks));
         KVILT_TRY(blocks.prepare(parts));
@@ -176,8 +176,8 @@ private:
         Result<void> read;
         Record record;
         const bool hit = filter_->find(hash, [&](std::uint64_t address) {
-            blocks_.prefetch(parts_, address * table_file::entry_unit);
-            read = blocks_.entry(parts_, address * table_file::entry_unit, record, found.pin);
+            blocks_.prefetch(parts_, address * entry_unit);
+            read = blocks_.entry(parts_, address * entry_unit, record, found.pin);
             return !read || record.key == key;
         });
         if (!read) return std::unexpected(std::move(read).error());
@@ -213,11 +213,11 @@ private:
     TableContext context_;
     TableFile file_;
     mutable Blocks blocks_;                               // after open() only load_now() changes this and the next two
-    mutable table_file::FileParts parts_;                 // open() sets path and footer
+    mutable FileParts parts_;                             // open() sets path and footer
     mutable std::optional<typename Filter::View> filter_; // empty if the file has no filter, or one of another kind
     mutable typename Threads::template Atomic<bool> loaded_{false};
     [[no_unique_address]] mutable typename Threads::Mutex loading_{};
     std::atomic<bool> obsolete_{false};
 };
 
-} // namespace kvilt
+} // namespace kvilt::table_file

@@ -6,7 +6,7 @@
 
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::table_file {
 
 // Reads all versions of all keys, by ascending key and descending sequence. Keeps its block in memory. After an error
 // it is not valid, and status() returns the error, until it is positioned again. The reader must outlive it. For one
@@ -211,4 +211,4 @@ private:
     bool valid_ = false;
 };
 
-} // namespace kvilt
+} // namespace kvilt::table_file

@@ -231,7 +231,7 @@ public:
 
     std::vector<TableFile> files(const Version& version) const { return version.files(); }
     Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number, std::string& name) const {
-        name = table_name(number);
+        name = table_file::table_name(number);
         return directory_.open_to_copy(number);
     }
 
@@ -242,7 +242,7 @@ public:
             stats.entries += file.entries;
             stats.tombstones += file.tombstones;
         }
-        const BlockCacheStats cache = directory_.cache()->stats();
+        const table_file::BlockCacheStats cache = directory_.cache()->stats();
         stats.cache_bytes = cache.bytes;
         stats.cache_hits = cache.hits;
         stats.cache_misses = cache.misses;

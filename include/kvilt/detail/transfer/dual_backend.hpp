@@ -81,7 +81,7 @@ public:
 
     // ---- writing
 
-    template <class Condition, class Options = PutOptions, std::same_as<Fence>... Fences>
+    template <class Condition, class Options = PutOptions, std::same_as<detail::Fence>... Fences>
     std::conditional_t<std::same_as<Condition, Always>, WriteResult, Result<bool>>
     write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
           const Fences&... fences) {

@@ -12,7 +12,7 @@
 #include <span>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // Measures one attempt of a transaction. It does nothing unless the store has a monitor: see <kvilt/monitoring.hpp>.
 template <class Store>
@@ -42,7 +42,7 @@ public:
     // The one snapshot of the transaction, with the writes that it had made when the read point was taken.
     using ReadPoint = WriteSet::Reader;
     using ScanCursor = TransactionScan<Base, typename Base::ScanCursor, false>;
-    using ShardCursor = TransactionScan<Base, detail::ShardCursorOf<Base>, true>;
+    using ShardCursor = TransactionScan<Base, ShardCursorOf<Base>, true>;
     using PutOptions = typename Base::PutOptions;
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
@@ -65,7 +65,7 @@ public:
     Result<bool> try_commit(const WriteOptions& options) { return monitor_.reported(commit_writes(options)); }
 
     // See engine::OptimisticCommit. Call it before the first read.
-    void hold_back_writers(detail::LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
+    void hold_back_writers(LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
 
     // ---- writing
 
@@ -95,7 +95,7 @@ public:
         return writes_.apply(batch);
     }
     Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
-        KVILT_TRY_ASSIGN(same, detail::all_equal(*this, condition));
+        KVILT_TRY_ASSIGN(same, all_equal(*this, condition));
         if (same) KVILT_TRY(commit(batch, Always(), options));
         return same;
     }
@@ -251,4 +251,4 @@ private:
     mutable Deadline read_until_ = no_deadline; // when the first value that was read expires
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail

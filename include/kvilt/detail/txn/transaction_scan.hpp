@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // The detail::Cursor of a TransactionBackend. Shows the state at its creation, whatever the transaction writes
 // meanwhile. Use it only while the transaction runs. `Cursor` is the cursor of `Backend`: over all shards, or over
@@ -22,7 +22,7 @@ namespace kvilt {
 // runs of such keys in the write set, and later scans skip them, as an engine's scans do
 // (detail/engine/read/empty_ranges.hpp).
 template <class Backend, class Cursor, bool one_shard>
-class TransactionScan : public detail::CursorBase<TransactionScan<Backend, Cursor, one_shard>> {
+class TransactionScan : public CursorBase<TransactionScan<Backend, Cursor, one_shard>> {
 public:
     using Place = engine::ReadSet::Place;
 
@@ -44,7 +44,7 @@ public:
     Result<void> status() const { return stored_ ? stored_->status() : Result<void>(); }
 
 private:
-    friend detail::CursorBase<TransactionScan>;
+    friend CursorBase<TransactionScan>;
     using Direction = detail::Direction;
     using Entry = WriteSet::Writes::value_type;
 
@@ -65,7 +65,7 @@ private:
     bool start(Direction direction, std::optional<Bytes> gap) {
         if (!stored_) open_stored();
         direction_ = direction;
-        pass_ = detail::remainder(range_, direction, gap);
+        pass_ = remainder(range_, direction, gap);
         read_ = reads_->add_range(place_, pass_);
         empty_ = &source_.writes->empty_ranges(place_);
         seek_own(reverse() ? std::optional<Bytes>(pass_.to) : pass_.from);
@@ -162,7 +162,7 @@ private:
             stored_.emplace(source_.backend->cursor(range_, {&source_.at}, place_.rows));
     }
 
-    void step_stored() { stored_valid_ = detail::step(*stored_, direction_); }
+    void step_stored() { stored_valid_ = step(*stored_, direction_); }
 
     // Moves to the first own key of this pass beyond the gap before the key `gap`, or beyond the end of all keys.
     void seek_own(std::optional<Bytes> gap) {
@@ -203,4 +203,4 @@ private:
     Direction direction_ = Direction::forward;
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail

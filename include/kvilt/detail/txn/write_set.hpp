@@ -15,7 +15,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // A small multi-version store, so that a scan is not disturbed by what the transaction writes during the loop. For one
 // thread.
@@ -148,4 +148,4 @@ private:
     std::size_t unfinished_batches_ = 0;
 };
 
-} // namespace kvilt
+} // namespace kvilt::detail

@@ -254,7 +254,7 @@ private:
         const Version& version = *tables.current();
         std::vector<Cursor> cursors;
         for (std::size_t run = 0; run < version.runs(); ++run) cursors.emplace_back(tables, version, run);
-        Merge<Cursor> merge(std::move(cursors));
+        kvilt::detail::Merge<Cursor> merge(std::move(cursors));
         const std::string& middle = keys_[random_.below(keys_.size())];
         std::vector<std::pair<std::string, std::string>> wanted[2], seen[2];
         for (const auto& [key, writes] : flushed_)

@@ -55,7 +55,7 @@ void make_ring_with_external_node(const TemporaryDirectory& root) {
 
 TEST_CASE("relative directories of nodes are resolved once, and a renamed ring keeps its nodes") {
     const TemporaryDirectory root;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     files.create_directory(root / "elsewhere").value();
     REQUIRE(::chdir(root.path().c_str()) == 0);
     auto options = small<Strict>();
@@ -99,7 +99,7 @@ TEST_CASE("a node that joins takes no directory of another one, whatever names t
 
 TEST_CASE("a ring whose nodes have changed opens from any working directory, and a copy of it is a ring of its own") {
     const TemporaryDirectory root;
-    PosixFileSystem files;
+    kvilt::detail::PosixFileSystem files;
     files.create_directory(root / "elsewhere").value();
     Changing::Options options;
     REQUIRE(::chdir(root.path().c_str()) == 0);

@@ -64,7 +64,7 @@ private:
 
     MemoryWorld world_{};
     Ring::Placement placement_{Ring::Partition::Map({.nodes = 3}, 3), 3};
-    InProcessNetwork network_{4};
+    kvilt::detail::InProcessNetwork network_{4};
 };
 
 } // namespace

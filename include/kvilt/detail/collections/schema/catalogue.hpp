@@ -183,8 +183,8 @@ template <class S>
 Result<Catalogue> catalogue_of(S& store) {
     KVILT_TRY(detail::BackendAccess::check(store));
     auto& backend = detail::BackendAccess::backend(store);
-    KVILT_TRY(RunningTransaction::check_none(detail::identity_of(backend), "use collections",
-                                             "open, list, rename and drop maps and tables before transact()"));
+    KVILT_TRY(detail::RunningTransaction::check_none(detail::identity_of(backend), "use collections",
+                                                     "open, list, rename and drop maps and tables before transact()"));
     return Catalogue::of<S>(backend);
 }
 

@@ -118,7 +118,7 @@ public:
     bool in_hook() const noexcept { return running_ == this; }
 
 private:
-    static constexpr bool has_hook = !std::is_same_v<Hook, NoHook>;
+    static constexpr bool has_hook = !std::is_same_v<Hook, detail::NoHook>;
     static constexpr std::size_t waiting_max = 1024; // if the hook is slower than the store
 
     void call_hook(const Event& event) noexcept {

@@ -59,7 +59,7 @@ public:
     using WriteResult = Result<void>;
     using ScanCursor = MonitoredScan<typename Local::ScanCursor, Monitor>;
     using ShardCursor = MonitoredScan<engine::Scan<P>, Monitor>;
-    using Transaction = TransactionBackend<MonitoredBackend>;
+    using Transaction = kvilt::detail::TransactionBackend<MonitoredBackend>;
     static constexpr Capabilities provides = Local::provides | Capabilities{Capability::monitored};
 
     // `where` ends with the directory and the environment if the store has files.
@@ -97,7 +97,7 @@ public:
 
     // ---- timed calls
 
-    template <class Condition, class Options = PutOptions, std::same_as<Fence>... Fences>
+    template <class Condition, class Options = PutOptions, std::same_as<kvilt::detail::Fence>... Fences>
     [[gnu::always_inline]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
     write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
           const Fences&... fences) {

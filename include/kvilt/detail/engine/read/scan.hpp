@@ -224,7 +224,7 @@ private:
             for (std::size_t run = 0; run < view_->tables->runs(); ++run)
                 if (view_->tables->bounds(run).sequence_lowest <= at_) // else it is newer than the snapshot
                     sources.emplace_back(*state_->tables, *view_->tables, run);
-        merge_ = Merge<Source>(std::move(sources));
+        merge_ = detail::Merge<Source>(std::move(sources));
         opened_ = true;
     }
 
@@ -433,7 +433,7 @@ private:
     Range range_;
     KeySpace rows_;
     unsigned checked_from_ = 256; // a key with a smaller first byte is before the end, and no hidden row
-    Merge<Source> merge_{{}};
+    detail::Merge<Source> merge_{{}};
     const Record* record_ = nullptr; // in merge_, until its next step
     Record hidden_{};                // stands for a record that a range tombstone hides
     Held key_{};

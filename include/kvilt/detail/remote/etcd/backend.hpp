@@ -27,7 +27,7 @@ public:
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
     using ScanCursor = Scan;
-    using Transaction = TransactionBackend<Backend>;
+    using Transaction = detail::TransactionBackend<Backend>;
     using Committer = etcd::Committer;
     static constexpr Capabilities provides{Capability::ordered_keys,
                                            Capability::ordered_placement,
@@ -70,7 +70,8 @@ public:
     }
     // The fence is a comparison in the same request.
     template <class Options = PutOptions>
-    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options, const Fence& fence) {
+    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
+                       const detail::Fence& fence) {
         KVILT_TRY(keys_.check_key(key));
         KVILT_TRY_ASSIGN(deadline, deadline_of(kvilt::detail::as_put_options<PutOptions>(options)));
         const DeadlineStamp stamp(deadline);
@@ -80,7 +81,7 @@ public:
                    .cell = value ? Cell{.stamp = stamp.bytes(), .value = *value} : Cell{.kind = Kind::tombstone}});
         return commit(batch, Always(), {});
     }
-    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    template <class Options = PutOptions, std::same_as<detail::Fence>... Fences>
     Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& expected, const Options& given,
                        const Fences&... fences) {
         const PutOptions& options = kvilt::detail::as_put_options<PutOptions>(given);
@@ -107,7 +108,7 @@ public:
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions&) {
         KVILT_TRY_ASSIGN(committed, keys_.commit_batch(batch, [](TransactionRequest&) {}));
-        return committed ? Result<void>() : Fence::stale(); // fences are its only comparisons
+        return committed ? Result<void>() : detail::Fence::stale(); // fences are its only comparisons
     }
 
     Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions&) {

@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::detail {
 
 // A ring whose conflict policy is conflict::Crdt.
 template <class Ring>
@@ -18,8 +18,6 @@ concept RingWithCrdts = requires(Bytes item, const Cell& cell) {
     Ring::Conflict::insert(item);
     Ring::Conflict::items(cell);
 };
-
-namespace detail {
 
 template <class Ring>
 class CrdtClient {
@@ -77,6 +75,4 @@ private:
     std::string prefix_;
 };
 
-} // namespace detail
-
-} // namespace kvilt
+} // namespace kvilt::detail
