@@ -251,7 +251,7 @@ public:
     }
 
     /// On a ring: returns this map, whose reads ask as many replicas as the level says: `links.at(level::one).get(k)`.
-    /// Writes take their level from their options.
+    /// Writes through it fail with Errc::invalid_argument, because a write takes its level from its options.
     template <ConsistencyLevel L>
     [[nodiscard]] Map at(LevelTag<L>) const {
         return rebind(this->template at_level<L>());

@@ -73,6 +73,10 @@ TEST_CASE("a map on a ring with vector clocks returns siblings, and a write with
     const auto both = carts.at(level::all).fetch(1).value();
     CHECK(sorted(both.values) == Strings{"eggs", "jam"});
     CHECK(both.replies == 3);
+    CHECK(carts.at(level::all).put(1, "tea").error() == Errc::invalid_argument);
+    CHECK(carts.at(level::all).erase(1).error() == Errc::invalid_argument);
+    CHECK(carts.put(2, "tea", {.level = ConsistencyLevel::all}).value().replicas == 3);
+    carts.erase(2, {.context = carts.fetch(2).value().context}).value();
     carts.put(1, "milk").value();
     carts.put(1, "eggs, jam", {.context = both.context}).value();
     const auto again = carts.fetch(1).value();

@@ -46,6 +46,11 @@ protected:
     auto check_write() const {
         static_cast<void>(sizeof(check()));
         static_assert(!is_snapshot<S>, "kvilt: a snapshot is read-only: write through the map or table itself.");
+        if constexpr (S::template has<Capability::replicated>)
+            if (at_.level != ConsistencyLevel::standard)
+                return Result<void>(failure(Errc::invalid_argument, "write",
+                                            "at() sets the consistency level of reads only: write through the map or "
+                                            "table itself, with {.level = ConsistencyLevel::all}"));
         return guard_.check(backend_);
     }
 
@@ -214,6 +219,8 @@ protected:
     template <class Transaction>
     Rows<Value, Transaction> in_transaction(Transaction& transaction, const void* store,
                                             std::optional<Error>& first_error) const {
+        static_assert(!is_snapshot<S>, "kvilt: a transaction reads from its own snapshot: pass the map or table itself "
+                                       "to t.in(), not one that is bound to another snapshot.");
         check_store(store, "transaction");
         return {detail::BackendAccess::ref(transaction), collection_, {}, &first_error};
     }
