@@ -58,6 +58,9 @@ public:
     /// @retval Errc::locked Another object uses the directory.
     template <class S>
     [[nodiscard]] Result<Backup> add(S& store) {
+        static_assert(!S::template has<Capability::type_erased>,
+                      "kvilt: a database has no backups, so call checkpoint(), or open its directory as a store, such "
+                      "as kvilt::DefaultStore.");
         KVILT_TRY(detail::BackendAccess::check(store));
         auto& backend = detail::BackendAccess::backend(store);
         const detail::RunningCallback running(&backend); // for on_progress()

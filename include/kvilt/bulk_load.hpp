@@ -38,6 +38,8 @@ namespace detail {
 // Checked before all else, so that the compiler begins with the sentence.
 template <class S>
 struct CanBulkLoad {
+    static_assert(!S::template has<Capability::type_erased>,
+                  "kvilt: a database has no bulk load, so open its directory as a store, such as kvilt::DefaultStore.");
     static_assert(!S::template has<Capability::replicated>,
                   "kvilt: a store with replicas has no bulk load, because its nodes agree on each key by itself. "
                   "Use put(), from several threads.");

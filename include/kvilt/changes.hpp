@@ -32,6 +32,8 @@ namespace detail {
 // Checked before all else, so that the compiler begins with the sentence.
 template <class S>
 struct CanSubscribe {
+    static_assert(!S::template has<Capability::type_erased>,
+                  "kvilt: a database has no change feed, so subscribe to a store with log::WithHistory<log::Mapped>.");
     static_assert(
         !S::template has<Capability::replicated>,
         "kvilt: a store with replicas has no change feed, because each node has a log of its own. Read it with "

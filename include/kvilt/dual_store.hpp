@@ -94,6 +94,7 @@ private:
 
 // From now on, write only through the returned object: in all threads and programs that write to `from`. `to` must be
 // empty, or have been written by such an object. Errc::exists: it has other keys.
+// Errc::invalid_argument: `from` is a Database that holds a remote store.
 template <class From, class To>
 [[nodiscard]] Result<DualStore<From, To>> write_to_both(From& from, To& to) {
     KVILT_TRY(detail::BackendAccess::check(from));

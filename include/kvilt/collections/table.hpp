@@ -347,6 +347,9 @@ public:
     [[nodiscard]] Result<std::uint64_t> verify() const {
         KVILT_TRY(this->check());
         collections::NeedsOneStore<S>();
+        static_assert(S::template has<Capability::ordered_keys>,
+                      "kvilt: this store keeps its keys in no order, so verify() cannot find the rows of one table: "
+                      "use memtable::Art or remote::Etcd.");
         for (std::size_t position = 0; position != Indexes::size; ++position)
             KVILT_TRY(collections::check_index_at<S>(*backend_, at_, *collection_, position));
         return indexes().verify(*backend_, at_.pin(*backend_), [this](const Row& row) { return key_of(row); });

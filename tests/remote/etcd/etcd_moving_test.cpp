@@ -1,5 +1,6 @@
 // Moving a busy store to etcd and back.
 #include <kvilt/copy.hpp>
+#include <kvilt/dual_store.hpp>
 #include <kvilt/etcd.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
@@ -87,4 +88,24 @@ TEST_CASE("a copy to etcd names the key whose value is too large") {
     CHECK(refused.error().message().find("key \"b.\": the servers take at most 1.5 MiB") != std::string::npos);
     local.put("b\n", "less").value();
     CHECK(copy(local, remote).value().entries == 3);
+}
+
+TEST_CASE("a copy to a Database on etcd keeps within the size of a transaction") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    const TemporaryDirectory directory;
+    auto local = Local::open(directory / "local").value();
+    for (int n = 0; n < 300; ++n) local.put(std::to_string(n), "value").value();
+    Map<int, std::string>::open(local, "names").value().put(1, "ann", {.expires_in = 1h}).value();
+    Database db = Remote::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
+    CHECK(copy(local, db).value().entries == 301);
+    CHECK(content(local) == content(db));
+
+    auto names = Map<int, std::string>::open(db, "names").value();
+    transact(db, [&](auto& t) { t.in(names).put(2, *t.in(names).get(1).value()); }).value();
+    CHECK(names.get(2).value() == "ann");
+    CHECK(*names.ttl(1).value() < 2h);
+
+    auto back = Local::open(directory / "back").value();
+    CHECK(write_to_both(db, back).error() == Errc::invalid_argument);
 }

@@ -1,4 +1,5 @@
 #include <kvilt/codec/key_codec.hpp>
+#include <kvilt/database/handle.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/redis.hpp>
 #include <kvilt/table.hpp>
@@ -168,4 +169,20 @@ TEST_CASE("maps on Redis stay apart after the catalogue is evicted, and older pr
     CHECK(newer.get(1).value()->cents == 6);
     CHECK(newer.get(1).value()->note == "note");
     CHECK(newer.ttl(1).value() == forever);
+}
+
+TEST_CASE("a BasicDatabase holds a store on Redis, with its maps and TTLs") {
+    if (!RedisServers::installed()) return;
+    RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
+    BasicDatabase<Capability::conditional_writes, Capability::expires, Capability::threads_many> db =
+        Sessions::open({.endpoints = {servers.address(0).text()}, .call_time_max = patience}).value();
+    auto links = Map<std::string, std::string>::open(db, "links").value();
+    links.put("k", "target", {.expires_in = 1h}).value();
+    CHECK(links.update("k", [](std::string& target) { target += "!"; }).value());
+    CHECK(links.get("k").value() == "target!");
+    CHECK(*links.ttl("k").value() <= 1h);
+    db.put("a", "1").value();
+    db.view("a", [&](Bytes) { CHECK(db.close().error() == Errc::invalid_argument); }).value();
+    db.close().value();
+    CHECK(links.get("k").error() == Errc::closed);
 }

@@ -1,7 +1,9 @@
 // Database and BasicDatabase: what type erasure could lose. The conformance suite covers the calls on own keys.
 #include <kvilt/changes.hpp>
+#include <kvilt/copy.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/default_store.hpp>
+#include <kvilt/dual_store.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/monitoring.hpp>
@@ -257,6 +259,38 @@ TEST_SUITE("database") {
         auto orders = Orders::open(db, "orders").value();
         transact(db, [&](auto& t) { t.in(orders).put({"ann", 1, "open"}); }).value();
         CHECK(orders.by<&Order::status>("open").count().value() == 1);
+    }
+
+    TEST_CASE("indexes work behind a handle that does not list snapshots") {
+        BasicDatabase<Capability::ordered_keys, Capability::conditional_batches> db = Store<>();
+        auto orders = Orders::open(db, "orders").value();
+        orders.put({"ann", 1, "open"}).value();
+        CHECK(orders.verify().value() == 1);
+    }
+
+    TEST_CASE("a copy between databases keeps maps and TTLs") {
+        on_both_stores([](Database& db, MemoryWorld& world) {
+            Map<int, int>::open(db, "numbers").value().put(1, 10, {.expires_in = 20s}).value();
+            db.put("a", "1", {.expires_in = 10s}).value();
+            db.put("b", "2").value();
+            const Environment environment = world.environment();
+            const auto check = [](Database& to) {
+                CHECK(Map<int, int>::open(to, "numbers").value().ttl(1).value() == 20s);
+                CHECK(to.ttl("a").value() == 10s);
+                CHECK(to.ttl("b").value() == forever);
+            };
+            Database copied = Database::open("copied", {.environment = &environment}).value();
+            CHECK(kvilt::copy(db, copied).value().entries == 3);
+            check(copied);
+
+            Database second = Database::open("second", {.environment = &environment}).value();
+            auto both = write_to_both(db, second).value();
+            both.copy().value();
+            Map<int, int>::open(both, "numbers").value().put(2, 20).value();
+            both.finish().value();
+            check(second);
+            CHECK(Map<int, int>::open(second, "numbers").value().get(2).value() == 20);
+        });
     }
 
     TEST_CASE("the hook of a monitored store may use the handle, but not close it") {

@@ -245,6 +245,7 @@ TEST_CASE("maps, tables and deadlines move with the pairs, also to a ring and fr
         orders.put({"ann", 7, 120}).value();
         orders.put({"bob", 8, 10}).value();
         orders.erase("bob", 8).value();
+        CHECK(orders.fetch("ann", 7).value().values.size() == 1);
         both.copy().value();
         both.finish().value();
     }

@@ -38,6 +38,8 @@ public:
     virtual bool next() = 0;
     virtual bool prev() = 0;
     virtual Result<void> status() const = 0;
+    // The value with its deadline, for copies. The cursors of a transaction leave the deadline out.
+    virtual Cell cell() = 0;
 
     Bytes key{};
     Bytes value{};

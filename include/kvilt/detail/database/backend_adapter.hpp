@@ -8,6 +8,7 @@
 #include <kvilt/detail/database/erased_capabilities.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 
+#include <cstdlib>
 #include <memory>
 #include <optional>
 #include <span>
@@ -17,7 +18,7 @@
 
 namespace kvilt::detail {
 
-template <class Cursor>
+template <class Cursor, bool has_deadlines>
 class CursorAdapter final : public AnyCursor {
 public:
     template <class Open>
@@ -27,6 +28,10 @@ public:
     bool next() override { return cursor_.next() && show_entry(); }
     bool prev() override { return cursor_.prev() && show_entry(); }
     Result<void> status() const override { return cursor_.status(); }
+    Cell cell() override {
+        if constexpr (has_deadlines) return cursor_.cell();
+        return {.value = value};
+    }
 
 private:
     [[gnu::always_inline]] bool show_entry() {
@@ -40,6 +45,7 @@ private:
 
 // Forwards `Interface` to a backend of type B, which must outlive it. It compiles only the operations that both B and
 // the calling backend `Erased` provide. A vtable needs the others too, but the caller's static checks exclude them.
+// They abort, so that a missing check is never undefined behavior.
 template <class Interface, class B, class Erased>
 class BackendAdapter : public Interface {
     // A handle that can hold maps must also be able to migrate and drop them.
@@ -66,21 +72,21 @@ public:
                           const ExpiringWriteOptions& options, const Fence* fence) final {
         if constexpr (forwards<Capability::conditional_writes>)
             return write_fenced(key, value, condition, options, fence);
-        std::unreachable();
+        std::abort();
     }
     Result<void> commit(const Batch& batch, const WriteOptions& options) final {
         if constexpr (forwards<Capability::batches>) return backend_.commit(batch, Always(), options);
-        std::unreachable();
+        std::abort();
     }
     Result<bool> commit_if(const Batch& batch, const AllEqual& condition, const WriteOptions& options) final {
         if constexpr (forwards<Capability::conditional_batches>) return backend_.commit(batch, condition, options);
-        std::unreachable();
+        std::abort();
     }
     Result<void> erase_ranges(const std::size_t* shard, const Batch& ranges, const WriteOptions& options) final {
         if constexpr (forwards<Capability::range_erase, Capability::sharded>)
             if (shard != nullptr) return backend_.erase_ranges_in_shard(*shard, ranges, options);
         if constexpr (forwards<Capability::range_erase>) return backend_.erase_ranges(ranges, options);
-        std::unreachable();
+        std::abort();
     }
     Result<Deadline> deadline_of(const ExpiringWriteOptions& options) final {
         if constexpr (forwards<Capability::deadlines, Capability::expires>)
@@ -98,29 +104,35 @@ public:
         if constexpr (Provides<Erased, Capability::multi_get>) {
             return detail::read_many(backend_, keys, at(snapshot), use);
         }
-        std::unreachable();
+        std::abort();
     }
     Result<RemainingTtl> ttl(Bytes key, const void* snapshot) const final {
         if constexpr (forwards<Capability::expires>) return backend_.ttl(key, at(snapshot));
-        std::unreachable();
+        std::abort();
     }
 
     AnyCursor* cursor(Range&& range, const void* snapshot, KeySpace keys) const final {
         if constexpr (forwards<Capability::ordered_keys, Capability::ordered_placement>)
             return adapt([&] { return backend_.cursor(std::move(range), at(snapshot), keys); });
-        std::unreachable();
+        std::abort();
     }
     AnyCursor* shard_cursor(std::size_t shard, Range&& range, const void* snapshot) const final {
         if constexpr (forwards<Capability::ordered_keys>)
             return adapt([&] { return detail::shard_cursor(backend_, shard, std::move(range), at(snapshot)); });
-        std::unreachable();
+        std::abort();
     }
-    std::size_t shard_count() const final { return detail::shard_count(backend_); }
-    std::size_t shard_index(Bytes key) const final { return detail::shard_index(backend_, key); }
+    std::size_t shard_count() const final {
+        if constexpr (forwards<Capability::ordered_keys>) return detail::shard_count(backend_);
+        std::abort();
+    }
+    std::size_t shard_index(Bytes key) const final {
+        if constexpr (forwards<Capability::ordered_keys>) return detail::shard_index(backend_, key);
+        std::abort();
+    }
 
     const void* take_snapshot() const final {
         if constexpr (forwards<Capability::snapshots>) return new ReadPoint(backend_.take_snapshot());
-        std::unreachable();
+        std::abort();
     }
     void release_snapshot(const void* snapshot) const noexcept final {
         if constexpr (forwards<Capability::snapshots>) {
@@ -157,7 +169,8 @@ private:
 
     template <class Open>
     static AnyCursor* adapt(Open open) {
-        return new CursorAdapter<decltype(open())>(open);
+        constexpr bool has_deadlines = Provides<B, Capability::deadlines> && !Provides<B, Capability::in_transaction>;
+        return new CursorAdapter<decltype(open()), has_deadlines>(open);
     }
 };
 
@@ -197,7 +210,7 @@ public:
             static_assert(TransactionOf<typename Erased::Transaction, Erased>);
             return new TransactionAdapter<B, typename Erased::Transaction>(backend_);
         }
-        std::unreachable();
+        std::abort();
     }
     std::shared_ptr<void>& collections_in_use() override { return backend_.collections_in_use(); }
 

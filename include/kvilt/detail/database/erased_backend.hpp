@@ -32,6 +32,7 @@ public:
     Bytes key() const noexcept { return cursor_->key; }
     Bytes value() const noexcept { return cursor_->value; }
     Result<void> status() const { return cursor_->status(); }
+    Cell cell() { return cursor_->cell(); }
 
 private:
     AnyCursor* cursor_;
@@ -87,7 +88,7 @@ public:
     Result<void> erase_ranges_in_shard(std::size_t shard, const Batch& ranges, const WriteOptions& options) {
         return any_->erase_ranges(&shard, ranges, options);
     }
-    template <class Options>
+    template <class Options = ExpiringWriteOptions>
     Result<Deadline> deadline_of(const Options& options) {
         return any_->deadline_of(widen(options));
     }

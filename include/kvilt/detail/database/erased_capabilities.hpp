@@ -24,6 +24,8 @@ constexpr Capabilities required_capabilities(Capabilities all) noexcept {
     if (all.has({Capability::transactions, Capability::ordered_keys})) all |= {Capability::range_erase};
     if (all.has(Capability::conditional_batches))
         all |= {Capability::batches, Capability::conditional_writes, Capability::fences};
+    if (all.has({Capability::conditional_writes, Capability::ordered_keys}))
+        all |= {Capability::snapshots}; // a query by an index and Table::verify() read at one
     if (all.has({Capability::expires, Capability::batches})) all |= {Capability::deadlines};
     return all;
 }

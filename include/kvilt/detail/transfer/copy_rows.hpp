@@ -69,6 +69,13 @@ struct CopyState {
 // All keys of a store, also those of maps and tables. A ring is read as one shard.
 template <class S>
 struct StoreKeys {
+    // A weaker handle may hide TTLs, replicas, keys or files, and a copy would silently leave out what these need.
+    static_assert(!Provides<BackendOf<S>, Capability::type_erased> ||
+                      Provides<BackendOf<S>, Capability::ordered_keys, Capability::transactions, Capability::durable,
+                               Capability::syncs>,
+                  "kvilt: this BasicDatabase may hide what a copy must preserve, so pass the store itself, or list "
+                  "Capability::ordered_keys, transactions, durable and syncs.");
+
     // Redis lists its keys in no order.
     static constexpr bool listed = Provides<BackendOf<S>, Capability::lists_keys>;
     static constexpr bool can_be_found = listed || S::template has<Capability::ordered_keys>;
@@ -217,7 +224,7 @@ Result<std::vector<PresentValue>> read_present(S& from, const std::vector<std::s
 template <class S>
 class CopyTarget {
     using Backend = BackendOf<S>;
-    // A server limits the size of a batch.
+    static constexpr bool type_erased = Provides<Backend, Capability::type_erased>;
     static constexpr bool commits =
         Provides<Backend, Capability::embedded, Capability::batches, Capability::range_erase>;
     static constexpr bool has_batches = Provides<Backend, Capability::batches>;
@@ -228,35 +235,21 @@ public:
 
     // `records` may write a key several times. This changes them.
     Result<void> write(Batch& records, const CopyState& state) {
-        if constexpr (commits) {
-            KVILT_TRY(prepare(records));
+        if (commits_any_size()) {
             records.add({.key = copy_state_key, .cell = {.value = ValueBytes<CopyState>(state)}});
-            return backend_.commit(records, Always(), WriteOptions());
-        } else {
-            KVILT_TRY(write(records));
-            return write_state(state);
+            return write(records);
         }
+        KVILT_TRY(write(records));
+        return write_state(state);
     }
     Result<void> write(Batch& records) {
         KVILT_TRY(prepare(records));
-        if constexpr (commits) {
+        if constexpr (!commits)
+            return write_in_parts(records);
+        else if constexpr (type_erased)
+            return commits_any_size() ? backend_.commit(records, Always(), WriteOptions()) : write_in_parts(records);
+        else
             return backend_.commit(records, Always(), WriteOptions());
-        } else {
-            // Writes may overtake each other, so each key is written once.
-            std::map<Bytes, const LogRecord*> last;
-            Result<void> done;
-            records.for_each([&](const LogRecord& record) {
-                if (!done) return;
-                if (record.kind() != Kind::range_tombstone) {
-                    last[record.key()] = &record;
-                } else {
-                    done = write_all(std::exchange(last, {}));
-                    if (done) done = erase_range(record.key(), record.value());
-                }
-            });
-            KVILT_TRY(done);
-            return write_all(last);
-        }
     }
 
     Result<void> write_state(const CopyState& state) {
@@ -298,6 +291,26 @@ public:
     }
 
 private:
+    // A server limits the size of a batch, even if a Database hides it.
+    bool commits_any_size() const { return commits && detail::actual_capabilities(backend_).has(Capability::embedded); }
+
+    // Writes may overtake each other, so each key is written once.
+    Result<void> write_in_parts(const Batch& records) {
+        Records last;
+        Result<void> done;
+        records.for_each([&](const LogRecord& record) {
+            if (!done) return;
+            if (record.kind() != Kind::range_tombstone) {
+                last[record.key()] = &record;
+            } else {
+                done = write_all(std::exchange(last, {}));
+                if (done) done = erase_range(record.key(), record.value());
+            }
+        });
+        KVILT_TRY(done);
+        return write_all(last);
+    }
+
     // Whether the store has any key. One without scans is empty if it has no maps and tables.
     Result<bool> is_empty() const {
         KVILT_TRY_ASSIGN(has_maps, detail::view_value(backend_, map_catalogue_key, {}, [](Bytes) {}));

@@ -70,6 +70,10 @@ public:
         static_assert(Backend<DualBackend>);
         KVILT_TRY(detail::BackendAccess::check(from));
         KVILT_TRY(detail::BackendAccess::check(to));
+        if constexpr (Provides<First, Capability::type_erased>) // maps would miss the schema changes of other processes
+            if (detail::actual_capabilities(detail::BackendAccess::backend(from)).has(Capability::remote))
+                return failure(Errc::invalid_argument, "write to both",
+                               "this database hides a remote store: pass that store itself as the first one");
         CopyTarget<To> target(to);
         KVILT_TRY_ASSIGN(state, target.find_state(kind));
         if (!state) KVILT_TRY(target.write_state({.kind = kind}));
@@ -107,9 +111,9 @@ public:
         const detail::RunningCallback running(detail::identity_of(first_));
         return first_.read_many(keys, at, std::forward<Use>(use));
     }
-    template <class Use>
-    Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
-        return first_.read_siblings(key, at, std::forward<Use>(use));
+    template <class Use, class... See>
+    Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use, See... see) const {
+        return first_.read_siblings(key, at, std::forward<Use>(use), see...);
     }
     Result<std::string> read_unmerged(Bytes key, std::vector<std::string>& values) const {
         return first_.read_unmerged(key, values);

@@ -1,0 +1,7 @@
+// expect: kvilt: a database has no backups
+#include <kvilt/backup.hpp>
+#include <kvilt/database/handle.hpp>
+
+using namespace kvilt;
+
+auto refused(Backups& backups, Database& db) { return backups.add(db); }

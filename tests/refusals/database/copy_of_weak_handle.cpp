@@ -1,0 +1,7 @@
+// expect: kvilt: this BasicDatabase may hide what a copy must preserve
+#include <kvilt/copy.hpp>
+#include <kvilt/database/handle.hpp>
+
+using namespace kvilt;
+
+auto refused(BasicDatabase<Capability::ordered_keys>& from, Database& to) { return copy(from, to); }
