@@ -41,12 +41,6 @@ std::string bytes_of(const T& key) {
     KeyCodec<T>::append(bytes, key);
     return bytes;
 }
-template <class T, class... Members>
-std::string beginning(const Members&... members) {
-    std::string bytes;
-    CHECK(typed::append_beginning_as<T>(bytes, members...));
-    return bytes;
-}
 
 } // namespace
 
@@ -92,16 +86,6 @@ TEST_CASE("a type with a codec of the user is encoded by it") {
     CHECK(bytes_as<Descending>(Descending{1}) == "\xfe");
     using Key = std::tuple<Descending, std::string>;
     CHECK(bytes_as<Key>(std::tuple(Descending{1}, "a")) == bytes_of(Key(Descending{1}, "a")));
-}
-
-TEST_CASE("all keys that begin with the same text have the bytes of its beginning in common, and no others") {
-    const std::string zero("a\0", 2);
-    CHECK(beginning<std::string>("an") == "an");
-    const std::string begin = beginning<Entry>(Kind::user, zero);
-    for (const std::string& rest : {std::string(), std::string("\0", 1), std::string("\xff"), std::string("b")})
-        CHECK(bytes_of(Entry{Kind::user, zero + rest}).starts_with(begin));
-    for (const char* other : {"", "a", "ab", "a\1"}) CHECK(!bytes_of(Entry{Kind::user, other}).starts_with(begin));
-    CHECK(!bytes_of(Entry{Kind::url, zero}).starts_with(begin));
 }
 
 TEST_CASE("the shape of a key names the types of its parts") {

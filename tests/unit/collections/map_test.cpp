@@ -167,6 +167,14 @@ TEST_CASE("scans return the keys of a range, of the same first members, or with 
     auto words = Map<std::string, int>::open(store, "words").value();
     for (const char* word : {"a", "ab", "abc", "b"}) words.put(word, 1).value();
     CHECK(keys_in(words.query().prefix("ab")) == "ab abc ");
+
+    // A prefix that ends in a zero byte, which the key encoding escapes.
+    const std::string zero("a\0", 2);
+    for (const std::string& rest : {std::string(), std::string(1, '\0'), std::string("\xff"), std::string("b")})
+        index.put({Index::by_user, zero + rest}, 1).value();
+    for (const char* other : {"", "a", "ab", "a\1"}) index.put({Index::by_user, other}, 1).value();
+    CHECK(index.query(Index::by_user).prefix(zero).count().value() == 4);
+    CHECK(index.query(Index::by_url).prefix(zero).count().value() == 0);
     CHECK(keys_in(words.query().range("ab", "b")) == "ab abc ");
     CHECK(keys_in(words.query().from("abc")) == "abc b ");
 
