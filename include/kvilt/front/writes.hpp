@@ -36,6 +36,7 @@ public:
     /// Writes `value` under `key`. In a store with TTLs, `options` may set one; otherwise the value has none.
     ///
     /// @retval Errc::conflict On a ring with versions: `options.context` is not that of the current version.
+    /// @retval Errc::invalid_argument On a ring: `options.context` was not read from `key`. Nothing is written.
     template <class Value, class Self = Derived>
     [[nodiscard]] typename Self::PutResult put(KeyView key, const Value& value,
                                                const typename Self::PutOptions& options = {}) {

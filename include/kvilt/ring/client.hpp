@@ -17,7 +17,7 @@ namespace kvilt {
 template <class Value>
 struct Fetched {
     std::vector<Value> values{}; // the concurrent values; none if the key is absent
-    std::string context{};       // pass it to the put or erase that replaces them all
+    std::string context{};       // pass it to the put or erase of the same key that replaces them all
     std::size_t replies = 0;     // replicas that answered
     std::size_t repaired = 0;    // replicas that got a newer version
 };
@@ -89,7 +89,7 @@ struct ClientBackend {
         KVILT_TRY(requests.read(key, at.level, [&](const std::optional<Cell>& cell, const auto& replies) {
             if (summary != nullptr) *summary = replies;
             if (!cell) return;
-            context = Conflict::context(*cell);
+            context = cluster::context_of<Conflict>(key, *cell);
             cluster::for_each_sibling<Conflict>(*cell, use);
         }));
         return context;

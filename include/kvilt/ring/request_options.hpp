@@ -24,7 +24,7 @@ struct NeedsExpiringRing {
 
 } // namespace detail
 
-// `context` is that of the fetch whose values the write replaces.
+// `context` is that of the fetch whose values the write replaces. Errc::invalid_argument: that fetch read another key.
 struct RingWriteOptions {
     [[no_unique_address]] detail::NeedsExpiringRing<0> expires_in{};
     [[no_unique_address]] detail::NeedsExpiringRing<1> expires_at{};

@@ -1,5 +1,6 @@
 // Maps and tables on rings with vector clocks: siblings and merge functions.
 #include <kvilt/map.hpp>
+#include <kvilt/ring/session.hpp>
 #include <kvilt/table.hpp>
 
 #include "ring.hpp"
@@ -90,6 +91,39 @@ TEST_CASE("a map on a ring with vector clocks returns siblings, and a write with
     CHECK(!carts.contains(1).value());
     store.close().value();
     CHECK(carts.fetch(1).error() == Errc::closed);
+}
+
+TEST_CASE("a write with the context of another key is refused, and replaces nothing") {
+    MemoryWorld world;
+    auto store = open_ring<Siblings>(world);
+    const auto check = [](auto&& client, const std::string& ann, const std::string& bob) {
+        for (const char* item : {"eggs", "milk"}) client.put(bob, item).value();
+        for (int n = 0; n < 5; ++n) client.put(ann, "jam", {.context = client.fetch(ann).value().context}).value();
+        const std::string own = client.fetch(bob).value().context;
+        const std::string without_checksum = own.substr(0, own.size() - 8); // as version 0.7 returned it
+        for (const std::string& wrong : {client.fetch(ann).value().context, without_checksum, std::string("x")}) {
+            CHECK(client.put(bob, "tea", {.context = wrong}).error() == Errc::invalid_argument);
+            CHECK(client.erase(bob, {.context = wrong}).error() == Errc::invalid_argument);
+        }
+        CHECK(sorted(client.fetch(bob).value().values) == Strings{"eggs", "milk"});
+        client.put(bob, "tea", {.context = own}).value();
+        CHECK(client.fetch(bob).value().values == Strings{"tea"});
+        client.erase(bob).value();
+        CHECK(client.fetch(bob).value().values.empty());
+    };
+    check(store, "a", "b");
+    check(store.via(NodeId{0}), "c", "d");
+    check(Session(store), "e", "f");
+    check(Map<std::string, std::string>::open(store, "names").value(), "a", "b");
+
+    auto carts = Carts::open(store, "carts").value();
+    auto other = Carts::open(store, "other").value();
+    carts.put(1, "eggs").value();
+    const std::string scanned = carts.query().fetch().value().rows.at(0).second.context;
+    CHECK(carts.put(2, "tea", {.context = scanned}).error() == Errc::invalid_argument);
+    CHECK(other.put(1, "tea", {.context = scanned}).error() == Errc::invalid_argument);
+    carts.put(1, "tea", {.context = scanned}).value();
+    CHECK(carts.get(1).value() == "tea");
 }
 
 TEST_CASE("siblings fail only the scans that reach them, and fetch() of a query returns them") {

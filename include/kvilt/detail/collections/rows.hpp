@@ -69,9 +69,9 @@ protected:
     Result<bool> has_row(const std::optional<Key>& key) const {
         if (!key) return false;
         if constexpr (S::template has<Capability::replicated>) {
-            bool present = false;
-            KVILT_TRY(backend_->read_siblings(*key, at_.at(), [&](Bytes) { present = true; }));
-            return present;
+            Result<bool> found = backend_->read(*key, at_.at(), [](const Record&) {});
+            if (!found && found.error() == Errc::siblings) found = true;
+            return found;
         } else {
             return detail::view_value(*backend_, *key, at_.at(), [](Bytes) {});
         }

@@ -6,6 +6,7 @@
 #include <kvilt/core/stats.hpp>
 #include <kvilt/detail/ring/cluster_scan.hpp>
 #include <kvilt/detail/ring/in_parallel.hpp>
+#include <kvilt/detail/ring/key_context.hpp>
 #include <kvilt/detail/ring/load_meter.hpp>
 #include <kvilt/detail/ring/node/long_stamps.hpp>
 #include <kvilt/detail/ring/node/node_members.hpp>
@@ -147,7 +148,7 @@ public:
         KVILT_TRY(read(key, at.level, front(), [&](const std::optional<Cell>& cell, const ReadSummary& summary) {
             see(summary);
             if (!cell) return;
-            context = C::context(*cell);
+            context = context_of<C>(key, *cell);
             for_each_sibling<C>(*cell, use);
         }));
         return context;
@@ -158,7 +159,7 @@ public:
         std::string context;
         KVILT_TRY(read(key, ConsistencyLevel::standard, front(), [&](const std::optional<Cell>& cell, const auto&) {
             if (!cell) return;
-            if constexpr (C::needs_current_value) context = C::context(*cell);
+            if constexpr (C::needs_current_value) context = context_of<C>(key, *cell);
             C::for_each_value(*cell, [&](Bytes value) { values.emplace_back(value); });
         }));
         return context;
@@ -202,8 +203,19 @@ public:
             return write({key, Kind::put, value, options.context, options.level, options.sync}, via);
         }
     }
+    // Every write of a client enters here. Errc::invalid_argument: its context was not read from its key.
     template <class See = IgnoredCell> // called with the written cell
-    Result<WriteSummary> write(const WriteRequest& request, NodeId via, See see = {}) {
+    [[gnu::always_inline]] Result<WriteSummary> write(WriteRequest&& request, NodeId via, See see = {}) {
+        if constexpr (has_contexts<C>)
+            if (!request.context.empty()) {
+                KVILT_TRY_ASSIGN(context, unbind_context(request.key, request.context));
+                request.context = context;
+            }
+        return replicate(request, via, see);
+    }
+    // Like write(), but takes the context as the conflict policy has made it.
+    template <class See = IgnoredCell>
+    Result<WriteSummary> replicate(const WriteRequest& request, NodeId via, See see = {}) {
         KVILT_TRY(check_sizes(request.key.size(), request.value.size()));
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
         bool must_prune = false;
@@ -238,7 +250,7 @@ public:
                 KVILT_TRY(read(key, options.level, via, [&](const std::optional<Cell>& cell, const ReadSummary&) {
                     if (cell) context = C::context(*cell);
                 }));
-                return write({key, Kind::tombstone, {}, context, options.level, options.sync}, via);
+                return replicate({key, Kind::tombstone, {}, context, options.level, options.sync}, via);
             }
         }
         return write({key, Kind::tombstone, {}, options.context, options.level, options.sync}, via);

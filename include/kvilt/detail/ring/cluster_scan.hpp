@@ -6,6 +6,7 @@
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/ring/cell_value.hpp>
+#include <kvilt/detail/ring/key_context.hpp>
 #include <kvilt/detail/ring/quorum/page_operation.hpp>
 #include <kvilt/detail/ring/ring_nodes.hpp>
 
@@ -49,7 +50,7 @@ public:
     template <class Use>
     std::string read_siblings(Use&& use) const {
         for_each_sibling<C>(loaded_cell(), use);
-        return C::context(loaded_cell());
+        return context_of<C>(key(), loaded_cell());
     }
 
 private:

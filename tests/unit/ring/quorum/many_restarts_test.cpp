@@ -19,7 +19,7 @@ std::string context_of_many_restarts() {
     for (std::uint64_t restart = 1; restart <= 265; ++restart)
         for (const std::uint64_t number : {std::uint64_t{0}, restart, std::uint64_t{1} << 32})
             coding::append_varint(vector, number);
-    return vector;
+    return cluster::bind_context("cart", vector);
 }
 
 struct Scenario {

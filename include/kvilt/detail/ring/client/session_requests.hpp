@@ -42,8 +42,8 @@ public:
         std::string context = options.context;
         if constexpr (!Conflict::total_order)
             if (context.empty())
-                KVILT_TRY(read(key, options.level, [&context](const std::optional<Cell>& cell, const auto&) {
-                    if (cell) context = Conflict::context(*cell);
+                KVILT_TRY(read(key, options.level, [&](const std::optional<Cell>& cell, const auto&) {
+                    if (cell) context = cluster::context_of<Conflict>(key, *cell);
                 }));
         requests_.cluster->upkeep().has_tombstones.store(true);
         return write({key, Kind::tombstone, {}, context, options.level, options.sync});
@@ -131,10 +131,11 @@ private:
         return complete;
     }
 
-    Result<WriteSummary> write(const cluster::WriteRequest& request) const {
+    Result<WriteSummary> write(cluster::WriteRequest&& request) const {
+        const Bytes key = request.key;
         const std::uint64_t fence_epoch = this->fence_epoch();
-        return requests_.cluster->write(request, requests_.via, [&](const std::optional<Cell>& cell) {
-            if (cell) remember(request.key, *cell, fence_epoch, false);
+        return requests_.cluster->write(std::move(request), requests_.via, [&](const std::optional<Cell>& cell) {
+            if (cell) remember(key, *cell, fence_epoch, false);
         });
     }
 

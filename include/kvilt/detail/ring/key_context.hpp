@@ -1,0 +1,53 @@
+// Binds the contexts that a ring hands to its clients to their keys.
+//
+// A policy's context names writes by counters that other keys use too. So with the context of another key, a write
+// would replace values that nobody has read. Clients therefore get `policy's context | u64 checksum of it and the key`.
+// The checksum is removed before the write is coordinated: it is in no message and in no file.
+// docs/formats/stamps.md
+#pragma once
+
+#include <kvilt/conflict/concept.hpp>
+#include <kvilt/core/result.hpp>
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/detail/core/coding.hpp>
+
+#include <cstdint>
+#include <string>
+
+namespace kvilt::cluster {
+
+// Whether the context of a write comes from a read. Under a policy with TTLs it is the deadline instead.
+template <class C>
+inline constexpr bool has_contexts = (C::needs_current_value || !C::total_order) && !has_deadlines<C>;
+
+inline std::uint64_t context_checksum(Bytes key, Bytes context) noexcept {
+    return checksum64(context, checksum64(key, 0));
+}
+
+// An empty context replaces nothing, so it stays empty and is valid for every key.
+inline std::string bind_context(Bytes key, std::string context) {
+    if (!context.empty()) coding::append(context, context_checksum(key, context));
+    return context;
+}
+
+// Returns the context for a client that has read `cell` under `key`.
+template <class C>
+std::string context_of([[maybe_unused]] Bytes key, const Cell& cell) {
+    if constexpr (has_contexts<C>)
+        return bind_context(key, C::context(cell));
+    else
+        return C::context(cell);
+}
+
+// Returns the policy's part of a client's context, which must not be empty.
+inline Result<Bytes> unbind_context(Bytes key, Bytes bound) {
+    if (bound.size() > sizeof(std::uint64_t)) {
+        const Bytes context = bound.substr(0, bound.size() - sizeof(std::uint64_t));
+        if (coding::load<std::uint64_t>(bound.data() + context.size()) == context_checksum(key, context))
+            return context;
+    }
+    return failure(Errc::invalid_argument, "write",
+                   "the context does not come from a read of this key: fetch the key, and pass its context unchanged");
+}
+
+} // namespace kvilt::cluster
