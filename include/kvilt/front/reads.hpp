@@ -171,14 +171,14 @@ public:
         if constexpr (expires) return backend().ttl(key, read_at(level));
     }
 
-    /// Returns the entries of `range` in key order: `for (auto [key, value] : store.scan(prefix("a"))) ...`
+    /// Returns the entries of `range`, or all, in key order: `for (auto [key, value] : store.scan(prefix("a"))) ...`
     ///
     /// The result is a ScanRange, which shows the store as of this call; its reverse() begins with the last entry. A
     /// ring is read page by page, each page as of its own moment. `Key` decodes keys that kvilt::key() has encoded.
     /// Errors, also during the loop, are thrown as kvilt::Exception.
     template <class Key = Bytes, class Value = Bytes, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
-    [[nodiscard]] auto scan(Range range, Level level = {}) const {
+    [[nodiscard]] auto scan(Range range = all(), Level level = {}) const {
         constexpr bool ordered =
             Provides<detail::BackendIn<Self>, Capability::ordered_keys, Capability::ordered_placement>;
         static_assert(ordered, "kvilt: there are no scans here, because a scan needs all keys in order: scan a store "
