@@ -206,12 +206,16 @@ template <class S, class Function>
     }
 }
 
-/// Does not compile. It explains why a function that takes the transaction by value matches no other overload.
+/// Does not compile. It explains why a function matches no other overload.
 template <class S, class Function>
     requires(!std::invocable<Function&, Transaction<S>&>)
 auto transact(S&, Function&&, const TransactionOptions& = {}) {
-    static_assert(std::invocable<Function&, Transaction<S>&>,
+    // An error in the body of a generic lambda also leads here, after the compiler has reported it.
+    constexpr bool by_value = requires(Function& function, Transaction<S> (&make)()) { function(make()); };
+    static_assert(!by_value,
                   "kvilt: the function of transact() must take the transaction by reference, as in [&](auto& t).");
+    static_assert(by_value, "kvilt: transact() cannot call this function with a transaction, so check its parameter "
+                            "and any error above: with auto& t, write t.in(table).template by<...>(...).");
     return Result<void>();
 }
 

@@ -275,7 +275,8 @@ public:
         static_cast<void>(sizeof(this->check()));
         static_assert(collections::ordered<S>,
                       "kvilt: this store keeps its partitions in no order, so its tables have queries, but no scan. "
-                      "Use memtable::Art, and for hashed shards partition::ScatterGather.");
+                      "Wrap a hashing partition policy, as in partition::ScatterGather<partition::Ring<>>, and use an "
+                      "ordered memtable.");
         return detail::make_scan_range<void, Row>(backend_.lifetime(), [this] {
             return collections::PresentCursor(collections::scan_all(*backend_, prefix(indexes().rows()), at_.at()),
                                               collection_);

@@ -92,8 +92,8 @@ struct CanHoldCollections {
 template <class S, bool all>
 consteval bool needs_order() {
     static_assert(!all || ordered<S>,
-                  "kvilt: this store keeps its partitions in no order, so a query must name the first member. Use "
-                  "memtable::Art, and for hashed shards partition::ScatterGather.");
+                  "kvilt: this store keeps its partitions in no order, so a query must name the first member. Wrap "
+                  "a hashing partition policy, as in partition::ScatterGather<partition::Ring<>>.");
     return all;
 }
 

@@ -36,9 +36,12 @@ private:
 // Returns the backend's cursor over `rows`.
 template <class S, class At>
 auto scan_stored(const BackendOf<S>& backend, const At& at, Range rows) {
-    static_assert(ordered<S>,
-                  "kvilt: this store keeps its keys in no order, so its maps have no scans. Use memtable::Art or "
-                  "remote::Etcd, and for hashed shards partition::ScatterGather.");
+    constexpr bool ordered_keys = S::template has<Capability::ordered_keys>;
+    static_assert(ordered_keys, "kvilt: this store keeps its keys in no order, so its maps have no scans or queries. "
+                                "Use memtable::Art or remote::Etcd.");
+    static_assert(!ordered_keys || ordered<S>,
+                  "kvilt: this store spreads its keys by hash, so its maps have no scans or queries. Wrap its "
+                  "partition policy, as in partition::ScatterGather<partition::Ring<>>.");
     return scan_all(backend, std::move(rows), at.at());
 }
 
