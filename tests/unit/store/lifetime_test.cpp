@@ -105,7 +105,7 @@ TEST_CASE("close() takes back the files of scans, feeds and bulk loads, and unlo
     REQUIRE(feed.next().value());
     const std::string position = feed.position();
     store.flush().value();
-    auto pairs = store.scan(all());
+    auto pairs = store.scan();
     auto pair = pairs.begin();
     store.put("a", "new").value();
     store.compact().value();

@@ -107,7 +107,7 @@ TEST_CASE("a function runs again if what it has read was changed, and only then"
     const auto scan_first = [&](auto& t) { (void)t.in(map).scan().begin(); };
     const auto scan_last = [&](auto& t) { (void)t.in(map).scan().reverse().begin(); };
     const auto scan_raw = [&](auto& t) {
-        for (const auto& [key, value] : t.scan(all())) CHECK(!key.empty());
+        for (const auto& [key, value] : t.scan()) CHECK(!key.empty());
     };
     CHECK(runs_of(get, [&] { map.put("read", 2).value(); }) == 2);
     CHECK(runs_of(get, [&] { map.put("other", 2).value(); }) == 1);
