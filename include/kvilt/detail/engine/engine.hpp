@@ -205,21 +205,12 @@ public:
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         const auto entered = state_->exclusive_use.enter();
         const Pin pin(state_->epochs);
-        const ReadPoint* const snapshot = at.snapshot;
-        bool live = false;
-        const auto use_record = [&](const Record& record) {
-            if constexpr (expires)
-                live = snapshot != nullptr ? state_->snapshots.shows(record.cell, *snapshot)
-                                           : state_->snapshots.shows(record.cell);
-            else
-                live = record.cell.kind == Kind::put;
-            if (live) use(record);
-        };
-        auto found = snapshot != nullptr ? reader_.find(pin, key, *snapshot, use_record)
-                                         : reader_.find_newest(pin, key, use_record);
+        UseIfLive<decltype(liveness_at(at.snapshot)), Use> use_record{std::forward<Use>(use), liveness_at(at.snapshot)};
+        auto found = at.snapshot != nullptr ? reader_.find(pin, key, *at.snapshot, use_record)
+                                            : reader_.find_newest(pin, key, use_record);
         maintenance_.after_read(pin);
         if (!found) return found;
-        return live;
+        return use_record.live;
     }
 
     // Without a snapshot, it overlaps the cache misses of several lookups.
@@ -600,6 +591,29 @@ public:
     }
 
 private:
+    // Returns a predicate that tells whether a cell is neither a tombstone nor expired. Without TTLs it has no state.
+    auto liveness_at([[maybe_unused]] const ReadPoint* snapshot) const noexcept {
+        if constexpr (expires)
+            return [this, snapshot](const Cell& cell) {
+                return snapshot != nullptr ? state_->snapshots.shows(cell, *snapshot) : state_->snapshots.shows(cell);
+            };
+        else
+            return [](const Cell& cell) { return cell.kind == Kind::put; };
+    }
+
+    // Passes a live record on to `use`. Not a closure, which would store a pointer to each member on every lookup.
+    template <class IsLive, class Use>
+    struct UseIfLive {
+        void operator()(const Record& record) {
+            live = is_live(record.cell);
+            if (live) use(record);
+        }
+
+        Use use; // a reference, unless the caller has passed a temporary
+        IsLive is_live;
+        bool live = false;
+    };
+
     [[gnu::cold, gnu::noinline]] static std::unexpected<Error> cannot_sync() {
         return failure(Errc::invalid_option, "write",
                        "{.sync = true} needs a log that can sync; choose log::Mapped instead of " +

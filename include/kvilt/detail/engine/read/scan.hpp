@@ -339,16 +339,13 @@ private:
 
     [[gnu::always_inline]] bool shows(const Cell& cell) const noexcept { return state_->snapshots.shows(cell, at_); }
 
-    // Moves past all versions of `key`, and returns fetch(). Most keys have one version, so the first step is
-    // outside the loop.
+    // Moves past all versions of `key`, and returns fetch().
     [[gnu::always_inline]] bool pass(Bytes key) {
         if constexpr (!stable_records()) key = key_ = key; // the step may free its bytes
-        merge_.next();
-        if (!fetch()) return false;
-        while (P::tables && same(record_->key, key)) [[unlikely]] {
+        do {
             merge_.next();
             if (!fetch()) return false;
-        }
+        } while (P::tables && same(record_->key, key));
         return true;
     }
 
