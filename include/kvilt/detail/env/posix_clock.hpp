@@ -14,7 +14,8 @@ namespace kvilt::detail {
 class PosixClock final : public Clock {
 public:
     std::chrono::microseconds monotonic_time() const override { return now(CLOCK_MONOTONIC); }
-    WallTime wall_time() const override { return WallTime(now(CLOCK_REALTIME)); }
+    // Times before 1970 become 0, as in to_us(). The compiler then drops the clamps in WallTime and in the caller.
+    WallTime wall_time() const override { return WallTime(from_us(to_us(now(CLOCK_REALTIME)))); }
 
     KVILT_DECL void sleep_for(Duration duration) override;
 

@@ -129,13 +129,11 @@ public:
     // Errc::siblings: the key has concurrent values, and the conflict policy cannot merge them.
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
-        Result<bool> used = false;
-        KVILT_TRY(read(key, at.level, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
-            if (cell)
-                used = use_value_of<C>(key, *cell,
-                                       [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
-        }));
-        return used;
+        const auto use_cell = [key, &use](const std::optional<Cell>& cell, const ReadSummary&) -> Result<bool> {
+            if (!cell) return false;
+            return use_value_of<C>(key, *cell, [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
+        };
+        return read(key, at.level, front(), use_cell);
     }
     template <class Use>
     Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
@@ -256,10 +254,12 @@ public:
         return write({key, Kind::tombstone, {}, options.context, options.level, options.sync}, via);
     }
 
-    // Calls use(const std::optional<Cell>&, const ReadSummary&) when enough replicas have answered.
-    template <class Use>
-    Result<void> read(Bytes key, ConsistencyLevel level, NodeId via, Use use) const {
-        return request_through(via, [&](Coordinator& coordinator) -> Result<void> {
+    // Calls use(const std::optional<Cell>&, const ReadSummary&) when enough replicas have answered. If `use` returns a
+    // Result, that is the result of the read. It must not be Errc::unavailable, which would repeat the read.
+    template <class Use, class Used = std::invoke_result_t<Use&, const std::optional<Cell>&, const ReadSummary&>,
+              class Returned = std::conditional_t<std::is_void_v<Used>, Result<void>, Used>>
+    Returned read(Bytes key, ConsistencyLevel level, NodeId via, Use use) const {
+        return request_through(via, [&](Coordinator& coordinator) -> Returned {
             typename Gate::Pass pass(nodes_.gate());
             const ShardId shard = placement().shard_of(key);
             if constexpr (!Ring::has_leader && sites_of<typename Ring::Replication> == 1)
@@ -268,8 +268,12 @@ public:
             if (const auto& done = operation.run(); !done) return std::unexpected(done.error());
             load_meter_.count(operation.number(), shard, key, operation.cell() ? operation.cell()->value.size() : 0);
             pass.end(); // `use` may call the store
-            use(operation.cell(), operation.summary());
-            return {};
+            if constexpr (std::is_void_v<Used>) {
+                use(operation.cell(), operation.summary());
+                return {};
+            } else {
+                return use(operation.cell(), operation.summary());
+            }
         });
     }
 

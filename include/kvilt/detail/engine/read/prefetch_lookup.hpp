@@ -13,11 +13,13 @@ enum class LookupPurpose : std::uint8_t { read, write };
 template <class P>
 class PrefetchLookup {
 public:
-    PrefetchLookup(Engine<P>& engine, Bytes key, LookupPurpose)
-        : pin_(engine.state().epochs), lookup_(engine.state().active->index, key) {}
+    PrefetchLookup(Engine<P>& engine, Bytes key, LookupPurpose) : PrefetchLookup(engine.state(), key) {}
     bool step() noexcept { return lookup_.step(); }
 
 private:
+    // The pin is a compiler barrier, after which engine.state() would be loaded again.
+    PrefetchLookup(State<P>& state, Bytes key) : pin_(state.epochs), lookup_(state.active->index, key) {}
+
     typename Epochs<typename P::Threads>::Pin pin_;
     typename SteppedLookupOf<typename P::Index>::type lookup_;
 };
@@ -28,19 +30,21 @@ template <class P>
     requires P::tables
 class PrefetchLookup<P> {
 public:
-    PrefetchLookup(Engine<P>& engine, Bytes key, LookupPurpose purpose) : pin_(engine.state().epochs) {
-        const State<P>& state = engine.state();
+    PrefetchLookup(Engine<P>& engine, Bytes key, LookupPurpose purpose)
+        : PrefetchLookup(engine.state(), key, purpose) {}
+    bool step() { return lookup_.step() || search_.step(); }
+
+private:
+    using SteppedLookup = typename SteppedLookupOf<typename P::Index>::type;
+    using Search = typename VersionOf<P>::type::Search;
+
+    PrefetchLookup(State<P>& state, Bytes key, LookupPurpose purpose) : pin_(state.epochs) {
         const SuperVersion<P>& view = state.current_view();
         if (purpose == LookupPurpose::read && view.active->index.count() == 0)
             search_ = Search(*view.tables, key, state.published.load(std::memory_order_acquire));
         else
             lookup_ = SteppedLookup(view.active->index, key);
     }
-    bool step() { return lookup_.step() || search_.step(); }
-
-private:
-    using SteppedLookup = typename SteppedLookupOf<typename P::Index>::type;
-    using Search = typename VersionOf<P>::type::Search;
 
     typename Epochs<typename P::Threads>::Pin pin_;
     SteppedLookup lookup_{};
