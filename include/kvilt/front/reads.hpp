@@ -110,7 +110,7 @@ public:
     ///
     /// The bytes are valid until `use` returns, which may write to the store, but must not close or destroy it.
     template <class Use, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
-    [[nodiscard]] Answer<bool> view(KeyView key, Use&& use, Level level = {}) const {
+    [[nodiscard, gnu::always_inline]] Answer<bool> view(KeyView key, Use&& use, Level level = {}) const {
         KVILT_TRY(check_readable(key));
         auto at = read_at(level);
         [[maybe_unused]] const auto guard = guard_callback(at);
@@ -198,8 +198,10 @@ public:
         requires(!detail::ReadLevel<std::remove_cvref_t<Visitor>>)
     [[nodiscard]] Result<void> scan(Range range, Visitor&& visit, Level level = {}) const {
         KVILT_TRY(detail::BackendAccess::check_usable(self()));
-        if constexpr (!std::is_void_v<decltype(scan<Key, Value>(Range(), level))>) // else it has said why
-            return scan<Key, Value>(std::move(range), level).for_each(std::forward<Visitor>(visit));
+        if constexpr (!std::is_void_v<decltype(scan<Key, Value>(Range(), level))>) { // else it has said why
+            auto cursor = scan<Key, Value>(std::move(range), level).release();
+            return detail::visit_entries<Key, Value>(cursor, detail::Direction::forward, visit);
+        }
     }
 
     /// Returns a Snapshot of the current state. Throws kvilt::Exception after close().

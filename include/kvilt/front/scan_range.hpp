@@ -78,6 +78,33 @@ LeasedCursor(const std::shared_ptr<Lifetime>&, Make make) -> LeasedCursor<declty
                    "a scan can be read only once, and this one has already begun: call scan() again for each loop");
 }
 
+template <class Visitor, class... Arguments>
+[[gnu::always_inline]] inline bool wants_more(Visitor& visit, Arguments&&... arguments) {
+    if constexpr (std::is_void_v<decltype(visit(std::forward<Arguments>(arguments)...))>)
+        return visit(std::forward<Arguments>(arguments)...), true;
+    else
+        return visit(std::forward<Arguments>(arguments)...) != Visit::stop;
+}
+
+// The loop of ScanRange::for_each(). Always inlined, so that a constant direction costs no test in each step.
+template <class Key, class Value, class Leased, class Visitor>
+[[gnu::always_inline]] inline Result<void> visit_entries(Leased& leased, Direction direction, Visitor& visit) {
+    std::optional<Result<void>> stopped;
+    const auto stop = [&](Result<void> result) { return stopped = std::move(result), false; };
+    leased.repeat([&](auto& cursor) __attribute__((always_inline)) {
+        if (!detail::step(cursor, direction)) return false;
+        auto key = decode_key<std::conditional_t<std::is_void_v<Key>, Bytes, Key>>(cursor.key());
+        if (!key) return stop(std::unexpected(std::move(key).error()));
+        auto value = decode_value<Value>(cursor.value());
+        if (!value) return stop(std::unexpected(std::move(value).error()));
+        if constexpr (std::is_void_v<Key>)
+            return wants_more(visit, std::move(*value)) || stop({});
+        else
+            return wants_more(visit, std::move(*key), std::move(*value)) || stop({});
+    });
+    return stopped ? std::move(*stopped) : leased.status();
+}
+
 } // namespace detail
 
 /// A move-only std::ranges::input_range of std::pair<Key, Value>, in key order, as of the moment when it was made. If
@@ -152,34 +179,13 @@ public:
     template <class Visitor>
     Result<void> for_each(Visitor&& visit) {
         if (std::exchange(begun_, true)) return detail::scan_has_begun();
-        std::optional<Result<void>> stopped;
-        const auto stop = [&](Result<void> result) { return stopped = std::move(result), false; };
-        const detail::Direction direction = direction_;
-        cursor_.repeat([&](auto& cursor) __attribute__((always_inline)) {
-            if (!detail::step(cursor, direction)) return false;
-            auto key = decode_key<std::conditional_t<std::is_void_v<Key>, Bytes, Key>>(cursor.key());
-            if (!key) return stop(std::unexpected(std::move(key).error()));
-            auto value = decode_value<Value>(cursor.value());
-            if (!value) return stop(std::unexpected(std::move(value).error()));
-            if constexpr (std::is_void_v<Key>)
-                return wants_more(visit, std::move(*value)) || stop({});
-            else
-                return wants_more(visit, std::move(*key), std::move(*value)) || stop({});
-        });
-        return stopped ? std::move(*stopped) : cursor_.status();
+        return detail::visit_entries<Key, Value>(cursor_, direction_, visit);
     }
 
 private:
     void step() {
         done_ = !detail::step(cursor_, direction_);
         if (done_) cursor_.status().value();
-    }
-    template <class Visitor, class... Arguments>
-    [[gnu::always_inline]] static bool wants_more(Visitor& visit, Arguments&&... arguments) {
-        if constexpr (std::is_void_v<decltype(visit(std::forward<Arguments>(arguments)...))>)
-            return visit(std::forward<Arguments>(arguments)...), true;
-        else
-            return visit(std::forward<Arguments>(arguments)...) != Visit::stop;
     }
     template <class T>
     static T decoded(Result<T> result) {

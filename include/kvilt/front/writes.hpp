@@ -40,7 +40,7 @@ public:
     template <class Value, class Self = Derived>
     [[nodiscard]] typename Self::PutResult put(KeyView key, const Value& value,
                                                const typename Self::PutOptions& options = {}) {
-        return write(key, Bytes(ValueBytes<Value>(value)), Always(), options);
+        return write(key, value, Always(), options);
     }
 
     /// Writes to a ring at a consistency level that the compiler checks: `put(key, value, level::all)`.
@@ -55,7 +55,7 @@ public:
     /// Removes `key` and its value. Erasing an absent key succeeds.
     template <class Self = Derived>
     [[nodiscard]] typename Self::PutResult erase(KeyView key, const typename Self::EraseOptions& options = {}) {
-        return write(key, std::nullopt, Always(), options);
+        return write(key, NoValue(), Always(), options);
     }
 
     /// Atomically writes `value` if `key` is absent.
@@ -64,7 +64,7 @@ public:
     template <class Value, class Self = Derived>
     [[nodiscard]] Answer<bool> put_if_absent(KeyView key, const Value& value,
                                              const typename Self::PutOptions& options = {}) {
-        return write(key, Bytes(ValueBytes<Value>(value)), Equals(), options);
+        return write(key, value, Equals(), options);
     }
 
     /// Atomically replaces the value of `key` if it currently equals `expected`.
@@ -140,10 +140,13 @@ private:
     [[gnu::always_inline]] auto& backend() { return detail::BackendAccess::backend(self()); }
     static constexpr bool in_transaction() { return Provides<detail::BackendIn<Derived>, Capability::in_transaction>; }
 
-    // Every write of a single key goes through here. An empty `value` erases the key.
-    template <class Condition, class Options>
-    [[gnu::always_inline]] auto write(Bytes key, std::optional<Bytes> value, Condition condition,
-                                      const Options& options) {
+    struct NoValue {};
+    template <class Condition, class Self>
+    using ResultOfWrite = std::conditional_t<std::same_as<Condition, Always>, typename Self::PutResult, Result<bool>>;
+
+    // Every write of a single key goes through here. NoValue erases the key.
+    template <class Value, class Condition, class Options>
+    [[gnu::always_inline]] auto write(Bytes key, const Value& value, Condition condition, const Options& options) {
         constexpr bool possible =
             std::same_as<Condition, Always> || Provides<detail::BackendIn<Derived>, Capability::conditional_writes>;
         static_assert(possible, "kvilt: a store with replicas has no conditional writes, because no node sees all "
@@ -156,11 +159,20 @@ private:
             return check_and_write(key, value, condition, options);
     }
 
-    template <class Condition, class Options, class Self = Derived>
-    [[gnu::always_inline]] std::conditional_t<std::same_as<Condition, Always>, typename Self::PutResult, Result<bool>>
-    check_and_write(Bytes key, std::optional<Bytes> value, Condition condition, const Options& options) {
+    template <class Value, class Condition, class Options, class Self = Derived>
+    [[gnu::always_inline]] ResultOfWrite<Condition, Self> check_and_write(Bytes key, const Value& value,
+                                                                          Condition condition, const Options& options) {
         KVILT_TRY(detail::BackendAccess::check(self()));
         KVILT_TRY(check_no_row_key(key));
+        if constexpr (std::same_as<Value, NoValue>)
+            return write_bytes(key, std::nullopt, condition, options);
+        else
+            return write_bytes(key, Bytes(ValueBytes<Value>(value)), condition, options);
+    }
+
+    template <class Condition, class Options, class Self = Derived>
+    [[gnu::always_inline]] ResultOfWrite<Condition, Self> write_bytes(Bytes key, std::optional<Bytes> value,
+                                                                      Condition condition, const Options& options) {
         if constexpr (in_transaction())
             KVILT_TRY(check_sizes(key.size(), value ? value->size() : 0)); // not only at commit
         return backend().write(key, value, condition, options);
