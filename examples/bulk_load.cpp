@@ -25,14 +25,14 @@ int main() {
     const auto people = kvilt::Map<std::string, std::uint64_t>::open(atlas, "people").value();
 
     kvilt::BulkLoad census(atlas);
-    for (const Town& town : count_people()) census.put(people, town.name, town.people);
+    for (const Town& town : count_people()) census.in(people).put(town.name, town.people);
     expect(!people.contains("town 7").value(), "nothing is there before the commit");
     census.commit().value(); // now all towns are there, and survive power loss
     expect(people.get("town 7").value() == 70, "everything is there afterwards");
 
     {
         kvilt::BulkLoad abandoned(atlas);
-        abandoned.put(people, "town 7", 0);
+        abandoned.in(people).put("town 7", 0);
     }
     expect(people.get("town 7").value() == 70, "without a commit nothing has happened");
 }

@@ -68,56 +68,75 @@ bool is_stopped(const Action& action) {
     return WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT && printed.contains("Use threads::Many");
 }
 
+// The child opens the store itself, because it may not write to a store of its parent.
 template <class S>
-bool is_stopped_during_a_read(S& store, const Action& second) {
-    return is_stopped([&] { inside_a_read(store, [&] { std::thread(second).join(); }); });
+bool is_stopped_with(const std::function<void(S&)>& use, const typename S::Options& options = {}) {
+    return is_stopped([&] {
+        MemoryWorld world;
+        auto store = open_with_two_keys<S>(world, options);
+        use(store);
+    });
+}
+
+template <class S>
+void overlap_a_read(S& store, const Action& second) {
+    inside_a_read(store, [&] { std::thread(second).join(); });
+}
+
+template <class S>
+bool is_stopped_during_a_read(const std::function<void(S&)>& second, const typename S::Options& options = {}) {
+    return is_stopped_with<S>([&](S& store) { overlap_a_read(store, [&] { second(store); }); }, options);
 }
 
 } // namespace
 
 TEST_CASE("every kind of call from a second thread stops the program") {
-    MemoryWorld world;
-    auto store = open_with_two_keys<Tree>(world);
-    auto map = Map<int, int>::open(store, "map").value();
-    auto scan = store.scan(all());
-    auto at = scan.begin();
-    const auto snapshot = store.snapshot();
+    CHECK(is_stopped_during_a_read<Tree>([](Tree& store) { (void)store.get("z"); }));
+    CHECK(is_stopped_during_a_read<Tree>([](Tree& store) { (void)store.put("z", "3"); }));
+    CHECK(is_stopped_during_a_read<Tree>([](Tree& store) { (void)store.erase_range(prefix("z")); }));
+    CHECK(is_stopped_during_a_read<Tree>([](Tree& store) { (void)store.flush(); }));
+    CHECK(is_stopped_during_a_read<Tree>([](Tree& store) { (void)store.stats(); }));
+    CHECK(is_stopped_during_a_read<Tree>(
+        [](Tree& store) { (void)transact(store, [](auto& t) { return t.put("z", "3"); }); }));
+}
 
-    CHECK(is_stopped_during_a_read(store, [&] { (void)store.get("z"); }));
-    CHECK(is_stopped_during_a_read(store, [&] { (void)store.put("z", "3"); }));
-    CHECK(is_stopped_during_a_read(store, [&] { (void)store.erase_range(prefix("z")); }));
-    CHECK(is_stopped_during_a_read(store, [&] { ++at; }));
-    CHECK(is_stopped_during_a_read(store, [&] { (void)snapshot.get("z"); }));
-    CHECK(is_stopped_during_a_read(store, [&] { (void)map.put(1, 1); }));
-    CHECK(is_stopped_during_a_read(store, [&] { (void)transact(store, [](auto& t) { return t.put("z", "3"); }); }));
-    CHECK(is_stopped_during_a_read(store, [&] { (void)store.flush(); }));
-    CHECK(is_stopped_during_a_read(store, [&] { (void)store.stats(); }));
+TEST_CASE("a second thread that uses a scan, snapshot or map stops the program") {
+    CHECK(is_stopped_with<Tree>([](Tree& store) {
+        auto scan = store.scan(all());
+        auto at = scan.begin();
+        overlap_a_read(store, [&] { ++at; });
+    }));
+    CHECK(is_stopped_with<Tree>([](Tree& store) {
+        const auto snapshot = store.snapshot();
+        overlap_a_read(store, [&] { (void)snapshot.get("z"); });
+    }));
+    CHECK(is_stopped_with<Tree>([](Tree& store) {
+        auto map = Map<int, int>::open(store, "map").value();
+        overlap_a_read(store, [&] { (void)map.put(1, 1); });
+    }));
 }
 
 TEST_CASE("a second thread stops the program while the first is writing") {
-    MemoryWorld world;
-    auto store = open_with_two_keys<Tree>(world);
-    CHECK(is_stopped([&] {
+    CHECK(is_stopped([] {
+        MemoryWorld world;
+        auto store = open_with_two_keys<Tree>(world);
         world.on_call([&](const Call&) { std::thread([&] { (void)store.get("a"); }).join(); });
         (void)store.put("a", "2", {.sync = true});
     }));
 }
 
 TEST_CASE("a second thread stops the program even if it uses another shard") {
-    MemoryWorld world;
-    auto store = open_with_two_keys<Shards>(world, {.partition = {.splits = {"m"}}});
+    const Shards::Options options{.partition = {.splits = {"m"}}};
     Batch both;
     both.put("b", "3");
     both.put("y", "4");
-    CHECK(is_stopped_during_a_read(store, [&] { (void)store.get("z"); }));
-    CHECK(is_stopped_during_a_read(store, [&] { (void)store.apply(both); }));
+    CHECK(is_stopped_during_a_read<Shards>([](Shards& store) { (void)store.get("z"); }, options));
+    CHECK(is_stopped_during_a_read<Shards>([&](Shards& store) { (void)store.apply(both); }, options));
 }
 
 TEST_CASE("a second thread in a ring stops the program") {
-    MemoryWorld world;
-    auto store = open_with_two_keys<Ring>(world);
-    CHECK(is_stopped_during_a_read(store, [&] { (void)store.get("z"); }));
-    CHECK(is_stopped_during_a_read(store, [&] { (void)store.put("z", "3"); }));
+    CHECK(is_stopped_during_a_read<Ring>([](Ring& store) { (void)store.get("z"); }));
+    CHECK(is_stopped_during_a_read<Ring>([](Ring& store) { (void)store.put("z", "3"); }));
 }
 
 #endif
