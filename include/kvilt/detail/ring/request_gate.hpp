@@ -14,8 +14,9 @@
 namespace kvilt::cluster {
 
 // Requests have a pass while they ask nodes. The gate closes for fences and while the members change. Then no request
-// is under way, and new ones wait. Thread-safe.
-template <ThreadsTag Threads>
+// is under way, and new ones wait. Thread-safe. `can_close` is false for a ring that has neither fences nor member
+// changes.
+template <ThreadsTag Threads, bool can_close>
 class RequestGate {
     using Pins = kvilt::detail::ShortPins<Threads>;
 
@@ -110,11 +111,12 @@ private:
     std::atomic<std::uint64_t> receptions_{0}; // how many have begun and ended: odd while nodes receive shards
 };
 
-// With a single thread no other request can be under way; a debug build checks that. Each node keeps its own check,
-// because helper threads open, sync and close the nodes in parallel.
-template <ThreadsTag Threads>
-    requires(!Threads::many)
-class RequestGate<Threads> {
+// A gate that never closes has nothing to wait for. Neither has one with a single thread, because no other request can
+// be under way; a debug build checks that. Each node keeps its own check, because helper threads open, sync and close
+// the nodes in parallel.
+template <ThreadsTag Threads, bool can_close>
+    requires(!Threads::many || !can_close)
+class RequestGate<Threads, can_close> {
 public:
     class [[nodiscard]] Pass {
     public:

@@ -31,8 +31,7 @@ class RingNodes final : public FailureDetector {
 public:
     using Placement = typename Ring::Placement;
     using Node = Member<Ring>;
-    using Gate = RequestGate<
-        std::conditional_t<Ring::has_leader && !members_can_change<Ring>, threads::One, typename Ring::Threads>>;
+    using Gate = RequestGate<typename Ring::Threads, !Ring::has_leader || members_can_change<Ring>>;
 
     RingNodes(const typename Ring::Partition::Options& partition, const Clock& clock)
         : placement_(typename Ring::Partition::Map(partition, Ring::Replication::replication_factor),
