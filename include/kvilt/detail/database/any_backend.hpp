@@ -64,6 +64,8 @@ public:
     virtual Result<void> erase_ranges(const std::size_t* shard, const Batch& ranges, const WriteOptions& options) = 0;
     virtual Result<Deadline> deadline_of(const ExpiringWriteOptions& options) = 0;
 
+    // read() without a snapshot. It is the hottest call, and all its arguments fit into registers.
+    virtual Result<bool> read_newest(Bytes key, Callback<const Record&> use) const = 0;
     virtual Result<bool> read(Bytes key, const void* snapshot, const Callback<const Record&>& use) const = 0;
     virtual Result<void> read_many(std::span<const Bytes> keys, const void* snapshot,
                                    const Callback<std::size_t, const Record&>& use) const = 0;

@@ -96,7 +96,16 @@ public:
 
     // ---- reading
 
-    Result<bool> read(Bytes key, const void* snapshot, const Callback<const Record&>& use) const final {
+    // A direct get inlines the lookup into its caller. Doing the same here pays for most of the two indirect calls. The
+    // read paths of rings and servers are too large for that.
+    [[gnu::flatten]] Result<bool> read_newest(Bytes key, Callback<const Record&> use) const final {
+        if constexpr (Provides<B, Capability::embedded> && !Provides<B, Capability::replicated>)
+            return backend_.read(key, {}, use);
+        else
+            return read(key, nullptr, use);
+    }
+    [[gnu::noinline]] Result<bool> read(Bytes key, const void* snapshot,
+                                        const Callback<const Record&>& use) const final {
         return backend_.read(key, at(snapshot), use);
     }
     Result<void> read_many(std::span<const Bytes> keys, const void* snapshot,

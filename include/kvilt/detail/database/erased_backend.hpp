@@ -97,7 +97,9 @@ public:
 
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
-        return any_->read(key, snapshot_of(at), Callback<const Record&>::to(use));
+        const auto callback = Callback<const Record&>::to(use);
+        if (const void* const snapshot = snapshot_of(at)) return any_->read(key, snapshot, callback);
+        return any_->read_newest(key, callback);
     }
     template <class Use>
     Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
