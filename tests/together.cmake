@@ -2,7 +2,7 @@
 # own, they take a third of the time that they take apart; but an edit compiles all of them anew.
 option(KVILT_TESTS_TOGETHER "Compile a test executable's files together: faster, if all are compiled" OFF)
 
-# The largest unit needs about 8 GB with g++, and three units are compiled at the same time. But a unit of fifteen files
+# The largest unit needs about 8 GB with g++, and two units are compiled at the same time. But a unit of fifteen files
 # takes half as long as three of five. Under sanitizers it took no less time than two halves.
 set(KVILT_FILES_PER_UNIT "" CACHE STRING "The most test files that are compiled together; empty: as memory allows")
 
