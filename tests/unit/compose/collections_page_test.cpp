@@ -1,10 +1,10 @@
 // The table in docs/collections.md of what works in which store, made from the capabilities. That a call works is
 // tested in tests/compositions/ and tests/unit/collections/; that the compiler refuses the others, in tests/refusals/.
+#include <kvilt/conflict/crdt.hpp>
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/expiring_last_write_wins.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
-#include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/none.hpp>
@@ -14,7 +14,6 @@
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/partition/single.hpp>
-#include <kvilt/replication/leader_follower.hpp>
 #include <kvilt/replication/none.hpp>
 #include <kvilt/replication/quorum.hpp>
 
@@ -35,6 +34,7 @@ struct StoreKind {
     Facts parts; // all but the conflict policy
     Facts conflict;
     Facts expiring; // the conflict policy that takes its place, if values can expire
+    bool holds_crdts = false;
 };
 
 template <class... Policies>
@@ -47,15 +47,15 @@ std::string row_of(const StoreKind& kind) {
     const Facts all = kind.parts | kind.conflict;
     CHECK_MESSAGE(compose::explain(all).empty(), kind.store);
     const bool has_replicas = all.has(Capability::replicated);
-    const bool has_tables = !all.has(evicting) && (!has_replicas || all.has(total_order));
-    const bool has_maps = !all.has(evicting) && !has_replicas;
-    const bool sorted = all.has(ordered_keys) && all.has(ordered_placement);
+    const bool has_collections = !all.has(evicting) && !kind.holds_crdts;
+    const bool has_queries = has_collections && all.has(ordered_keys);
+    const bool has_scans = has_queries && all.has(ordered_placement);
     const Facts expiring = kind.parts | kind.expiring;
     const bool can_expire = expiring.has(expires) && compose::explain(expiring).empty();
     std::string row = std::string("| ") + kind.store + " |";
-    for (const bool works : {has_maps, has_maps && sorted, has_tables, has_tables && all.has(ordered_keys),
-                             has_tables && sorted, has_tables && all.has(ordered_keys) && !has_replicas,
-                             has_maps && all.has(ordered_keys), has_maps, can_expire})
+    for (const bool works :
+         {has_collections, has_scans, has_collections, has_queries, has_scans, has_queries && !has_replicas,
+          has_queries && !has_replicas, has_collections && !has_replicas, can_expire})
         row += works ? " yes |" : " - |";
     return row + "\n";
 }
@@ -69,7 +69,7 @@ TEST_CASE("the page says which calls of maps and tables work in which store") {
     const Facts expiring = facts_of<conflict::Expiring>();
     const Facts last_write = facts_of<conflict::LastWriteWins<>>();
     const Facts expiring_last_write = facts_of<conflict::ExpiringLastWriteWins<>>();
-    const Facts clocks = facts_of<conflict::VectorClock<>>();
+    const Facts crdts = facts_of<conflict::Crdt>();
     const StoreKind kinds[] = {
         {"one engine", parts_of<Art, log::Mapped, Single, replication::None>(), overwrite, expiring},
         {"the same with `memtable::Hash`", parts_of<memtable::Hash<>, log::Mapped, Single, replication::None>(),
@@ -79,14 +79,12 @@ TEST_CASE("the page says which calls of maps and tables work in which store") {
          parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::None>(), overwrite, expiring},
         {"shards, with another partition", parts_of<Art, log::Mapped, Ring<>, replication::None>(), overwrite,
          expiring},
-        {"replicas, `Quorum` with `LastWriteWins`", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(),
-         last_write, expiring_last_write},
-        {"the same with `ScatterGather`", parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::Quorum<>>(),
-         last_write, expiring_last_write},
-        {"replicas, `Quorum` with `VectorClock` or `Crdt`", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(),
-         clocks, clocks},
-        {"replicas, `LeaderFollower`", parts_of<Art, log::Mapped, Ring<>, replication::LeaderFollower<>>(), overwrite,
-         expiring},
+        {"replicas, with `partition::Range` or `ScatterGather`",
+         parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::Quorum<>>(), last_write, expiring_last_write},
+        {"replicas, with another partition", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), last_write,
+         expiring_last_write},
+        {"replicas, with `conflict::Crdt`", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), crdts, crdts,
+         true},
     };
     std::string table = "| store | maps | their scans | tables | queries | scans of tables | indexes | "
                         "many erased at once | transactions | values that expire |\n"
