@@ -265,7 +265,7 @@ function(kvilt_refusal name compiler source)
     cmake_path(GET compiler FILENAME compiler_name)
     set(headers ${refusals_dir}/${compiler_name}/headers.hpp)
     if(name MATCHES "_without_.*_header$") # the others would bring the header that is missing
-        set(headers kvilt/kvilt.hpp)
+        set(headers kvilt/version.hpp)
     endif()
     add_test(NAME refusal_${name}_${compiler_name}
         COMMAND ${CMAKE_COMMAND} -D COMPILER=${compiler} -D SOURCE=${source} -D INCLUDE=${CMAKE_SOURCE_DIR}/include
