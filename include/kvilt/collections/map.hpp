@@ -33,7 +33,7 @@ namespace kvilt {
 /// a string literal for one with a std::string. No key equals an integer that is out of the range of the key's type; as
 /// a bound, such an integer is less or greater than all keys.
 ///
-/// Limits are those of the store, but a key is at most 17 bytes shorter. Threads and errors are as in the store. Every
+/// The store's limits apply, but a key is at most 17 bytes shorter. Threads and errors are as in the store. Every
 /// change is atomic. Copies of a map are cheap and share all entries. The store may be moved; once it is closed or
 /// destroyed, maps and their scans fail with Errc::closed.
 template <class Key, class Value, class S = Database>

@@ -203,7 +203,7 @@ public:
         return *this;
     }
     /// Keeps the entries after a page, which another process may have read. `token` is the page's `next`; an empty
-    /// token keeps all entries. The conditions and the order must be those of the page; the limit may differ.
+    /// token keeps all entries. The conditions and the order must match the page's query; the limit may differ.
     Query& after(std::string_view token) & {
         token_ = token;
         return *this;

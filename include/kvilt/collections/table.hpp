@@ -40,7 +40,7 @@ class Table {
 /// Keys: calls take the members of the key in their order. An argument stands for the member with the same value,
 /// whatever its type. No row has an integer that is out of the range of its member.
 ///
-/// Limits are those of the store, but a key is at most 20 bytes shorter. Threads and errors are as in the store. Every
+/// The store's limits apply, but a key is at most 20 bytes shorter. Threads and errors are as in the store. Every
 /// change is atomic, together with its index entries. Copies of a table are cheap and share all rows. The store may be
 /// moved; once it is closed or destroyed, tables and their queries fail with Errc::closed.
 template <class Row, auto partition, auto... sort, class... Rest>

@@ -24,7 +24,7 @@ struct DatabaseOptions {
     bool create = true;
     /// How long open() waits for another store to release the directory lock. With 0, open() fails immediately.
     Duration lock_timeout{};
-    /// The files, clock and threads to use, whose parts must outlive the database; null for those of the system. Tests
+    /// The files, clock and threads to use, whose parts must outlive the database; null for the system's own. Tests
     /// can pass the environment of a MemoryWorld.
     const Environment* environment = nullptr;
 };
