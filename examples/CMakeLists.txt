@@ -1,6 +1,12 @@
 # Each examples/*.cpp is a program and a test. The target `demo` builds and runs package_index/.
 include(${CMAKE_SOURCE_DIR}/tests/together.cmake)
 
+# The test suite builds kvilt::compiled anyway. On their own, the examples use the header-only form.
+set(kvilt_for_examples kvilt::kvilt)
+if(KVILT_BUILD_TESTS)
+    set(kvilt_for_examples kvilt::compiled)
+endif()
+
 function(kvilt_example_test name label)
     set(work_dir ${CMAKE_CURRENT_BINARY_DIR}/run/${name})
     file(MAKE_DIRECTORY ${work_dir})
@@ -10,7 +16,7 @@ endfunction()
 
 function(kvilt_example name label)
     add_executable(example_${name} ${ARGN})
-    target_link_libraries(example_${name} PRIVATE kvilt::kvilt kvilt_warnings)
+    target_link_libraries(example_${name} PRIVATE ${kvilt_for_examples} kvilt_warnings)
     kvilt_example_test(${name} ${label})
 endfunction()
 
@@ -36,7 +42,7 @@ else()
         string(REGEX MATCH "^(.*)=(.*)=(.*)$" program ${program})
         add_executable(example_${CMAKE_MATCH_1} ${CMAKE_MATCH_2})
         target_compile_definitions(example_${CMAKE_MATCH_1} PRIVATE ${CMAKE_MATCH_3})
-        target_link_libraries(example_${CMAKE_MATCH_1} PRIVATE kvilt::kvilt kvilt_warnings)
+        target_link_libraries(example_${CMAKE_MATCH_1} PRIVATE ${kvilt_for_examples} kvilt_warnings)
         if(CMAKE_MATCH_3 STREQUAL "ON_ETCD")
             target_link_libraries(example_${CMAKE_MATCH_1} PRIVATE kvilt::etcd)
         endif()

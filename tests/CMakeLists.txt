@@ -20,6 +20,8 @@ find_package(doctest REQUIRED)
 add_library(kvilt_test_main OBJECT main.cpp)
 target_compile_features(kvilt_test_main PUBLIC cxx_std_23)
 target_link_libraries(kvilt_test_main PUBLIC doctest::doctest)
+# An assertion becomes one call instead of a try block. An exception inside it still fails the test case, and ends it.
+target_compile_definitions(kvilt_test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
 
 # Compiling takes longer than most tests do. Those that run long are compiled with these.
 set(KVILT_LONG_TEST_OPTIONS "" CACHE STRING "Compile options of the tests that run long")
@@ -41,7 +43,7 @@ set(joined
     "compositions=^(compositions|simulation)_"
     "remote=^remote_")
 
-# The quick suite and the examples use the header-only form, and all other tests kvilt::compiled.
+# The quick suite uses the header-only form, and all other tests kvilt::compiled.
 set(quick_names "^quick_|^unit_(collections|golden)$")
 
 # kvilt_add_test_files(<name> <variable> <sources>...): adds the sources to the executable <name>, or to the executable

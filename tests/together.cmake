@@ -133,7 +133,7 @@ ${calls}    return 1;
         file(GENERATE OUTPUT ${unit} CONTENT "${text}")
         add_executable(${together} ${unit})
         target_include_directories(${together} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
-        target_link_libraries(${together} PRIVATE kvilt::kvilt kvilt_warnings)
+        target_link_libraries(${together} PRIVATE ${kvilt_for_examples} kvilt_warnings)
         if(TARGET kvilt::etcd)
             target_link_libraries(${together} PRIVATE kvilt::etcd)
         endif()
