@@ -39,6 +39,7 @@ set(joined
     "simulation_ring=^simulation_ring$"
     "long_tests=${KVILT_LONG_TESTS}"
     "quick_stores=^unit_golden$"
+    "quick_rings=^unit_presets$"
     "unit_parts=^unit_(bench|codec|compose|conflict|core|env|log|partition|table|tool)$"
     "compositions=^(compositions|simulation)_"
     "remote=^remote_")

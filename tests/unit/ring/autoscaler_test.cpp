@@ -14,11 +14,8 @@ using namespace ring;
 
 namespace {
 
-using Slotted = Store<memtable::Art<>, log::Written, table::None, partition::Slots<128>, replication::Quorum<3, 2, 2>,
-                      conflict::LastWriteWins<>>;
 // Two shards always move together.
-using Led = Store<memtable::Art<>, log::Written, table::None, partition::Slots<512>, replication::LeaderFollower<3>,
-                  conflict::Overwrite>;
+using Led = LeadersOf<partition::Slots<512>>;
 
 } // namespace
 

@@ -16,9 +16,6 @@ void step(MemoryWorld& world, std::int64_t by_us) {
     world.clock().set_wall_time(world.clock().wall_time() + Duration(by_us));
 }
 
-template <class Clock>
-using With = ring::Of<replication::Quorum<3, 2, 2>, conflict::LastWriteWins<Clock>>;
-
 // Writes each key through a different node than the last time.
 template <class Store>
 void write_all(Store& store, const std::string& value) {
@@ -31,8 +28,8 @@ void write_all(Store& store, const std::string& value) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("a ring accepts writes, whatever the wall clock does", Store, With<clocks::Hybrid>,
-                   With<clocks::ProcessWide>, ring::Of<replication::LeaderFollower<3>, conflict::Overwrite>) {
+TEST_CASE_TEMPLATE("a ring accepts writes, whatever the wall clock does", Store, ring::Slotted, ring::Ranged,
+                   ring::Leaders) {
     for (const bool reopens : {false, true}) {
         MemoryWorld world;
         auto store = Store::open("ring", ring::small<Store>(6), world.environment()).value();

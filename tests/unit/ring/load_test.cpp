@@ -4,8 +4,7 @@
 using namespace kvilt;
 using namespace ring;
 
-TEST_CASE_TEMPLATE("a ring names the keys and shards that get the most requests", S, Strict,
-                   Of<replication::LeaderFollower<3>, conflict::Overwrite>) {
+TEST_CASE_TEMPLATE("a ring names the keys and shards that get the most requests", S, Strict, Leaders) {
     MemoryWorld world;
     auto store = S::open("ring", small<S>(), world.environment()).value();
     store.put("front page", std::string(1'000, 'x')).value();

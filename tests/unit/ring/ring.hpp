@@ -7,6 +7,8 @@
 
 #include <doctest/doctest.h>
 
+#include <set>
+#include <span>
 #include <string>
 
 REGISTER_EXCEPTION_TRANSLATOR(const std::bad_expected_access<kvilt::Error>& refused) {
@@ -17,14 +19,96 @@ namespace ring {
 
 using namespace kvilt;
 
-// Five nodes and three replicas. Reads and writes need two of them, and the last write wins.
+// ---- The types of rings
+//
+// Each type takes 5 s to compile, and each combination of memtable, log, table and conflict policy another 5 s. So
+// tests share those below, and only one that is about the difference declares another. Unless a comment says otherwise,
+// a ring has three replicas, reads and writes need two of them, and the last write wins.
+
+// Has SSTables and mapped files, which tests can damage, but no scans. For one thread.
 using Strict = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Ring<16>, replication::Quorum<3, 2, 2>,
                         conflict::LastWriteWins<>>;
 
-// Without tables, and with scans. Each type of ring takes long to compile, so tests share this one where they can.
+// Like Strict, with two replicas: two lost disks lose keys.
+using StrictPair = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Ring<16>,
+                            replication::Quorum<2, 1, 2>, conflict::LastWriteWins<>>;
+
+// For many threads. Maps no file, so that each access to a disk can fail. Has SSTables, but no scans.
+using Careful = assemble<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Slots<64>,
+                         replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
+
+// Its shards are in key order and can be split. For many threads, and with one clock for all nodes.
+using Ranged = assemble<memtable::Art<threads::Many>, log::Mapped, table::None, partition::Range,
+                        replication::Quorum<3, 2, 2>, conflict::LastWriteWins<clocks::ProcessWide>>;
+
+// With scans and without SSTables, for one thread. The nodes of the first are fixed; those of the second can change.
 template <class Replication, class Conflict = conflict::LastWriteWins<>>
 using Of = assemble<memtable::Art<>, log::Written, table::None, partition::ScatterGather<partition::Ring<16>>,
                     Replication, Conflict>;
+template <class Replication, class Conflict = conflict::LastWriteWins<>>
+using SlottedOf = assemble<memtable::Art<>, log::Written, table::None, partition::ScatterGather<partition::Slots<64>>,
+                           Replication, Conflict>;
+
+// The first choice: it has scans, and nodes can join and leave.
+using Slotted = SlottedOf<replication::Quorum<3, 2, 2>>;
+// Its reads would miss writes that Slotted has acknowledged.
+using ReadOne = SlottedOf<replication::Quorum<3, 1, 3>>;
+// Keeps concurrent values.
+using Siblings = SlottedOf<replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
+// Keeps concurrent values, and fallback nodes take the writes of replicas that are down.
+using Sloppy = Of<replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<>>;
+// Its values have TTLs.
+using Expiring = Of<replication::Quorum<3, 2, 2>, conflict::ExpiringLastWriteWins<>>;
+
+// Merges siblings into the sorted set of their characters.
+struct UniteCharacters {
+    static std::string merge(std::span<const Bytes> siblings) {
+        std::set<char> characters;
+        for (const Bytes one : siblings) characters.insert(one.begin(), one.end());
+        return {characters.begin(), characters.end()};
+    }
+};
+
+// Has no files, and merges concurrent values.
+using InMemory =
+    assemble<memtable::Art<>, partition::ScatterGather<partition::Ring<16>>,
+             unsafe::volatile_replicas<replication::Quorum<3, 2, 2>>, conflict::VectorClock<UniteCharacters>>;
+
+// Plans each request as replication::LeaderFollower<N, options.replication.ack> does.
+template <std::size_t N>
+struct LeaderWithAnyAck : replication::LeaderFollower<N> {
+    struct Options : replication::LeaderFollower<N>::Options {
+        Ack ack = Ack::majority;
+    };
+
+    static Result<WritePlan> write_plan(ConsistencyLevel level, const Options& options) {
+        if (options.ack == Ack::async) return replication::LeaderFollower<N, Ack::async>::write_plan(level, {});
+        if (options.ack == Ack::all) return replication::LeaderFollower<N, Ack::all>::write_plan(level, {});
+        return replication::LeaderFollower<N>::write_plan(level, {});
+    }
+
+    static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options& options) {
+        if (options.ack == Ack::async) return replication::LeaderFollower<N, Ack::async>::read_plan(level, {});
+        if (options.ack == Ack::all) return replication::LeaderFollower<N, Ack::all>::read_plan(level, {});
+        return replication::LeaderFollower<N>::read_plan(level, {});
+    }
+};
+
+// With leaders and scans, for many threads.
+template <class Partition, class Replication = replication::LeaderFollower<3>>
+using LeadersOf =
+    assemble<memtable::Art<threads::Many>, log::Written, table::None, Partition, Replication, conflict::Overwrite>;
+
+// Its nodes are fixed.
+using Leaders = LeadersOf<partition::ScatterGather<partition::Ring<16>>, LeaderWithAnyAck<3>>;
+// Nodes can join and leave.
+using SlottedLeaders = LeadersOf<partition::ScatterGather<partition::Slots<64>>, LeaderWithAnyAck<3>>;
+// Its shards can be split.
+using RangedLeaders = LeadersOf<partition::Range>;
+// With two replicas, so that all nodes vote.
+using LeaderPair = LeadersOf<partition::ScatterGather<partition::Ring<16>>, LeaderWithAnyAck<2>>;
+
+// ---- Helpers
 
 template <class Store>
 typename Store::Options small(std::size_t nodes = 5) {

@@ -9,9 +9,6 @@ using namespace ring;
 
 namespace {
 
-using Growing = assemble<memtable::Art<>, log::Mapped, partition::Slots<64>, replication::Quorum<3, 2, 2>,
-                         conflict::LastWriteWins<>>;
-
 Strict open(MemoryWorld& world, const std::string& directory = "ring") {
     return Strict::open(directory, small<Strict>(), world.environment()).value();
 }
@@ -131,7 +128,7 @@ TEST_CASE("keep_last() keeps an older backup of a ring while the newer ones lack
 TEST_CASE("keep_last() misses a node that has joined, but not one that has left") {
     MemoryWorld world;
     Backups backups("backups", world.environment());
-    auto store = Growing::open("ring", small<Growing>(3), world.environment()).value();
+    auto store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
     backups.add(store).value();
     const NodeId joined = store.cluster().join().value().node;
     store.cluster().leave(NodeId{0}).value();
@@ -143,7 +140,7 @@ TEST_CASE("keep_last() misses a node that has joined, but not one that has left"
 
 TEST_CASE("a ring cannot be closed by the progress callback of a backup or of a join") {
     MemoryWorld world;
-    auto store = Growing::open("ring", small<Growing>(3), world.environment()).value();
+    auto store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
     int refused = 0;
     const auto close = [&](const auto&...) { refused += error_of(store.close()) == Errc::invalid_argument; };
     store.cluster().join({}, close).value();
@@ -159,7 +156,7 @@ TEST_CASE("a backup of a ring that a node has joined opens without the disks tha
     MemoryWorld world;
     Backups backups("backups", world.environment());
     const auto open = [&](const std::string& directory) {
-        return Growing::open(directory, small<Growing>(3), world.environment()).value();
+        return Slotted::open(directory, small<Slotted>(3), world.environment()).value();
     };
     {
         auto store = open("ring");

@@ -10,19 +10,15 @@ using conformance::Operation;
 
 namespace {
 
-using LastWriteWins = ring::Of<replication::Quorum<3, 2, 2>, conflict::ExpiringLastWriteWins<>>;
-using VectorClocks = ring::Of<replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
-using Leader = ring::Of<replication::LeaderFollower<3>, conflict::Overwrite>;
-
 template <template <class> class Client>
-struct OfClient : conformance::Fixture<LastWriteWins, Client<detail::RingOf<LastWriteWins>>> {
+struct OfClient : conformance::Fixture<ring::Expiring, Client<detail::RingOf<ring::Expiring>>> {
     using OfClient::Fixture::Fixture;
     static constexpr bool holds_collections = false;
 
     auto& writer() { return client; }
     const auto& reader() { return client; }
 
-    Client<detail::RingOf<LastWriteWins>> client{this->store.via(NodeId{1})};
+    Client<detail::RingOf<ring::Expiring>> client{this->store.via(NodeId{1})};
 };
 
 // `holes` are those that other rings do not have.
@@ -45,16 +41,16 @@ const conformance::Hole no_ttl{Operation::ttl, conformance::no_ttl_policy};
 } // namespace
 
 TEST_CASE("a ring with last-write-wins passes the conformance suite") {
-    test_ring<conformance::OfStore<LastWriteWins>>("`Store`: ring, last write wins", {no_compare_and_set});
+    test_ring<conformance::OfStore<ring::Expiring>>("`Store`: ring, last write wins", {no_compare_and_set});
 }
 
 TEST_CASE("a ring with vector clocks passes the conformance suite") {
-    test_ring<conformance::OfStore<VectorClocks>>("`Store`: ring, vector clocks", {no_compare_and_set, no_ttl});
+    test_ring<conformance::OfStore<ring::Siblings>>("`Store`: ring, vector clocks", {no_compare_and_set, no_ttl});
 }
 
 TEST_CASE("a ring with leaders passes the conformance suite") {
-    test_ring<conformance::OfStore<Leader>>("`Store`: ring, leaders",
-                                            {{Operation::compare_and_set, conformance::no_leader_condition}, no_ttl});
+    test_ring<conformance::OfStore<ring::Leaders>>(
+        "`Store`: ring, leaders", {{Operation::compare_and_set, conformance::no_leader_condition}, no_ttl});
 }
 
 TEST_CASE("a client and a session pass the conformance suite") {

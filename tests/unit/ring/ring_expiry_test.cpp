@@ -7,7 +7,7 @@
 
 using namespace kvilt;
 using namespace std::chrono_literals;
-using Ring = ring::Of<replication::Quorum<3, 2, 2>, conflict::ExpiringLastWriteWins<>>;
+using Ring = ring::Expiring;
 
 namespace {
 

@@ -5,25 +5,14 @@
 
 #include "ring.hpp"
 #include <algorithm>
-#include <set>
-#include <span>
 
 using namespace kvilt;
 using namespace ring;
 
 namespace {
 
-using Siblings = Of<replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
 using Carts = Map<int, std::string>;
 using Strings = std::vector<std::string>;
-
-struct Concatenate {
-    static std::string merge(std::span<const Bytes> siblings) {
-        std::set<char> letters;
-        for (const Bytes one : siblings) letters.insert(one.begin(), one.end());
-        return {letters.begin(), letters.end()};
-    }
-};
 
 struct Item {
     int id = 0;
@@ -54,16 +43,15 @@ void join(S& other, S& store) {
     rows.status().value();
 }
 
-template <class S>
-S open_ring(MemoryWorld& world, const char* directory = "ring") {
-    return S::open(directory, small<S>(3), world.environment()).value();
+Siblings open_ring(MemoryWorld& world, const char* directory = "ring") {
+    return Siblings::open(directory, small<Siblings>(3), world.environment()).value();
 }
 
 } // namespace
 
 TEST_CASE("a map on a ring with vector clocks returns siblings, and a write with their context resolves them") {
     MemoryWorld world;
-    auto store = open_ring<Siblings>(world);
+    auto store = open_ring(world);
     auto carts = Carts::open(store, "carts").value();
     carts.put(1, "eggs").value();
     CHECK(carts.put(1, "jam").value().replicas >= 2);
@@ -95,7 +83,7 @@ TEST_CASE("a map on a ring with vector clocks returns siblings, and a write with
 
 TEST_CASE("a write with the context of another key is refused, and replaces nothing") {
     MemoryWorld world;
-    auto store = open_ring<Siblings>(world);
+    auto store = open_ring(world);
     const auto check = [](auto&& client, const std::string& ann, const std::string& bob) {
         for (const char* item : {"eggs", "milk"}) client.put(bob, item).value();
         for (int n = 0; n < 5; ++n) client.put(ann, "jam", {.context = client.fetch(ann).value().context}).value();
@@ -128,7 +116,7 @@ TEST_CASE("a write with the context of another key is refused, and replaces noth
 
 TEST_CASE("siblings fail only the scans that reach them, and fetch() of a query returns them") {
     MemoryWorld world;
-    auto store = open_ring<Siblings>(world);
+    auto store = open_ring(world);
     auto carts = Carts::open(store, "carts").value();
     auto other = Carts::open(store, "other").value();
     for (int n = 0; n < 40; ++n) {
@@ -160,8 +148,8 @@ TEST_CASE("siblings fail only the scans that reach them, and fetch() of a query 
 
 TEST_CASE("collections that were created concurrently keep all their names, schemas and rows") {
     MemoryWorld world;
-    auto store = open_ring<Siblings>(world);
-    auto other = open_ring<Siblings>(world, "other");
+    auto store = open_ring(world);
+    auto other = open_ring(world, "other");
     auto items = Items::open(store, "items").value();
     items.put({1, 10}).value();
     Carts::open(store, "here").value();
@@ -184,10 +172,8 @@ TEST_CASE("collections that were created concurrently keep all their names, sche
 }
 
 TEST_CASE("a merge function merges the values of a map, and never the catalogue") {
-    using Merging = Of<replication::Quorum<3, 2, 2>, conflict::VectorClock<Concatenate>>;
-    MemoryWorld world;
-    auto store = open_ring<Merging>(world);
-    auto other = open_ring<Merging>(world, "other");
+    auto store = InMemory::open(small<InMemory>(3)).value();
+    auto other = InMemory::open(small<InMemory>(3)).value();
     auto carts = Carts::open(store, "carts").value();
     carts.put(1, "ac").value();
     Carts::open(other, "carts").value().put(1, "b").value();

@@ -12,19 +12,6 @@ using namespace ring;
 
 namespace {
 
-struct Sum {
-    static std::string merge(std::span<const Bytes> siblings) {
-        std::string greatest;
-        for (const Bytes one : siblings) greatest = std::max(greatest, std::string(one));
-        return greatest;
-    }
-};
-
-using Ranged = assemble<memtable::Art<threads::Many>, log::Mapped, partition::Range, replication::Quorum<3, 2, 2>,
-                        conflict::LastWriteWins<clocks::ProcessWide>>;
-using Gathered = assemble<memtable::Art<>, partition::ScatterGather<partition::Ring<4>>, replication::Quorum<2, 1, 2>,
-                          conflict::VectorClock<Sum>>;
-
 template <class Store>
 void play(Store& store) {
     std::map<std::string, std::string> model;
@@ -88,14 +75,14 @@ TEST_CASE("a scan over ranges reads shard after shard in both directions, also w
 }
 
 TEST_CASE("a scan over hashed shards merges them, and returns merged siblings") {
-    Gathered store{{.partition = {.nodes = 3}}};
+    InMemory store{{.partition = {.nodes = 4}}};
     play(store);
     store.put("key-new", "1").value();
     store.put("key-new", "3").value();
     store.put("key-new", "2").value();
-    CHECK(store.get("key-new").value() == "3");
-    CHECK(store.fetch("key-new").value().values == std::vector<std::string>{"3"});
-    for (auto [name, text] : store.scan(prefix("key-new"))) CHECK(text == "3");
+    CHECK(store.get("key-new").value() == "123");
+    CHECK(store.fetch("key-new").value().values == std::vector<std::string>{"123"});
+    for (auto [name, text] : store.scan(prefix("key-new"))) CHECK(text == "123");
 }
 
 TEST_CASE("cursors over rings follow the laws") {
@@ -106,7 +93,7 @@ TEST_CASE("cursors over rings follow the laws") {
     Ranged ranged = Ranged::open("ring", options, world.environment()).value();
     CHECK(laws::check_scans(ranged, test) == "");
 
-    Gathered gathered{{.partition = {.nodes = 3}}};
+    InMemory gathered{{.partition = {.nodes = 4}}};
     const auto write = [&](Bytes name, std::optional<Bytes> text) {
         const auto read = gathered.fetch(name).value();
         if (text)

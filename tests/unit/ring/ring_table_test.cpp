@@ -2,6 +2,7 @@
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/table.hpp>
 
+#include "orders.hpp"
 #include "ring.hpp"
 #include <map>
 
@@ -9,21 +10,6 @@ using namespace kvilt;
 using namespace ring;
 
 namespace {
-
-struct Order {
-    std::string user{};
-    std::int64_t day = 0;
-    std::int64_t cents = 0;
-    bool operator==(const Order&) const = default;
-};
-using Orders = Table<Order, PrimaryKey<&Order::user, &Order::day>>;
-
-using Ranged =
-    assemble<memtable::Art<>, log::Mapped, partition::Range, replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
-using Gathered = assemble<memtable::Art<>, partition::ScatterGather<partition::Ring<4>>, replication::Quorum<2, 1, 2>,
-                          conflict::LastWriteWins<>>;
-using Led =
-    assemble<memtable::Art<>, log::Mapped, partition::Slots<8>, replication::LeaderFollower<3>, conflict::Overwrite>;
 
 template <class Rows>
 std::string days_in(Rows rows) {
@@ -76,17 +62,12 @@ TEST_CASE("the query for January finds two orders, and asks only replicas of one
 }
 
 TEST_CASE_TEMPLATE("a table on a ring is equal to a std::map, and hidden from the keys of the store", S, Strict, Ranged,
-                   Gathered, Led) {
+                   Slotted, Leaders) {
     MemoryWorld world;
     auto options = small<S>();
     if constexpr (std::same_as<S, Ranged>)
         options.partition.splits = {"key-5", std::string("\xffkvilt:m\0\xf8", 10), "\xffz"};
-    auto store = [&] {
-        if constexpr (collections::on_disk<S>)
-            return S::open("ring", options, world.environment()).value();
-        else
-            return S::open(options).value();
-    }();
+    auto store = S::open("ring", options, world.environment()).value();
     auto orders = Orders::open(store, "orders").value();
     auto others = Orders::open(store, "others").value();
     std::map<std::pair<std::string, std::int64_t>, Order> model;
@@ -146,8 +127,7 @@ TEST_CASE_TEMPLATE("a table on a ring is equal to a std::map, and hidden from th
 
 TEST_CASE("a table on a ring reads at the level that at() names") {
     MemoryWorld world;
-    using S = presets::DynamoDb;
-    auto store = S::open("ring", small<S>(3), world.environment()).value();
+    auto store = Leaders::open("ring", small<Leaders>(3), world.environment()).value();
     auto orders = Orders::open(store, "orders").value();
     for (int day = 1; day <= 3; ++day) orders.put({"ann", day, day}).value();
     const auto eventual = orders.at(level::one);
@@ -213,7 +193,8 @@ TEST_CASE("a table of a ring keeps unknown fields and migrates rows as they are 
         std::string note{};
     };
     using NotedOrders = Table<Noted, PrimaryKey<&Noted::user, &Noted::day>>;
-    auto store = Gathered::open(small<Gathered>()).value();
+    MemoryWorld world;
+    auto store = Slotted::open("ring", small<Slotted>(), world.environment()).value();
     const collections::LegacyEntry legacy{"orders", 77, "table", "{user:string,day:i64,}", typed::shape_of<Order>()};
     const std::string key = collections::catalogue_key(collections::ring_entry_key_prefix, "orders");
     detail::BackendAccess::backend(store)

@@ -11,14 +11,11 @@ using namespace ring;
 
 namespace {
 
-using Quorum = Of<replication::Quorum<3, 2, 2>>;
-using Leaders = Of<replication::LeaderFollower<3>, conflict::Overwrite>;
-
 // Replicas that miss a write stay old.
-Quorum open(MemoryWorld& world) {
-    auto options = small<Quorum>();
+Slotted open(MemoryWorld& world) {
+    auto options = small<Slotted>();
     options.replication.read_repair = ReadRepair::none;
-    return Quorum::open("ring", options, world.environment()).value();
+    return Slotted::open("ring", options, world.environment()).value();
 }
 
 // Four clients read at level one, and write at different levels, through nodes that change.
@@ -39,8 +36,8 @@ public:
     std::size_t answered() const noexcept { return answered_; }
 
 private:
-    using Client = decltype(detail::client_of(std::declval<const Quorum&>()));
-    using Session = kvilt::Session<detail::RingOf<Quorum>>;
+    using Client = decltype(detail::client_of(std::declval<const Slotted&>()));
+    using Session = kvilt::Session<detail::RingOf<Slotted>>;
     using Outcome = sim::Operation::Outcome;
 
     void act() {
@@ -95,7 +92,7 @@ private:
 
     laws::TestRandom random_;
     MemoryWorld world_;
-    Quorum store_;
+    Slotted store_;
     std::vector<std::conditional_t<with_sessions, Session, Client>> clients_{};
     sim::Recorder recorder_{};
     std::uint64_t now_us_ = 0;
@@ -137,7 +134,7 @@ TEST_CASE("a session on a ring with leaders asks the leader if another replica i
 
 TEST_CASE("a session asks more replicas only if the first ones are old, and fails if none has what it has seen") {
     MemoryWorld world;
-    Quorum store = open(world);
+    Slotted store = open(world);
     const auto owners = store.cluster().owners("k");
     Session session(store);
     session.put("k", "old").value();
@@ -157,7 +154,7 @@ TEST_CASE("a session asks more replicas only if the first ones are old, and fail
 
 TEST_CASE("a session that is full reads the keys that it does not remember from all replicas") {
     MemoryWorld world;
-    Quorum store = open(world);
+    Slotted store = open(world);
     Session session(store, {.keys_max = 2});
     for (int n = 0; n < 3; ++n) session.put(key(n), value(n)).value();
     CHECK(session.fetch(key(0), {.level = ConsistencyLevel::one}).value().replies == 1);

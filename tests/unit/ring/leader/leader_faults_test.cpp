@@ -12,14 +12,12 @@ using namespace ring;
 
 namespace {
 
-using LeaderStore = Of<replication::LeaderFollower<3>, conflict::Overwrite>;
-
 // One random run: sends requests through any node. Before each request it may stop, kill or start a node, or cut or
 // heal a link. At most one node is down at a time.
 class FaultRun {
 public:
     explicit FaultRun(std::uint64_t seed)
-        : random_(seed), store_(LeaderStore::open("ring", small<LeaderStore>(4), world_.environment()).value()) {}
+        : random_(seed), store_(Leaders::open("ring", small<Leaders>(4), world_.environment()).value()) {}
 
     // Returns "", or a description of what is wrong.
     std::string run() {
@@ -96,7 +94,7 @@ private:
 
     sim::DeterministicRandom random_;
     MemoryWorld world_{};
-    LeaderStore store_;
+    Leaders store_;
     NodeId down_ = no_node;
     std::uint64_t now_ = 0;
     std::uint64_t answered_ = 0;

@@ -19,7 +19,7 @@ using namespace kvilt::cluster;
 namespace {
 
 using Order = LeaderOrder<conflict::Overwrite>;
-using P = engine::EnginePolicies<memtable::Art<>, log::Written, table::None, Order>;
+using P = engine::EnginePolicies<memtable::Art<threads::Many>, log::Written, table::None, Order>;
 using Engine = engine::Engine<P>;
 
 // One replica of a group with one shard.

@@ -11,16 +11,19 @@ using namespace ring;
 
 namespace {
 
-template <Ack ack, std::size_t N = 3, class Conflict = conflict::Overwrite>
-using LeaderStore = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Ring<16>,
-                          replication::LeaderFollower<N, ack>, Conflict>;
-using Majority = LeaderStore<Ack::majority>;
-using Async = LeaderStore<Ack::async>;
-using All = LeaderStore<Ack::all>;
+using Versioned = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Ring<16>, replication::LeaderFollower<3>,
+                        conflict::Version>;
 
 template <class S>
-S open(MemoryWorld& world, std::size_t nodes = 5) {
-    return S::open("ring", small<S>(nodes), world.environment()).value();
+S open(MemoryWorld& world) {
+    return S::open("ring", small<S>(), world.environment()).value();
+}
+
+template <class S>
+S open(MemoryWorld& world, Ack ack, std::size_t nodes = 5) {
+    auto options = small<S>(nodes);
+    options.replication.ack = ack;
+    return S::open("ring", options, world.environment()).value();
 }
 
 template <class S>
@@ -43,7 +46,7 @@ NodeId first_leader(S& store, const std::string& of) {
 TEST_CASE("without faults a write is on all three replicas, and it survives closing") {
     MemoryWorld world;
     {
-        auto store = open<Majority>(world);
+        auto store = open<Leaders>(world);
         CHECK(store.put(key(1), value(1)).value().replicas >= 2);
         put_all(store, 0, 300);
         check_all(store, 0, 300);
@@ -56,16 +59,14 @@ TEST_CASE("without faults a write is on all three replicas, and it survives clos
             CHECK(store.via(store.cluster().owners(key(9))[2]).get(key(9), {.level = level}).value() == value(9));
         store.close().value();
     }
-    auto again = open<Majority>(world);
+    auto again = open<Leaders>(world);
     CHECK(again.get(key(7)).value() == std::nullopt);
     check_all(again, 8, 300);
 }
 
 TEST_CASE("a scan returns the leaders' data in order") {
     MemoryWorld world;
-    auto store = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::ScatterGather<partition::Ring<16>>,
-                       replication::LeaderFollower<3>>::open("ring", {}, world.environment())
-                     .value();
+    auto store = Leaders::open("ring", {}, world.environment()).value();
     std::set<std::string> expected;
     for (int i = 0; i < 500; ++i) expected.insert(key(i));
     for (const std::string& one : expected) store.put(one, "v").value();
@@ -81,7 +82,7 @@ TEST_CASE("a scan returns the leaders' data in order") {
 TEST_CASE("when a leader stops or crashes, another replica leads and has all acknowledged writes") {
     for (const bool orderly : {true, false}) {
         MemoryWorld world;
-        auto store = open<Majority>(world);
+        auto store = open<Leaders>(world);
         put_all(store, 0, 200);
         for (const NodeId node : {NodeId{0}, NodeId{1}, NodeId{2}, NodeId{3}, NodeId{4}}) {
             const int shift = static_cast<int>(node.number + 1) * 1000;
@@ -97,7 +98,7 @@ TEST_CASE("when a leader stops or crashes, another replica leads and has all ack
 
 TEST_CASE("with two of three replicas down, reads and writes are refused and have no effect") {
     MemoryWorld world;
-    auto store = open<Majority>(world);
+    auto store = open<Leaders>(world);
     store.put("k", "old").value();
     const auto replicas = store.cluster().owners("k");
     store.cluster().stop(replicas[0]).value();
@@ -112,7 +113,7 @@ TEST_CASE("with two of three replicas down, reads and writes are refused and hav
 
 TEST_CASE("an isolated leader acknowledges nothing, and becomes a follower after the network heals") {
     MemoryWorld world;
-    auto store = open<Majority>(world);
+    auto store = open<Leaders>(world);
     store.put("k", "old").value();
     const NodeId old_leader = first_leader(store, "k");
     const NodeId other = store.cluster().owners("k")[1];
@@ -134,7 +135,7 @@ TEST_CASE("an isolated leader acknowledges nothing, and becomes a follower after
 
 TEST_CASE("writes that only an isolated old leader accepted are lost when a majority continues without it") {
     MemoryWorld world;
-    auto store = open<Majority>(world);
+    auto store = open<Leaders>(world);
     put_all(store, 0, 100);
     const std::string k = key(5);
     const NodeId old_leader = first_leader(store, k);
@@ -154,9 +155,9 @@ TEST_CASE("writes that only an isolated old leader accepted are lost when a majo
 }
 
 TEST_CASE("a dead leader can lose acknowledged writes with Ack::async, but not with Ack::majority and Ack::all") {
-    const auto survives = []<class S>(std::type_identity<S>) {
+    const auto survives = [](Ack ack) {
         MemoryWorld world;
-        auto store = open<S>(world);
+        auto store = open<Leaders>(world, ack);
         store.put("k", "old").value();
         const NodeId leader = first_leader(store, "k");
         CHECK(store.via(leader).get("k").value() == "old"); // it still believes that it leads
@@ -170,14 +171,14 @@ TEST_CASE("a dead leader can lose acknowledged writes with Ack::async, but not w
         CHECK((*found == "old" || *found == "new"));
         return std::pair(written.has_value(), *found == "new");
     };
-    CHECK(survives(std::type_identity<Async>{}) == std::pair(true, false));
-    CHECK(survives(std::type_identity<Majority>{}) == std::pair(false, false));
-    CHECK(survives(std::type_identity<All>{}) == std::pair(false, false));
+    CHECK(survives(Ack::async) == std::pair(true, false));
+    CHECK(survives(Ack::majority) == std::pair(false, false));
+    CHECK(survives(Ack::all) == std::pair(false, false));
 }
 
 TEST_CASE("with Ack::all a write needs every replica, and is refused while one is down") {
     MemoryWorld world;
-    auto store = open<All>(world);
+    auto store = open<Leaders>(world, Ack::all);
     CHECK(store.put("k", "v").value().replicas == 3);
     store.cluster().stop(store.cluster().owners("k")[2]).value();
     CHECK(store.put("k", "w").error() == Errc::unavailable);
@@ -187,7 +188,7 @@ TEST_CASE("with Ack::all a write needs every replica, and is refused while one i
 
 TEST_CASE("with two replicas the follower becomes leader by votes of all nodes") {
     MemoryWorld world;
-    auto store = open<LeaderStore<Ack::async, 2>>(world, 3);
+    auto store = open<LeaderPair>(world, Ack::async, 3);
     put_all(store, 0, 100);
     CHECK(store.cluster().differences().value() == 0);
     store.cluster().stop(NodeId{0}).value();
@@ -211,7 +212,7 @@ TEST_CASE("with two replicas the follower becomes leader by votes of all nodes")
 
 TEST_CASE("a voter that has lost its disk does not vote twice in one term") {
     MemoryWorld world;
-    auto store = open<LeaderStore<Ack::async, 2>>(world, 3);
+    auto store = open<LeaderPair>(world, Ack::async, 3);
     const NodeId leader = store.cluster().owners("k")[0], follower = store.cluster().owners("k")[1];
     const NodeId voter{3 - leader.number - follower.number};
     cut_off(store, {follower}); // it does not learn about the term of the other two nodes' election
@@ -229,7 +230,7 @@ TEST_CASE("a voter that has lost its disk does not vote twice in one term") {
 
 TEST_CASE("of several writes with the same expected version one succeeds, and the others get a conflict") {
     MemoryWorld world;
-    auto store = open<LeaderStore<Ack::majority, 3, conflict::Version>>(world);
+    auto store = open<Versioned>(world);
     store.put("counter", "0").value();
     int wins = 0;
     for (int round = 0; round < 20; ++round) {
@@ -260,7 +261,7 @@ TEST_CASE("of several writes with the same expected version one succeeds, and th
 
 TEST_CASE("a tombstone is removed when all replicas have it, and the value never returns") {
     MemoryWorld world;
-    auto store = open<Majority>(world);
+    auto store = open<Leaders>(world);
     put_all(store, 0, 50);
     store.cluster().stop(NodeId{2}).value();
     for (int i = 0; i < 50; ++i) store.erase(key(i)).value();
@@ -275,7 +276,7 @@ TEST_CASE("a tombstone is removed when all replicas have it, and the value never
 
 TEST_CASE("a node that lost its disk gets all data from the leaders, and can lead again") {
     MemoryWorld world;
-    auto store = open<Majority>(world);
+    auto store = open<Leaders>(world);
     put_all(store, 0, 200);
     store.cluster().crash(NodeId{0}).value();
     put_all(store, 0, 100, 1000);
@@ -291,12 +292,10 @@ TEST_CASE("a node that lost its disk gets all data from the leaders, and can lea
 }
 
 TEST_CASE("a get does not wait for the device sync of a concurrent put") {
-    using Many = Store<memtable::Art<threads::Many>, log::Written, table::None, partition::Ring<16>,
-                       replication::LeaderFollower<3>, conflict::Overwrite>;
     MemoryWorld world;
-    auto options = small<Many>(3);
+    auto options = small<Leaders>(3);
     options.log.sync = Sync::every_write;
-    auto store = Many::open("ring", options, world.environment()).value();
+    auto store = Leaders::open("ring", options, world.environment()).value();
     put_all(store, 0, 50);
     int beside = 2;
     while (store.cluster().owners(key(beside)) != store.cluster().owners(key(1))) ++beside; // with one leader
@@ -322,7 +321,7 @@ TEST_CASE("a get does not wait for the device sync of a concurrent put") {
 
 TEST_CASE("with conflict::Version, a write to a map or table needs the context of the current value") {
     MemoryWorld world;
-    auto store = open<LeaderStore<Ack::majority, 3, conflict::Version>>(world);
+    auto store = open<Versioned>(world);
     auto carts = Map<int, std::string>::open(store, "carts").value();
     Map<int, std::string>::open(store, "second").value();
     carts.put(1, "eggs").value();

@@ -1,5 +1,4 @@
 // Disks that fail, and are replaced, while the ring runs.
-#include <kvilt/partition/slots.hpp>
 
 #include "../ring.hpp"
 #include <array>
@@ -11,9 +10,6 @@ using namespace kvilt;
 using namespace ring;
 
 namespace {
-
-using Careful = assemble<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Slots<64>,
-                         replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 
 constexpr int keys = 2'000;
 

@@ -13,8 +13,6 @@ using namespace ring;
 
 namespace {
 
-using Leaders = Of<replication::LeaderFollower<3>, conflict::Overwrite>;
-
 std::vector<std::string> files_of(MemoryWorld& world, std::uint32_t node) {
     const std::string directory = "ring/node-" + std::to_string(node) + "/";
     std::vector<std::string> paths;
@@ -232,8 +230,6 @@ TEST_CASE("maintain() divides long work, goes on where it was, and does nothing 
 }
 
 TEST_CASE("in a ring in memory, a crashed node gets its data from the others") {
-    using InMemory = assemble<memtable::Art<>, partition::Ring<16>, conflict::LastWriteWins<>,
-                              unsafe::volatile_replicas<replication::Quorum<3, 2, 2>>>;
     auto store = InMemory::open({.partition = {.nodes = 5}}).value();
     for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();
     store.cluster().crash(NodeId{1}).value();

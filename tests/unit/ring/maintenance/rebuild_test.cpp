@@ -8,11 +8,7 @@ using namespace ring;
 
 namespace {
 
-using Quorum = Of<replication::Quorum<3, 2, 2>>;
 using LinearizableStore = Of<replication::Quorum<3, 2, 2, Mode::linearizable>>;
-using Sloppy = Of<replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<>>;
-using LeaderStore = Of<replication::LeaderFollower<3>, conflict::Overwrite>;
-using LeaderPair = Of<replication::LeaderFollower<2, Ack::majority>, conflict::Overwrite>;
 
 void lose(MemoryWorld& world, std::uint32_t node) {
     const std::string directory = "ring/node-" + std::to_string(node);
@@ -55,7 +51,7 @@ Store with_keys(MemoryWorld& world, std::size_t nodes) {
 } // namespace
 
 TEST_CASE_TEMPLATE("two lost disks can be rebuilt in any order, and no key with a remaining replica is lost", Store,
-                   Quorum, LinearizableStore, Sloppy, LeaderStore) {
+                   Slotted, LinearizableStore, Sloppy, Leaders) {
     for (const bool together : {false, true}) {
         MemoryWorld world;
         auto store = with_keys<Store>(world, 7);
@@ -85,8 +81,8 @@ TEST_CASE_TEMPLATE("two lost disks can be rebuilt in any order, and no key with 
     }
 }
 
-TEST_CASE_TEMPLATE("keys without a remaining replica are only given up if the operator requests it", Store,
-                   Of<replication::Quorum<2, 1, 2>>, LeaderPair) {
+TEST_CASE_TEMPLATE("keys without a remaining replica are only given up if the operator requests it", Store, StrictPair,
+                   LeaderPair) {
     MemoryWorld world;
     auto store = with_keys<Store>(world, 4);
     const std::vector<NodeId> lost{NodeId{1}, NodeId{2}};
@@ -105,8 +101,8 @@ TEST_CASE_TEMPLATE("keys without a remaining replica are only given up if the op
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE_TEMPLATE("a lost disk that returns is accepted, unless its node was rebuilt meanwhile", Store, Quorum,
-                   LeaderStore) {
+TEST_CASE_TEMPLATE("a lost disk that returns is accepted, unless its node was rebuilt meanwhile", Store, Slotted,
+                   Leaders) {
     for (const bool rebuilt : {false, true}) {
         CAPTURE(rebuilt);
         MemoryWorld world;
@@ -136,7 +132,7 @@ TEST_CASE_TEMPLATE("a lost disk that returns is accepted, unless its node was re
 
 TEST_CASE("a node that can still be started is not given up") {
     MemoryWorld world;
-    auto store = with_keys<Quorum>(world, 5);
+    auto store = with_keys<Slotted>(world, 5);
     store.cluster().stop(NodeId{0}).value();
     CHECK(store.cluster().rebuild(NodeId{1}).error() == Errc::unavailable);
     CHECK(store.cluster().rebuild({NodeId{1}, NodeId{2}}).error() == Errc::unavailable);
@@ -147,7 +143,7 @@ TEST_CASE("a node that can still be started is not given up") {
 
 TEST_CASE("a repair names the nodes that it could not reach, and fails if none is running") {
     MemoryWorld world;
-    auto store = Quorum::open("ring", small<Quorum>(4), world.environment()).value();
+    auto store = Slotted::open("ring", small<Slotted>(4), world.environment()).value();
     store.cluster().crash(NodeId{1}).value();
     CHECK(store.cluster().repair().value().skipped == std::vector{NodeId{1}});
     store.cluster().cut(NodeId{0}, NodeId{2});
@@ -156,7 +152,7 @@ TEST_CASE("a repair names the nodes that it could not reach, and fails if none i
     CHECK(store.cluster().repair().error() == Errc::unavailable);
 }
 
-TEST_CASE_TEMPLATE("a scan at level one needs only one replica of each key", Store, Quorum, LeaderStore) {
+TEST_CASE_TEMPLATE("a scan at level one needs only one replica of each key", Store, Slotted, Leaders) {
     MemoryWorld world;
     auto store = with_keys<Store>(world, 4); // two of four nodes are lost, and each key still has a replica
     const auto count = [](auto scan) {

@@ -8,12 +8,6 @@ using namespace ring;
 
 namespace {
 
-template <std::size_t N = 3, std::size_t R = 2, std::size_t W = 2>
-using Copies = Of<replication::Quorum<N, R, W>>;
-template <std::size_t N = 3>
-using LeaderStore = Of<replication::LeaderFollower<N>, conflict::Overwrite>;
-using Siblings = Of<replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
-
 // Places each node on its own disk, except node 0, which is in the store's directory.
 template <class Store>
 typename Store::Options on_disks(std::vector<std::string> directories = {"", "disk-1", "disk-2", "disk-3"}) {
@@ -60,14 +54,14 @@ int absent(Store& store, int count) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("a node that was in the lost directory of the store is down until it is rebuilt", Store, Copies<>,
-                   Copies<3, 1, 3>, LeaderStore<>, Siblings) {
+TEST_CASE_TEMPLATE("a node that was in the lost directory of the store is down until it is rebuilt", Store, Strict,
+                   ReadOne, Leaders, Siblings) {
     MemoryWorld world;
     const auto options = on_disks<Store>();
     {
         auto store = Store::open("ring", options, world.environment()).value();
         put_all(store, 50);
-        if (!std::is_same_v<Store, Copies<3, 1, 3>>) store.cluster().crash(NodeId{1}).value();
+        if (!std::is_same_v<Store, ReadOne>) store.cluster().crash(NodeId{1}).value();
         put_all(store, 100);
     }
     lose_disk(world, "ring/node-0");
@@ -88,37 +82,40 @@ TEST_CASE_TEMPLATE("a node that was in the lost directory of the store is down u
 
 TEST_CASE("if no node is left, a new ring is created") {
     MemoryWorld world;
-    const auto options = on_disks<Copies<>>();
-    Copies<>::open("ring", options, world.environment()).value().close().value();
+    const auto options = on_disks<Strict>();
+    Strict::open("ring", options, world.environment()).value().close().value();
     lose_disk(world, "ring/node-0");
     lose_disk(world, "disk-1");
     lose_disk(world, "disk-2");
     lose_disk(world, "disk-3");
     lose_disk(world, "ring");
-    auto store = Copies<>::open("ring", options, world.environment()).value();
+    auto store = Strict::open("ring", options, world.environment()).value();
     for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
 }
 
 TEST_CASE("another number of replicas is refused, but other quorum sizes are accepted") {
     MemoryWorld world;
-    const auto options = on_disks<Copies<>>();
-    Copies<>::open("ring", options, world.environment()).value().close().value();
-    const auto fewer = Copies<2, 2, 2>::open("ring", on_disks<Copies<2, 2, 2>>(), world.environment());
+    const auto options = on_disks<Strict>();
+    Strict::open("ring", options, world.environment()).value().close().value();
+    const auto fewer = StrictPair::open("ring", on_disks<StrictPair>(), world.environment());
     REQUIRE(!fewer);
     CHECK(fewer.error() == Errc::incompatible);
     CHECK(fewer.error().message().find("3 copies") != std::string::npos);
-    CHECK(Copies<4, 2, 2>::open("ring", on_disks<Copies<4, 2, 2>>(), world.environment()).error() ==
-          Errc::incompatible);
-    CHECK(Copies<3, 3, 3>::open("ring", on_disks<Copies<3, 3, 3>>(), world.environment()).has_value());
+    MemoryWorld of_pair;
+    StrictPair::open("ring", on_disks<StrictPair>(), of_pair.environment()).value().close().value();
+    CHECK(Strict::open("ring", options, of_pair.environment()).error() == Errc::incompatible);
+
+    MemoryWorld same_copies;
+    Slotted::open("ring", on_disks<Slotted>(), same_copies.environment()).value().close().value();
+    CHECK(ReadOne::open("ring", on_disks<ReadOne>(), same_copies.environment()).has_value());
     MemoryWorld other;
-    LeaderStore<>::open("ring", on_disks<LeaderStore<>>(), other.environment()).value().close().value();
-    CHECK(LeaderStore<2>::open("ring", on_disks<LeaderStore<2>>(), other.environment()).error() == Errc::incompatible);
+    Leaders::open("ring", on_disks<Leaders>(), other.environment()).value().close().value();
+    CHECK(LeaderPair::open("ring", on_disks<LeaderPair>(), other.environment()).error() == Errc::incompatible);
 }
 
 TEST_CASE("after a change of R and W no acknowledged write is missed") {
-    using ReadOne = Copies<3, 1, 3>;
     const auto written_by_two = [](MemoryWorld& world) {
-        auto store = Copies<>::open("ring", on_disks<Copies<>>(), world.environment()).value();
+        auto store = Slotted::open("ring", on_disks<Slotted>(), world.environment()).value();
         store.cluster().crash(NodeId{1}).value();
         put_all(store, 100);
     };
@@ -140,26 +137,26 @@ TEST_CASE("after a change of R and W no acknowledged write is missed") {
 
 TEST_CASE("directories that were exchanged, copied, or belong to another ring are refused") {
     MemoryWorld world;
-    const auto options = on_disks<Copies<>>();
-    Copies<>::open("ring", options, world.environment()).value().close().value();
+    const auto options = on_disks<Strict>();
+    Strict::open("ring", options, world.environment()).value().close().value();
     const auto refused = [&](const auto& wrong) {
-        const auto store = Copies<>::open("ring", wrong, world.environment());
+        const auto store = Strict::open("ring", wrong, world.environment());
         REQUIRE(!store);
         CHECK(store.error() == Errc::incompatible);
         return store.error().message();
     };
-    CHECK(refused(on_disks<Copies<>>({"", "disk-2", "disk-1", "disk-3"})).find("node 2") != std::string::npos);
+    CHECK(refused(on_disks<Strict>({"", "disk-2", "disk-1", "disk-3"})).find("node 2") != std::string::npos);
     const Files second = copy(world, "disk-2");
     restore(world, "disk-2", copy(world, "disk-1"));
     CHECK(refused(options).find("node 1") != std::string::npos);
     restore(world, "disk-2", second);
-    CHECK(Copies<>::open("ring", options, world.environment()).has_value());
+    CHECK(Strict::open("ring", options, world.environment()).has_value());
 
-    Copies<>::open("other", on_disks<Copies<>>({"", "a", "b", "c"}), world.environment()).value().close().value();
+    Strict::open("other", on_disks<Strict>({"", "a", "b", "c"}), world.environment()).value().close().value();
     restore(world, "disk-2", copy(world, "b"));
     CHECK(refused(options).find("different rings") != std::string::npos);
     lose_disk(world, "disk-2"); // as the error message recommends
-    auto store = Copies<>::open("ring", options, world.environment()).value();
+    auto store = Strict::open("ring", options, world.environment()).value();
     store.cluster().stop(NodeId{3}).value();
     CHECK(store.cluster().rebuild(NodeId{2}).error() == Errc::unavailable);
     const Files third = copy(world, "disk-3");
@@ -172,7 +169,7 @@ TEST_CASE("directories that were exchanged, copied, or belong to another ring ar
 }
 
 TEST_CASE_TEMPLATE("a node that was restored from an old backup is rebuilt, and old values do not return", Store,
-                   Copies<>, LeaderStore<>, Siblings) {
+                   Strict, Leaders, Siblings) {
     enum class End { orderly, kill, of_the_node };
     for (const bool copied_while_open : {false, true})
         for (const End end : {End::orderly, End::kill, End::of_the_node}) {
@@ -213,14 +210,14 @@ TEST_CASE_TEMPLATE("a node that was restored from an old backup is rebuilt, and 
 
 TEST_CASE("a ring of version 0.1.0 is accepted, and its nodes are recorded") {
     MemoryWorld world;
-    const auto options = on_disks<Copies<>>();
+    const auto options = on_disks<Strict>();
     {
-        auto store = Copies<>::open("ring", options, world.environment()).value();
+        auto store = Strict::open("ring", options, world.environment()).value();
         put_all(store, 50);
         store.close().value();
     }
     using EnginePolicies =
-        engine::EnginePolicies<memtable::Art<>, log::Written, table::None, conflict::LastWriteWins<>>;
+        engine::EnginePolicies<memtable::Art<>, log::Mapped, table::Lsm<>, conflict::LastWriteWins<>>;
     for (const char* directory : {"ring/node-0", "disk-1", "disk-2", "disk-3"}) { // version 0.1.0 recorded nothing
         engine::EngineOptions<EnginePolicies> chosen;
         chosen.formats = engine::Manifest::read(world.environment(), directory).value().state().formats;
@@ -230,14 +227,13 @@ TEST_CASE("a ring of version 0.1.0 is accepted, and its nodes are recorded") {
     }
     const Files old = copy(world, "disk-1");
     {
-        auto store = Copies<>::open("ring", options, world.environment()).value();
+        auto store = Strict::open("ring", options, world.environment()).value();
         for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
         CHECK(absent(store, 50) == 0);
         store.close().value();
     }
-    CHECK(Copies<2, 2, 2>::open("ring", on_disks<Copies<2, 2, 2>>(), world.environment()).error() ==
-          Errc::incompatible);
+    CHECK(StrictPair::open("ring", on_disks<StrictPair>(), world.environment()).error() == Errc::incompatible);
     restore(world, "disk-1", old);
-    auto store = Copies<>::open("ring", options, world.environment()).value();
+    auto store = Strict::open("ring", options, world.environment()).value();
     CHECK(!store.cluster().nodes()[1].is_up);
 }

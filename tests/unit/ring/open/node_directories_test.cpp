@@ -1,5 +1,4 @@
 // Nodes stay in the directory in which the ring was opened, also when they are stopped and started later.
-#include <kvilt/partition/slots.hpp>
 
 #include "../../env/temporary_directory.hpp"
 #include "../ring.hpp"
@@ -12,13 +11,10 @@ using namespace ring;
 
 namespace {
 
-using Changing = assemble<memtable::Art<>, log::Written, partition::Slots<16>, replication::Quorum<3, 2, 2>,
-                          conflict::LastWriteWins<>>;
-
-void fill(Changing& store) {
+void fill(Slotted& store) {
     for (int i = 0; i < 100; ++i) store.put(key(i), value(i)).value();
 }
-void check_complete(Changing& store) {
+void check_complete(Slotted& store) {
     for (const Problem& problem : store.cluster().health()) FAIL_CHECK(problem.text);
     CHECK(store.cluster().differences().value() == 0);
     for (int i = 0; i < 100; ++i) REQUIRE(store.get(key(i)).value() == value(i));
@@ -29,15 +25,15 @@ void copy_directory(const std::string& from, const std::string& to) {
     std::filesystem::copy(from, to, recursive | copy_symlinks);
 }
 
-void check_opens_complete(const std::string& directory, const Changing::Options& options) {
-    auto store = Changing::open(directory, options).value();
+void check_opens_complete(const std::string& directory, const Slotted::Options& options) {
+    auto store = Slotted::open(directory, options).value();
     check_complete(store);
     store.close().value();
 }
 
 // Returns the message.
-std::string check_refused(const std::string& directory, const Changing::Options& options) {
-    const auto opened = Changing::open(directory, options);
+std::string check_refused(const std::string& directory, const Slotted::Options& options) {
+    const auto opened = Slotted::open(directory, options);
     REQUIRE(!opened);
     CHECK(opened.error() == Errc::incompatible);
     return opened.error().message();
@@ -45,7 +41,7 @@ std::string check_refused(const std::string& directory, const Changing::Options&
 
 // Three nodes in root/ring, and a fourth in root/fourth.
 void make_ring_with_external_node(const TemporaryDirectory& root) {
-    auto store = Changing::open(root / "ring", {.partition = {.nodes = 3}}).value();
+    auto store = Slotted::open(root / "ring", {.partition = {.nodes = 3}}).value();
     fill(store);
     store.cluster().join({.directory = root / "fourth"}).value();
     store.close().value();
@@ -85,7 +81,7 @@ TEST_CASE("relative directories of nodes are resolved once, and a renamed ring k
 
 TEST_CASE("a node that joins takes no directory of another one, whatever names the user has chosen") {
     const TemporaryDirectory root;
-    auto store = Changing::open(root / "ring", {.partition = {.nodes = 3}}).value();
+    auto store = Slotted::open(root / "ring", {.partition = {.nodes = 3}}).value();
     fill(store);
     store.cluster().join({.directory = root / "ring/node-5"}).value();
     store.cluster().join().value(); // would be number 5
@@ -101,11 +97,11 @@ TEST_CASE("a ring whose nodes have changed opens from any working directory, and
     const TemporaryDirectory root;
     kvilt::detail::PosixFileSystem files;
     files.create_directory(root / "elsewhere").value();
-    Changing::Options options;
+    Slotted::Options options;
     REQUIRE(::chdir(root.path().c_str()) == 0);
     options.partition.nodes = {{.directory = "ring/first"}, {.directory = "second"}, {}};
     {
-        auto store = Changing::open("ring", options).value();
+        auto store = Slotted::open("ring", options).value();
         fill(store);
         store.cluster().join({.directory = "ring/extra"}).value();
         store.close().value();
@@ -113,7 +109,7 @@ TEST_CASE("a ring whose nodes have changed opens from any working directory, and
     REQUIRE(::chdir("elsewhere") == 0);
     options.partition.nodes = {{.directory = "../ring/first"}, {.directory = "../second"}, {}};
     {
-        auto store = Changing::open("../ring", options).value();
+        auto store = Slotted::open("../ring", options).value();
         check_complete(store);
         for (const char* own : {"../ring/first", "../second"}) // where they are already
             CHECK(!store.cluster().replace({own[3] == 's'}, {.directory = own}));
@@ -124,7 +120,7 @@ TEST_CASE("a ring whose nodes have changed opens from any working directory, and
     REQUIRE(::chdir("/") == 0);
     std::filesystem::copy(root / "ring", root / "copy", std::filesystem::copy_options::recursive);
     for (const char* one : {"copy", "ring", "copy", "ring"}) {
-        auto store = Changing::open(root / one, {}).value();
+        auto store = Slotted::open(root / one, {}).value();
         check_complete(store);
         store.close().value();
     }
@@ -134,8 +130,7 @@ TEST_CASE("a rebuild removes only files of the node, which may be at the root of
     const TemporaryDirectory root;
     std::filesystem::create_directories(root / "disk/lost+found");
     std::filesystem::create_directories(root / "joined/lost+found");
-    auto store =
-        Changing::open(root / "ring", {.partition = {.nodes = {{.directory = root / "disk"}, {}, {}}}}).value();
+    auto store = Slotted::open(root / "ring", {.partition = {.nodes = {{.directory = root / "disk"}, {}, {}}}}).value();
     fill(store);
     std::filesystem::create_directories(root / "disk/photos");
     std::ofstream(root / "disk/photos/one") << "a photo";
@@ -150,7 +145,7 @@ TEST_CASE("a rebuild removes only files of the node, which may be at the root of
 
 TEST_CASE("a copy of a ring's directory does not use the original's nodes, however it leads to them") {
     const TemporaryDirectory root;
-    Changing::Options options{.partition = {.nodes = 3}};
+    Slotted::Options options{.partition = {.nodes = 3}};
     SUBCASE("by the table of members") { make_ring_with_external_node(root); }
     SUBCASE("by the options") { options.partition.nodes = {{}, {}, {.directory = root / "third"}}; }
     SUBCASE("by options that name a directory inside the original") {
@@ -161,7 +156,7 @@ TEST_CASE("a copy of a ring's directory does not use the original's nodes, howev
         std::filesystem::create_directory_symlink(root / "third", root / "ring/node-2");
     }
     {
-        auto store = Changing::open(root / "ring", options).value();
+        auto store = Slotted::open(root / "ring", options).value();
         fill(store);
         store.close().value();
     }
@@ -196,10 +191,10 @@ TEST_CASE("a ring that has moved to another file system opens after the step tha
 TEST_CASE("a copy of a ring together with copies of its external nodes is a ring of its own") {
     const TemporaryDirectory root;
     const auto options = [&](const std::string& site) {
-        return Changing::Options{.partition = {.nodes = {{}, {}, {.directory = root / site.c_str() + "/third"}}}};
+        return Slotted::Options{.partition = {.nodes = {{}, {}, {.directory = root / site.c_str() + "/third"}}}};
     };
     {
-        auto store = Changing::open(root / "a/ring", options("a")).value();
+        auto store = Slotted::open(root / "a/ring", options("a")).value();
         fill(store);
         store.close().value();
     }
@@ -215,13 +210,13 @@ TEST_CASE("if a copy has overtaken a ring, following the advice of health() lose
     check_opens_complete(root / "copy", {});
     std::filesystem::remove(root / "fourth/OWNER");
     {
-        auto store = Changing::open(root / "ring", {}).value();
+        auto store = Slotted::open(root / "ring", {}).value();
         const std::string advice = store.cluster().health().front().text;
         CHECK(advice.contains("out of the way"));
         CHECK_FALSE(advice.contains("or else rebuild"));
     }
     std::filesystem::rename(root / "fourth", root / "aside");
-    auto store = Changing::open(root / "ring", {}).value();
+    auto store = Slotted::open(root / "ring", {}).value();
     store.cluster().rebuild(NodeId{4}).value();
     store.cluster().repair().value();
     check_complete(store);

@@ -1,5 +1,4 @@
 // What owners of a ring do by mistake when they open it: nothing is lost, and the error says how to go on.
-#include <kvilt/partition/slots.hpp>
 
 #include "../ring.hpp"
 #include <map>
@@ -11,10 +10,6 @@ using namespace kvilt;
 using namespace ring;
 
 namespace {
-
-using Slotted =
-    assemble<memtable::Art<threads::One>, log::Written, table::None, partition::ScatterGather<partition::Slots<16>>,
-             replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 
 constexpr int keys = 100;
 

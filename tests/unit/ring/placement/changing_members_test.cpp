@@ -4,6 +4,7 @@
 #include <kvilt/detail/ring/member.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
+#include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/partition/slots.hpp>
 #include <kvilt/replication/quorum.hpp>
 #include <kvilt/table/none.hpp>
@@ -31,7 +32,9 @@ using cluster::MemberTable;
 
 namespace {
 
+// As in ring::SlottedOf, so that other tests have compiled the nodes already.
 using EnginePolicies = engine::EnginePolicies<memtable::Art<>, log::Written, table::None, conflict::LastWriteWins<>>;
+using Partition = partition::ScatterGather<partition::Slots<64>>;
 
 constexpr std::uint32_t first_nodes = 4;
 
@@ -46,7 +49,7 @@ struct Settings {
 template <class Replication>
 class ChangingRing final : public Network, public ReplySink {
 public:
-    using Ring = cluster::RingParts<EnginePolicies, partition::Slots<24>, Replication>;
+    using Ring = cluster::RingParts<EnginePolicies, Partition, Replication>;
     using Member = cluster::Member<Ring>;
     using Placement = typename Ring::Placement;
 

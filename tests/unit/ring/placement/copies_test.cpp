@@ -1,5 +1,4 @@
 // A ring gets another number of replicas when a program opens it that wants another one.
-#include <kvilt/partition/slots.hpp>
 #include <kvilt/testing/sim/crash_tester.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
@@ -16,9 +15,7 @@ using namespace ring;
 namespace {
 
 template <std::size_t N, std::size_t majority = N / 2 + 1>
-using Copies =
-    assemble<memtable::Art<threads::One>, log::Written, table::None, partition::ScatterGather<partition::Slots<16>>,
-             replication::Quorum<N, majority, majority>, conflict::LastWriteWins<>>;
+using Copies = SlottedOf<replication::Quorum<N, majority, majority>>;
 
 constexpr int keys = 100;
 // Opens the ring with this number of replicas, uses it, and closes it.
@@ -239,7 +236,7 @@ TEST_CASE("a ring with more replicas than before is usable at once, and maintena
     const auto health = store.cluster().health();
     REQUIRE(health.size() == 1);
     CHECK(health.front().kind == ProblemKind::under_replicated);
-    CHECK(health.front().text.find("16 shards have too few copies") == 0);
+    CHECK(health.front().text.find("64 shards have too few copies") == 0);
     std::uint64_t moved = 0;
     for (int calls = 0; !store.cluster().health().empty(); ++calls) {
         REQUIRE(calls < 1'000);
@@ -247,7 +244,7 @@ TEST_CASE("a ring with more replicas than before is usable at once, and maintena
         write_some(store, model, keys, calls, 3);
         REQUIRE(wrong(store, model, keys) == "");
     }
-    CHECK(moved >= 14); // opening has moved as many already
+    CHECK(moved >= 56); // opening has moved as many already
     CHECK(store.cluster().differences().value() == 0);
     CHECK(store.cluster().repair().value().purged_keys > 0);
 }

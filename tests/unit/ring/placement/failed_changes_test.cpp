@@ -1,5 +1,4 @@
 // Changes of a ring's members that fail half-way, because a disk fails.
-#include <kvilt/partition/slots.hpp>
 
 #include "../ring.hpp"
 #include <optional>
@@ -8,10 +7,6 @@ using namespace kvilt;
 using namespace ring;
 
 namespace {
-
-using Slotted =
-    assemble<memtable::Art<threads::One>, log::Written, table::None, partition::ScatterGather<partition::Slots<64>>,
-             replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 
 constexpr int keys = 100;
 

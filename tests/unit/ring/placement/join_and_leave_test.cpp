@@ -1,6 +1,5 @@
 // Nodes join and leave a ring that is in use.
 #include <kvilt/backup.hpp>
-#include <kvilt/partition/slots.hpp>
 #include <kvilt/testing/sim/crash_tester.hpp>
 
 #include "../../../from_environment.hpp"
@@ -14,15 +13,9 @@ using namespace ring;
 
 namespace {
 
-template <class Threads, class Replication, class Conflict = conflict::LastWriteWins<>>
-using Slotted = assemble<memtable::Art<Threads>, log::Written, table::None,
-                         partition::ScatterGather<partition::Slots<64>>, Replication, Conflict>;
-using Majority = Slotted<threads::One, replication::Quorum<3, 2, 2>>;
-using ReadAll = Slotted<threads::Many, replication::Quorum<2, 2, 1>>; // while a shard moves, its reads must wait
-using Led = Slotted<threads::Many, replication::LeaderFollower<3>, conflict::Overwrite>;
-using LedByRange = assemble<memtable::Art<threads::Many>, log::Written, table::None, partition::Range,
-                            replication::LeaderFollower<3>, conflict::Overwrite>;
-using LedByAll = Slotted<threads::Many, replication::LeaderFollower<3, Ack::all>, conflict::Overwrite>;
+// While a shard moves, its reads must wait.
+using ReadAll = assemble<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Slots<64>,
+                         replication::Quorum<2, 2, 1>, conflict::LastWriteWins<>>;
 
 std::vector<std::uint32_t> numbers(const std::vector<NodeStatus>& nodes) {
     std::vector<std::uint32_t> numbers;
@@ -32,8 +25,8 @@ std::vector<std::uint32_t> numbers(const std::vector<NodeStatus>& nodes) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("keys stay readable and writable while nodes join and leave, and afterwards", Store, Majority,
-                   ReadAll, Led) {
+TEST_CASE_TEMPLATE("keys stay readable and writable while nodes join and leave, and afterwards", Store, Slotted,
+                   ReadAll, SlottedLeaders) {
     constexpr int keys = 700;
     MemoryWorld world;
     const auto options = small<Store>(4);
@@ -76,7 +69,7 @@ TEST_CASE_TEMPLATE("keys stay readable and writable while nodes join and leave, 
 }
 
 TEST_CASE_TEMPLATE("a dead node is removed, and writes that others have stored for it reach the nodes in its place",
-                   Store, Majority, Led) {
+                   Store, Slotted, SlottedLeaders) {
     constexpr int keys = 300;
     MemoryWorld world;
     const auto options = small<Store>(5);
@@ -92,7 +85,7 @@ TEST_CASE_TEMPLATE("a dead node is removed, and writes that others have stored f
         for (const NodeStatus& node : cluster.nodes()) sum += node.hints;
         return sum;
     };
-    CHECK((hints() > 0) == std::is_same_v<Store, Majority>);
+    CHECK((hints() > 0) == std::is_same_v<Store, Slotted>);
     CHECK(cluster.join().error() == Errc::unavailable); // a node is down
     const MoveReport removed = cluster.remove(NodeId{1}).value();
     CHECK(removed.cells > 0);
@@ -113,7 +106,7 @@ TEST_CASE_TEMPLATE("a dead node is removed, and writes that others have stored f
     CHECK(cluster.leave(NodeId{2}).error() == Errc::invalid_argument); // two nodes cannot hold three replicas
 }
 
-TEST_CASE_TEMPLATE("a node gets another disk, whether the former one is lost or not", Store, Majority, Led) {
+TEST_CASE_TEMPLATE("a node gets another disk, whether the former one is lost or not", Store, Slotted, SlottedLeaders) {
     constexpr int keys = 300;
     MemoryWorld world;
     const auto options = small<Store>(4);
@@ -148,7 +141,7 @@ TEST_CASE_TEMPLATE("a node gets another disk, whether the former one is lost or 
     CHECK(wrong(restored, model, keys) == "");
 }
 
-TEST_CASE_TEMPLATE("two lost nodes can be removed or replaced in any combination", Store, Majority, Led) {
+TEST_CASE_TEMPLATE("two lost nodes can be removed or replaced in any combination", Store, Slotted, SlottedLeaders) {
     constexpr int keys = 100;
     for (const unsigned replaced : {0U, 1U, 2U, 3U}) { // one bit for each of the nodes 0 and 1
         CAPTURE(replaced);
@@ -179,7 +172,7 @@ TEST_CASE_TEMPLATE("two lost nodes can be removed or replaced in any combination
 }
 
 TEST_CASE_TEMPLATE("after a crash at any point of a change nothing is lost, and the change can be continued", Store,
-                   Majority, Led) {
+                   Slotted, SlottedLeaders) {
     constexpr int keys = 60;
     typename Store::Options options = small<Store>(4);
     options.log.sync = Sync::every_write;
@@ -209,7 +202,7 @@ TEST_CASE_TEMPLATE("after a crash at any point of a change nothing is lost, and 
         model.clear();
         for (int round = 0; round < 7; ++round) write_some(store, model, keys, round);
         prepare(store.cluster());
-        const bool has_leader = std::is_same_v<Store, Led>; // then there are more writes to crash in
+        const bool has_leader = std::is_same_v<Store, SlottedLeaders>; // then there are more writes to crash in
         sim::CrashTester crashes(
             {.every = (has_leader ? 100 : 8) * crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
         crashes.watch(world);
@@ -228,11 +221,13 @@ TEST_CASE_TEMPLATE("after a crash at any point of a change nothing is lost, and 
     CHECK(crash_during(nothing, replace) == "");
 }
 
-TEST_CASE_TEMPLATE("threads that read and write notice nothing while nodes join and leave", Store, ReadAll, Led,
-                   LedByAll, LedByRange) {
+namespace {
+
+template <class Store>
+void check_threads_during_changes(const typename Store::Options& options) {
     constexpr int keys = 200, threads = 3;
     MemoryWorld world;
-    Store store = Store::open("ring", small<Store>(3), world.environment()).value();
+    Store store = Store::open("ring", options, world.environment()).value();
     for (int n = 0; n < threads * keys; ++n) store.put(key(n), value(0)).value();
     std::atomic<bool> stop{false};
     std::atomic<int> rounds{0};
@@ -253,7 +248,7 @@ TEST_CASE_TEMPLATE("threads that read and write notice nothing while nodes join 
         });
     auto cluster = store.cluster();
     for (std::uint32_t round = 0; round < 4; ++round) {
-        if constexpr (std::is_same_v<Store, LedByRange>) // the first shard has all keys
+        if constexpr (std::is_same_v<Store, RangedLeaders>) // the first shard has all keys
             for (std::uint32_t part = 1; part < 4; ++part)
                 cluster.split(key(static_cast<int>(100 * part + round))).value();
         const NodeId joined = cluster.join().value().node;
@@ -266,17 +261,30 @@ TEST_CASE_TEMPLATE("threads that read and write notice nothing while nodes join 
     for (const std::string& failure : failures) CHECK(failure == "");
 }
 
+} // namespace
+
+TEST_CASE_TEMPLATE("threads that read and write notice nothing while nodes join and leave", Store, ReadAll,
+                   SlottedLeaders, RangedLeaders) {
+    check_threads_during_changes<Store>(small<Store>(3));
+}
+
+TEST_CASE("threads notice nothing while nodes join and leave, although their writes need all replicas") {
+    auto options = small<SlottedLeaders>(3);
+    options.replication.ack = Ack::all;
+    check_threads_during_changes<SlottedLeaders>(options);
+}
+
 TEST_CASE("threads that all need the same follower, which is far behind, do not interrupt one another") {
     MemoryWorld before;
     std::unique_ptr<MemoryWorld> world;
     {
-        Led store = Led::open("ring", small<Led>(3), before.environment()).value();
+        SlottedLeaders store = SlottedLeaders::open("ring", small<SlottedLeaders>(3), before.environment()).value();
         store.put(key(0), value(0)).value();
         store.cluster().crash(NodeId{2}).value();
         for (int n = 0; n < 1'000; ++n) store.put(key(n), std::string(1'000, 'x')).value();
         world = before.kill(); // so the leader does not remember its last writes
     }
-    Led store = Led::open("ring", small<Led>(3), world->environment()).value();
+    SlottedLeaders store = SlottedLeaders::open("ring", small<SlottedLeaders>(3), world->environment()).value();
     store.cluster().crash(NodeId{1}).value();
     world->on_call([](const Call& call) { // threads take turns then, also on one core
         if (!call.done && call.kind == CallKind::sync) std::this_thread::sleep_for(std::chrono::microseconds(200));
@@ -293,8 +301,8 @@ TEST_CASE("threads that all need the same follower, which is far behind, do not 
     CHECK(failed == 0);
 }
 
-TEST_CASE_TEMPLATE("if only one node knows of a change, the others follow it when that node starts", Store, Majority,
-                   Led) {
+TEST_CASE_TEMPLATE("if only one node knows of a change, the others follow it when that node starts", Store, Slotted,
+                   SlottedLeaders) {
     std::size_t refused = 0;
     for (std::uint64_t sync = 1;; ++sync) {
         MemoryWorld world;
@@ -339,11 +347,11 @@ TEST_CASE("of two threads that let a node join, one may have to try again, and n
 TEST_CASE("a ring with leaders refuses a program that wants another number of replicas") {
     MemoryWorld world;
     const auto refusal = [&] {
-        using Five = Slotted<threads::Many, replication::LeaderFollower<5>, conflict::Overwrite>;
+        using Five = LeadersOf<partition::Slots<64>, replication::LeaderFollower<5>>;
         return Five::open("ring", small<Five>(5), world.environment()).error();
     };
     for (const bool joins : {false, true}) {
-        Led store = Led::open("ring", small<Led>(5), world.environment()).value();
+        SlottedLeaders store = SlottedLeaders::open("ring", small<SlottedLeaders>(5), world.environment()).value();
         if (joins) store.cluster().join().value();
         store.close().value();
         CHECK(refusal() == Errc::incompatible);
@@ -355,7 +363,7 @@ TEST_CASE("only the share of a node is sent, and little else") {
     constexpr int keys = 1'000;
     constexpr std::size_t value_bytes = 4'096;
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    Majority store = Majority::open("ring", small<Majority>(4), world.environment()).value();
+    Slotted store = Slotted::open("ring", small<Slotted>(4), world.environment()).value();
     for (int n = 0; n < keys; ++n) store.put(key(n), std::string(value_bytes, 'v')).value();
     const auto is_ideal = [&](const MoveReport& moved, std::size_t nodes) {
         const double share = 3.0 * keys / static_cast<double>(nodes);
@@ -373,13 +381,13 @@ TEST_CASE("only the share of a node is sent, and little else") {
 
 TEST_CASE("a ring whose nodes never change has no record of its members") {
     MemoryWorld world;
-    const auto options = small<Majority>(4);
-    Majority store = Majority::open("ring", options, world.environment()).value();
+    const auto options = small<Slotted>(4);
+    Slotted store = Slotted::open("ring", options, world.environment()).value();
     store.put("key", "value").value();
     CHECK(store.cluster().continue_moves().value().shards == 0);
     store.close().value();
     const auto names = world.files().list("ring").value();
     for (const std::string& name : names) CHECK(!name.starts_with("MEMBERS"));
-    store = Majority::open("ring", options, world.environment()).value();
+    store = Slotted::open("ring", options, world.environment()).value();
     CHECK(store.cluster().nodes().size() == 4);
 }

@@ -1,5 +1,4 @@
 // Concurrent values stay when their shards move, also to a node that had them before.
-#include <kvilt/partition/slots.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
 #include "../../seed.hpp"
@@ -12,8 +11,6 @@ using namespace ring;
 
 namespace {
 
-using Siblings = Store<memtable::Art<>, log::Written, table::None, partition::Slots<8>, replication::Quorum<3, 2, 2>,
-                       conflict::VectorClock<>>;
 using Values = std::set<std::string>;
 
 // Writes without a context, which replace nothing, while links are cut and nodes join and leave. Returns how many

@@ -6,6 +6,7 @@
 
 #include "../../../from_environment.hpp"
 #include "../../seed.hpp"
+#include "../orders.hpp"
 #include "../ring.hpp"
 #include <map>
 #include <optional>
@@ -14,19 +15,6 @@ using namespace kvilt;
 using namespace ring;
 
 namespace {
-
-struct Order {
-    std::string user{};
-    std::int64_t day = 0;
-    std::int64_t cents = 0;
-    bool operator==(const Order&) const = default;
-};
-using Orders = Table<Order, PrimaryKey<&Order::user, &Order::day>>;
-
-using Ranged = assemble<memtable::Art<>, log::Written, table::None, partition::Range, replication::Quorum<3, 2, 2>,
-                        conflict::LastWriteWins<>>;
-using Led = assemble<memtable::Art<>, log::Written, table::None, partition::Range, replication::LeaderFollower<3>,
-                     conflict::Overwrite>;
 
 template <class Store>
 Result<MoveReport> split_at_row(Store& store, Bytes placed) {
@@ -182,7 +170,8 @@ private:
 
 } // namespace
 
-TEST_CASE_TEMPLATE("scans, queries and repairs are right while shards are split and nodes change", Store, Ranged, Led) {
+TEST_CASE_TEMPLATE("scans, queries and repairs are right while shards are split and nodes change", Store, Ranged,
+                   RangedLeaders) {
     std::size_t splits = 0, interrupted_scans = 0;
     for (std::uint64_t run = 0; run < 3; ++run) {
         CAPTURE(seed() + run);
@@ -196,7 +185,7 @@ TEST_CASE_TEMPLATE("scans, queries and repairs are right while shards are split 
 }
 
 TEST_CASE_TEMPLATE("after a crash at any point of a split nothing is lost, and the next one succeeds", Store, Ranged,
-                   Led) {
+                   RangedLeaders) {
     constexpr int keys = 80;
     typename Store::Options options = small<Store>(4);
     options.log.sync = Sync::every_write;
@@ -230,7 +219,7 @@ TEST_CASE_TEMPLATE("after a crash at any point of a split nothing is lost, and t
 }
 
 TEST_CASE_TEMPLATE("a hot prefix is split until all nodes get about the same, and then the ring is left alone", Store,
-                   Ranged, Led) {
+                   Ranged, RangedLeaders) {
     constexpr int keys = 1'000;
     MemoryWorld world;
     Store store = Store::open("ring", small<Store>(5), world.environment()).value();
@@ -274,7 +263,7 @@ TEST_CASE("a shard that grows is split, and a single key never is") {
     CHECK(count == 400);
 }
 
-TEST_CASE_TEMPLATE("a node without shards leaves, or is removed", Store, Ranged, Led) {
+TEST_CASE_TEMPLATE("a node without shards leaves, or is removed", Store, Ranged, RangedLeaders) {
     MemoryWorld world;
     Store store = Store::open("ring", small<Store>(5), world.environment()).value();
     store.put("key", "value").value(); // one shard, on three nodes

@@ -9,9 +9,9 @@ using namespace ring;
 
 namespace {
 
-using Carts = Of<replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<>>;
-
-Carts open(MemoryWorld& world) { return Carts::open("ring", {.partition = {.nodes = 6}}, world.environment()).value(); }
+Sloppy open(MemoryWorld& world) {
+    return Sloppy::open("ring", {.partition = {.nodes = 6}}, world.environment()).value();
+}
 
 // The context of a key that was written in 265 incarnations of node 0. There is space for a few more.
 std::string context_of_many_restarts() {
@@ -42,7 +42,7 @@ TEST_CASE("a key can be written with its context after each of many restarts") {
         std::string context = context_of_many_restarts();
         constexpr int restarts = 10;
         for (int restart = 1; restart <= restarts; ++restart) {
-            Carts store = open(world);
+            Sloppy store = open(world);
             const bool there = restart != 1 && !(scenario.erases && restart % 2 == 1);
             const auto read = store.fetch("cart").value();
             REQUIRE(read.values.size() == there);
@@ -58,7 +58,7 @@ TEST_CASE("a key can be written with its context after each of many restarts") {
                 store.put("cart", std::to_string(restart), {.context = context}).value();
             if (scenario.repairs && restart % 5 == 0) store.cluster().repair().value();
         }
-        Carts store = open(world);
+        Sloppy store = open(world);
         store.cluster().repair().value();
         const auto last = store.fetch("cart").value();
         CHECK(last.values == (scenario.erases ? std::vector<std::string>{} : std::vector{std::to_string(restarts)}));
@@ -69,7 +69,7 @@ TEST_CASE("a key can be written with its context after each of many restarts") {
 
 TEST_CASE("fallback nodes accept a thousand writes of a key, and writes without context remain as siblings") {
     MemoryWorld world;
-    Carts store = open(world);
+    Sloppy store = open(world);
     const auto replicas = store.cluster().owners("k");
     for (std::size_t round = 1; round <= 3; ++round) {
         for (const NodeId replica : replicas) store.cluster().stop(replica).value();
@@ -82,11 +82,11 @@ TEST_CASE("fallback nodes accept a thousand writes of a key, and writes without 
 }
 
 TEST_CASE("after a crash while a ring is made, opened or closed, it opens with all nodes and writes") {
-    Carts::Options options{.log = {.sync = Sync::every_write, .segment_bytes_min = 4096}, .partition = {.nodes = 4}};
+    Sloppy::Options options{.log = {.sync = Sync::every_write, .segment_bytes_min = 4096}, .partition = {.nodes = 4}};
     bool written = false;
     const auto check = [&](const sim::CrashState& crash) -> std::string {
         const auto world = crash.world();
-        auto store = Carts::open("ring", options, world->environment());
+        auto store = Sloppy::open("ring", options, world->environment());
         if (!store) return "the ring does not open: " + store.error().message();
         for (const NodeStatus& node : store->cluster().nodes())
             if (!node.is_up) return node.down_reason->message();
@@ -104,7 +104,7 @@ TEST_CASE("after a crash while a ring is made, opened or closed, it opens with a
     };
     watch();
     for (int run = 0; run < 3; ++run) {
-        Carts store = Carts::open("ring", options, world.environment()).value();
+        Sloppy store = Sloppy::open("ring", options, world.environment()).value();
         crashes.unwatch(world);
         for (int n = 0; n < 10 && !written; ++n) store.put(key(n), value(n)).value();
         written = true;

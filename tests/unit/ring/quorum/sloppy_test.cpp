@@ -8,13 +8,9 @@ using namespace ring;
 
 namespace {
 
-using SloppyStore = presets::Riak; // the preset of Amazon Dynamo differs in partition and tables
+Sloppy open(MemoryWorld& world) { return Sloppy::open("ring", small<Sloppy>(), world.environment()).value(); }
 
-SloppyStore open(MemoryWorld& world) {
-    return SloppyStore::open("ring", small<SloppyStore>(), world.environment()).value();
-}
-
-std::set<std::string> values_of(const SloppyStore& store, const std::string& key) {
+std::set<std::string> values_of(const Sloppy& store, const std::string& key) {
     const auto values = store.fetch(key).value().values;
     return {values.begin(), values.end()};
 }
@@ -103,9 +99,9 @@ TEST_CASE("if all replicas of a key are down, fallback nodes take its writes and
 
 TEST_CASE("the size of hints is limited: dropped hints are counted, and repair replaces them") {
     MemoryWorld world;
-    auto options = small<SloppyStore>();
+    auto options = small<Sloppy>();
     options.replication.hint_bytes_max = 2000;
-    auto store = SloppyStore::open("ring", options, world.environment()).value();
+    auto store = Sloppy::open("ring", options, world.environment()).value();
     const auto away = store.cluster().owners("k").front();
     store.cluster().stop(away).value();
     int acknowledged = 0;
@@ -123,16 +119,8 @@ TEST_CASE("the size of hints is limited: dropped hints are counted, and repair r
     CHECK(store.cluster().differences().value() == 0);
 }
 
-namespace {
-
-template <std::size_t N, std::size_t R, std::size_t W, class Conflict>
-using Sloppy = Of<replication::Quorum<N, R, W, Mode::sloppy>, Conflict>;
-
-} // namespace
-
-TEST_CASE_TEMPLATE("a hint is kept until it is delivered, however long that takes", Store,
-                   Sloppy<3, 2, 2, conflict::VectorClock<>>, Sloppy<3, 1, 1, conflict::LastWriteWins<>>,
-                   Sloppy<2, 1, 2, conflict::LastWriteWins<clocks::ProcessWide>>) {
+TEST_CASE_TEMPLATE("a hint is kept until it is delivered, however long that takes", Store, Sloppy,
+                   Of<replication::Quorum<2, 1, 2, Mode::sloppy>>) {
     MemoryWorld world;
     auto store = Store::open("ring", small<Store>(6), world.environment()).value();
     const auto replicas = store.cluster().owners("k");
@@ -153,9 +141,9 @@ TEST_CASE_TEMPLATE("a hint is kept until it is delivered, however long that take
 TEST_CASE("delivered hints and repaired cells share device syncs") {
     for (const Sync sync : {Sync::never, Sync::every_write}) {
         MemoryWorld world;
-        auto options = small<SloppyStore>();
+        auto options = small<Sloppy>();
         options.log.sync = sync;
-        auto store = SloppyStore::open("ring", options, world.environment()).value();
+        auto store = Sloppy::open("ring", options, world.environment()).value();
         store.cluster().stop(NodeId{1}).value();
         for (int i = 0; i < 500; ++i) store.put(key(i), value(i)).value();
         const std::uint64_t before = world.calls(CallKind::sync);

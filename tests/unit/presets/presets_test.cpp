@@ -1,10 +1,26 @@
-// Checks what is characteristic of each preset.
+// Checks what is characteristic of each replicated preset.
+#include <kvilt/kvilt.hpp>
+#include <kvilt/ring/presets.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
-#include "ring.hpp"
+#include <doctest/doctest.h>
+
+#include <string>
 
 using namespace kvilt;
-using namespace ring;
+
+namespace {
+
+template <class S>
+typename S::Options small(std::size_t nodes = 5) {
+    typename S::Options options;
+    options.log.segment_bytes_min = 4096;
+    options.partition.nodes = NodeList(nodes);
+    return options;
+}
+
+} // namespace
 
 TEST_CASE("the level of a request decides how many replicas must answer") {
     MemoryWorld world;
@@ -63,14 +79,14 @@ TEST_CASE("a sloppy ring accepts every write, whatever nodes are down, and keeps
     auto store = presets::Dynamo::open("ring", options, world.environment()).value();
     store.cluster().stop(NodeId{0}).value();
     store.cluster().stop(NodeId{1}).value();
-    for (int i = 0; i < 100; ++i) REQUIRE(store.put(key(i), value(i)).has_value());
+    for (int i = 0; i < 100; ++i) REQUIRE(store.put(std::to_string(i), std::to_string(-i)).has_value());
     store.cluster().start(NodeId{0}).value();
     store.cluster().start(NodeId{1}).value();
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
-    for (int i = 0; i < 100; ++i) REQUIRE(store.get(key(i), level::all).value() == value(i));
-    CHECK(store.put(key(1), "blind").has_value());
-    CHECK(store.fetch(key(1)).value().values.size() == 2);
+    for (int i = 0; i < 100; ++i) REQUIRE(store.get(std::to_string(i), level::all).value() == std::to_string(-i));
+    CHECK(store.put("1", "blind").has_value());
+    CHECK(store.fetch("1").value().values.size() == 2);
 }
 
 TEST_CASE("keys with the same hash tag have the same leader, and its follower can take over") {
