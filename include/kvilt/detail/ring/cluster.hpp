@@ -4,6 +4,7 @@
 #pragma once
 
 #include <kvilt/core/stats.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/cluster_scan.hpp>
 #include <kvilt/detail/ring/in_parallel.hpp>
 #include <kvilt/detail/ring/key_context.hpp>
@@ -20,6 +21,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -39,6 +41,17 @@ struct ChangedMembers {
     bool applied = false; // the change
     bool settled = false; // no shard has to move any more
 };
+
+// Returns the function by which a PurgeOperation closes the gate and opens it again.
+template <class Gate>
+std::function<void(bool)> hold_requests_at(Gate& gate, std::optional<typename Gate::Closed>& closed) {
+    return [&gate, &closed](bool hold) {
+        if (hold)
+            closed.emplace(gate);
+        else
+            closed.reset();
+    };
+}
 
 // A Backend: see docs/backend.md.
 //
@@ -64,21 +77,20 @@ public:
         NodeOpener<Ring> opening(options, where...);
         const auto reserve = opening.use_reserve();
         KVILT_TRY(opening.open_directory(options.partition));
-        auto cluster = std::unique_ptr<Cluster>(new Cluster(std::move(options), opening.environment()));
-        KVILT_TRY(opening.begin(cluster->nodes_.placement()));
+        auto cluster = std::unique_ptr<Cluster>(new Cluster(std::move(options), std::move(opening)));
+        KVILT_TRY(cluster->opening_.begin(cluster->nodes_.placement()));
         cluster->nodes_.grow(cluster->placement().nodes());
-        KVILT_TRY(cluster->begin(opening));
-        KVILT_TRY(opening.create_manifest());
-        cluster->opening_ = std::make_unique<NodeOpener<Ring>>(std::move(opening));
+        KVILT_TRY(cluster->begin());
+        KVILT_TRY(cluster->opening_.create_manifest());
         (void)cluster->share_generations(); // a node that misses them learns them later
         cluster->deliver_hints_after_opening();
         if constexpr (members_can_change<Ring>) // if a source is down, they receive them when the change goes on
             (void)cluster->complete_moves([](const auto&, std::size_t) {});
         if constexpr (copies_can_change<Ring>) KVILT_TRY(MemberChanges<Ring>(*cluster).change_copies());
         if constexpr (!Ring::has_leader)
-            if (cluster->opening_->reads_may_miss()) {
+            if (cluster->opening_.reads_may_miss()) {
                 KVILT_TRY(cluster->repair_all_pairs());
-                cluster->opening_->set_all_written();
+                cluster->opening_.set_all_written();
                 KVILT_TRY(cluster->begin_generation());
             }
         return cluster;
@@ -88,8 +100,8 @@ public:
     // with the others after the next start.
     ~Cluster() {
         upkeep_.end();
-        for (const auto& slot : nodes_.slots()) {
-            const std::unique_ptr<Node> member = slot->detach();
+        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
+            const std::unique_ptr<Node> member = node_slot(NodeId{node}).detach();
             if (member == nullptr) continue;
             KVILT_TRY_BLOCK { (void)member->metadata().mark_ended(*environment_.clock); }
             KVILT_CATCH(...) {}
@@ -335,12 +347,13 @@ public:
 
     Result<void> close() {
         upkeep_.end();
-        const auto reserve = opening_->use_reserve();
+        const auto reserve = opening_.use_reserve();
         (void)begin_generation(); // if it fails on a node, closing that node reports the error
-        std::vector<std::unique_ptr<Node>> members;
-        for (const auto& slot : nodes_.slots())
-            if (auto member = slot->detach()) members.push_back(std::move(member));
-        const auto close_one = [&](std::size_t number) { return members[number]->close(); };
+        std::vector<std::unique_ptr<AnyMember>> members;
+        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node)
+            if (auto member = node_slot(NodeId{node}).detach())
+                members.push_back(std::unique_ptr<AnyMember>(member.release()));
+        const auto close_one = [&](std::size_t number) { return static_cast<Node&>(*members[number]).close(); };
         for (Result<void>& closed : in_parallel(environment_.executor, members.size(), close_one))
             KVILT_TRY(std::move(closed));
         return {};
@@ -357,7 +370,7 @@ public:
     kvilt::detail::InProcessNetwork& network() noexcept { return nodes_.network(); }
     auto& operator_mutex() noexcept { return operator_mutex_; } // held while nodes start, stop or are repaired
     auto& upkeep() noexcept { return upkeep_; }
-    const auto& disk() const noexcept { return opening_->disk(); }
+    const auto& disk() const noexcept { return opening_.disk(); }
     auto& load_meter() const noexcept { return load_meter_; }
     RingLoad load() const {
         const typename Gate::Pass pass(nodes_.gate());
@@ -369,28 +382,28 @@ public:
     // Whether a node that is down could be started.
     Result<void> check_startable(NodeId node) const {
         if constexpr (P::on_disk) {
-            KVILT_TRY_ASSIGN(engine, opening_->open_engine(node, false));
-            return opening_->admit(node, *engine);
+            KVILT_TRY_ASSIGN(engine, opening_.open_engine(node, false));
+            return opening_.admit(node, *engine);
         }
         return failure(Errc::not_found, "open node", "its data was only in memory");
     }
     // Opens a node with the data on its disk. Errc::not_found or corruption: it must be rebuilt.
     Result<std::unique_ptr<Node>> open_existing(NodeId node) {
-        KVILT_TRY_ASSIGN(engine, opening_->open_engine(node, false));
+        KVILT_TRY_ASSIGN(engine, opening_.open_engine(node, false));
         if constexpr (P::on_disk) {
-            KVILT_TRY(opening_->admit(node, *engine));
-            KVILT_TRY(opening_->ring_identity().advance_generation(node, *engine));
+            KVILT_TRY(opening_.admit(node, *engine));
+            KVILT_TRY(opening_.ring_identity().advance_generation(node, *engine));
         }
         if constexpr (members_can_change<Ring>) KVILT_TRY(follow_members_of(*engine));
         return open_member(node, std::move(engine));
     }
     // Opens a node with a new, empty engine, where there must be no old one.
     Result<std::unique_ptr<Node>> create_empty(NodeId node) {
-        KVILT_TRY_ASSIGN(engine, opening_->open_engine(node, true));
+        KVILT_TRY_ASSIGN(engine, opening_.open_engine(node, true));
         return open_member(node, std::move(engine));
     }
     Result<void> mark_complete(NodeId node, Node& member) {
-        if constexpr (P::on_disk) KVILT_TRY(opening_->ring_identity().replace_node(node, member.engine()));
+        if constexpr (P::on_disk) KVILT_TRY(opening_.ring_identity().replace_node(node, member.engine()));
         return member.metadata().set_complete();
     }
 
@@ -398,7 +411,7 @@ public:
     // error and returns the first one.
     Result<void> begin_generation(NodeId one = no_node) {
         if constexpr (P::on_disk) {
-            RingIdentity<P>& identity = opening_->ring_identity();
+            RingIdentity& identity = opening_.ring_identity();
             std::vector<NodeId> begun;
             Result<void> first = nodes_.each([&](NodeId node, Node& member) -> Result<void> {
                 if (one != no_node && one != node) return {};
@@ -425,13 +438,13 @@ public:
     Result<void> share_generations() {
         if constexpr (P::on_disk)
             return nodes_.each(
-                [&](NodeId node, Node& member) { return opening_->ring_identity().save(node, member.engine()); });
+                [&](NodeId node, Node& member) { return opening_.ring_identity().save(node, member.engine()); });
         return {};
     }
 
-    NodeOpener<Ring>& opener() noexcept { return *opening_; }
+    NodeOpener<Ring>& opener() noexcept { return opening_; }
     // Removes all files of a node, which must be down.
-    Result<void> remove_files(NodeId node) { return opening_->remove_files(node); }
+    Result<void> remove_files(NodeId node) { return opening_.remove_files(node); }
 
     // ---- repair
 
@@ -451,13 +464,7 @@ public:
         }
         KVILT_TRY(begin_generation()); // so that an older backup of a node is recognised: it has the purged keys
         std::optional<typename Gate::Closed> closed; // no request may run into the fence
-        const auto hold_requests = [&](bool hold) {
-            if (hold)
-                closed.emplace(nodes_.gate());
-            else
-                closed.reset();
-        };
-        typename Ring::Purge operation(*front_, begin, end, hold_requests, entered);
+        typename Ring::Purge operation(*front_, begin, end, hold_requests_at(nodes_.gate(), closed), entered);
         upkeep_.has_tombstones.store(false);
         const Result<void> purged = operation.run();
         closed.reset();
@@ -508,7 +515,7 @@ public:
                 return std::unexpected(done.error());
             }
         }
-        if (changed.table.version != 0) KVILT_TRY(opening_->save_members(changed.table));
+        if (changed.table.version != 0) KVILT_TRY(opening_.save_members(changed.table));
         return changed;
     }
 
@@ -564,22 +571,23 @@ public:
     }
 
 private:
-    Cluster(Options options, const Environment& environment)
-        : options_(std::move(options)), environment_(environment), nodes_(options_.partition, *environment_.clock) {}
+    Cluster(Options options, NodeOpener<Ring>&& opening)
+        : options_(std::move(options)), environment_(opening.environment()),
+          nodes_(options_.partition, *environment_.clock), opening_(std::move(opening)) {}
 
     RingContext<Ring> context() {
         return {nodes_.placement(), nodes_.network(), environment_,      options_.replication,
                 options_.conflict,  &nodes_,          stamp_clock_.get()};
     }
 
-    Result<void> begin(NodeOpener<Ring>& opening) {
+    Result<void> begin() {
         std::uint64_t time = 0;
         std::uint64_t fence_epoch = placement().members_version();
-        std::vector<std::unique_ptr<Engine>> engines = opening.take_engines();
+        std::vector<std::unique_ptr<Engine>> engines = opening_.take_engines();
         for (std::uint32_t node = 0; node < engines.size(); ++node) {
-            if constexpr (P::on_disk) node_slot(NodeId{node}).set_directory(opening.directory_of(NodeId{node}));
+            if constexpr (P::on_disk) node_slot(NodeId{node}).set_directory(opening_.directory_of(NodeId{node}));
             if (engines[node] == nullptr) {
-                node_slot(NodeId{node}).set_down_reason(*opening.down_reason(NodeId{node}));
+                node_slot(NodeId{node}).set_down_reason(*opening_.down_reason(NodeId{node}));
                 continue;
             }
             NodeMetadata<P> metadata(*engines[node]);
@@ -594,36 +602,37 @@ private:
                        options_.replication);
         front_->learn_fence_epoch(fence_epoch);
         front_->set_failure_detector(&nodes_);
-        return start_all(opening, std::move(engines));
+        return start_all(std::move(engines));
     }
 
     // Starts the nodes whose engines are open. Whatever they write about their new run becomes durable with one sync
     // for each node.
-    Result<void> start_all(NodeOpener<Ring>& opening, std::vector<std::unique_ptr<Engine>> engines) {
-        std::vector<std::unique_ptr<Node>> members(engines.size());
+    Result<void> start_all(std::vector<std::unique_ptr<Engine>> engines) {
+        std::vector<std::unique_ptr<AnyMember>> members(engines.size());
         std::vector<Result<void>> started(engines.size());
         for (std::uint32_t node = 0; node < engines.size(); ++node) {
             if (engines[node] == nullptr) continue;
             auto member = prepare_member(NodeId{node}, std::move(engines[node]));
             if (member)
-                members[node] = std::move(*member);
+                members[node].reset(member->release());
             else
                 started[node] = std::unexpected(std::move(member).error());
         }
-        const auto make_durable = [&](std::size_t node) {
-            return members[node] == nullptr ? std::move(started[node]) : members[node]->metadata().make_durable();
+        const auto make_durable = [&](std::size_t node) -> Result<void> {
+            if (members[node] == nullptr) return std::move(started[node]);
+            return static_cast<Node&>(*members[node]).metadata().make_durable();
         };
         started = in_parallel(environment_.executor, members.size(), make_durable);
         bool any = false;
         Result<void> first;
         for (std::uint32_t node = 0; node < members.size(); ++node) {
             if (!started[node]) {
-                if (!opening.can_go_on_without(started[node].error())) return started[node];
+                if (!opening_.can_go_on_without(started[node].error())) return started[node];
                 node_slot(NodeId{node}).set_down_reason(started[node].error());
                 if (first) first = std::move(started[node]);
             } else if (members[node] != nullptr) {
-                if constexpr (P::on_disk) opening.ring_identity().publish_generation(NodeId{node});
-                node_slot(NodeId{node}).attach(std::move(members[node]));
+                if constexpr (P::on_disk) opening_.ring_identity().publish_generation(NodeId{node});
+                node_slot(NodeId{node}).attach(std::unique_ptr<Node>(static_cast<Node*>(members[node].release())));
                 any = true;
             }
         }
@@ -674,8 +683,7 @@ private:
     // Call it before a node starts with this engine. A change may have reached only that node: then the others follow
     // it, except those that cannot write now. If the table is that of another ring, the node refuses to start.
     Result<void> follow_members_of(Engine& engine) {
-        using Members = NodeMembers<P, typename Ring::Placement>;
-        KVILT_TRY_ASSIGN(table, Members::read_own(NodeMetadata<P>(engine)));
+        KVILT_TRY_ASSIGN(table, read_member_table(NodeMetadata<P>(engine)));
         if (!table || table->version <= placement().members_version() || !placement().accepts(*table)) return {};
         const typename Gate::Closed closed(nodes_.gate());
         nodes_.grow(table->members.size());
@@ -725,9 +733,8 @@ private:
         }
     }
 
-    // Calls act(Engine&) -> Result<void> for each running node, and returns the first error.
-    template <class Act>
-    Result<void> each_engine(Act act) const {
+    // Calls act() for the engine of each running node, and returns the first error.
+    Result<void> each_engine(kvilt::detail::FunctionRef<Result<void>(Engine&)> act) const {
         return nodes_.each([&](NodeId, Node& member) { return act(member.engine()); });
     }
 
@@ -738,7 +745,7 @@ private:
     // ahead.
     std::unique_ptr<typename Ring::StampClock> stamp_clock_{};
     mutable std::optional<Coordinator> front_{};
-    std::unique_ptr<NodeOpener<Ring>> opening_{}; // holds the lock of the store's directory
+    mutable NodeOpener<Ring> opening_; // holds the lock of the store's directory
     [[no_unique_address]] typename P::Threads::Mutex operator_mutex_{};
     typename P::Threads::template Atomic<std::uint32_t> prunings_{0};
     RingUpkeep<typename P::Threads> upkeep_{environment_};

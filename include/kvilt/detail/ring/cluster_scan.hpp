@@ -18,6 +18,15 @@
 
 namespace kvilt::cluster {
 
+// The position of a ClusterScan in a shard. There is one for each shard, or a single one if the partition keeps keys in
+// order.
+struct PageCursor {
+    ShardId shard = 0;
+    std::optional<std::string> from{}; // where the next page begins
+    KeyPage page{};
+    std::size_t at = 0;
+};
+
 // A detail::Cursor, but not a snapshot: each page shows the replicas as they were when it was read, and each seek or
 // change of direction reads new pages. If the partition keeps keys in order, the scan reads one shard after the other,
 // else it merges all shards. Shards may be split and move meanwhile. Must end before the store does.
@@ -60,14 +69,6 @@ private:
     static constexpr std::size_t page_bytes_min = 4 * 1024;
     static constexpr std::size_t page_bytes_max = 64 * 1024;
 
-    // There is one for each shard, or a single one if the partition keeps keys in order.
-    struct Cursor {
-        ShardId shard = 0;
-        std::optional<std::string> from{}; // where the next page begins
-        Page page{};
-        std::size_t at = 0;
-    };
-
     bool start(kvilt::detail::Direction direction, std::optional<Bytes> gap) {
         reverse_ = direction == kvilt::detail::Direction::backward;
         pass_ = kvilt::detail::remainder(range_, direction, gap);
@@ -93,7 +94,7 @@ private:
     bool find_entry() {
         present_ = nullptr;
         if (!load_all()) return false;
-        for (Cursor& cursor : cursors_)
+        for (PageCursor& cursor : cursors_)
             if (cursor.at < cursor.page.pairs.size() && (present_ == nullptr || before(cursor, *present_)))
                 present_ = &cursor;
         if (!inside()) return false;
@@ -127,7 +128,7 @@ private:
     // Returns false at the end, and after an error.
     bool load_all() {
         bool any = false;
-        for (Cursor& cursor : cursors_) {
+        for (PageCursor& cursor : cursors_) {
             if (!load(cursor)) return false;
             any = any || cursor.at < cursor.page.pairs.size();
         }
@@ -135,7 +136,7 @@ private:
     }
 
     // Loads pages until the cursor has a pair or its shards end. Returns false after an error.
-    bool load(Cursor& cursor) {
+    bool load(PageCursor& cursor) {
         while (cursor.at == cursor.page.pairs.size() && cursor.from) {
             auto page = load_page(cursor);
             if (!page) {
@@ -151,7 +152,7 @@ private:
         return true;
     }
 
-    Result<Page> load_page(Cursor& cursor) {
+    Result<Page> load_page(PageCursor& cursor) {
         for (typename Gate::Attempts attempts(nodes_->gate());;) {
             typename Gate::Pass pass(nodes_->gate());
             if (ordered && !find_shard(cursor)) return Page();
@@ -179,7 +180,7 @@ private:
     // read.
 
     // Chooses the shard of the next page. Returns false if there is none.
-    bool find_shard(Cursor& cursor) const {
+    bool find_shard(PageCursor& cursor) const {
         const auto& placement = coordinator_->placement();
         std::size_t first = placement.first_place(reverse_ ? pass_.from : *cursor.from);
         std::size_t last = placement.last_place(reverse_ ? *cursor.from : pass_.to.value_or(""));
@@ -196,7 +197,7 @@ private:
     }
 
     // Leaves out the rows of maps and tables, and lets the next page begin behind them.
-    void hide_rows(Cursor& cursor) const {
+    void hide_rows(PageCursor& cursor) const {
         std::erase_if(cursor.page.pairs, [](const auto& pair) { return is_row_key(pair.first); });
         if (!cursor.from) return;
         const Bytes from = *cursor.from;
@@ -204,7 +205,7 @@ private:
             cursor.from.emplace(reverse_ ? row_marker : behind_rows);
     }
 
-    bool before(const Cursor& a, const Cursor& b) const noexcept {
+    bool before(const PageCursor& a, const PageCursor& b) const noexcept {
         const std::string& left = a.page.pairs[a.at].first;
         const std::string& right = b.page.pairs[b.at].first;
         return reverse_ ? left > right : left < right;
@@ -222,9 +223,9 @@ private:
     bool keeps_siblings_ = false;
     std::string value_{}; // of the current cell, if the policy can have siblings
     Range pass_{};        // the part of range_ that the current pass covers
-    std::vector<Cursor> cursors_{};
+    std::vector<PageCursor> cursors_{};
     std::optional<ShardId> passed_{}; // see find_shard()
-    Cursor* present_ = nullptr;
+    PageCursor* present_ = nullptr;
     Result<void> status_{};
 };
 

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/env/executor.hpp>
 
 #include <algorithm>
@@ -14,12 +15,12 @@
 
 namespace kvilt::cluster {
 
-// Calls act(std::size_t number) -> Result<void> for each number below `count`, and returns the results in this order.
+// Calls act(number) for each number below `count`, and returns the results in this order.
 // The calls must not depend on each other. Threads of the executor help the calling thread, and have ended when the
 // function returns. So it may be used under threads::One, too. Where no thread can be had, as in most tests, the
 // calling thread makes all calls one after the other.
-template <class Act>
-std::vector<Result<void>> in_parallel(Executor* executor, std::size_t count, const Act& act) {
+inline std::vector<Result<void>> in_parallel(Executor* executor, std::size_t count,
+                                             kvilt::detail::FunctionRef<Result<void>(std::size_t)> act) {
     constexpr std::size_t threads_max = 16; // more hardly help one device
     std::vector<std::optional<Result<void>>> done(count);
     std::atomic<std::size_t> next{0};

@@ -16,7 +16,6 @@
 
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -33,19 +32,21 @@ struct RingParts {
     using Conflict = typename P::Conflict;
     using Threads = typename P::Threads;
     using Coordinator = cluster::Coordinator<Threads, Partition, Replication, Conflict>;
+    using CoordinatorBase = typename Coordinator::Base;
     using Placement = typename Coordinator::Placement;
     static constexpr bool has_leader = Coordinator::has_leader;
     using StampClock = typename Coordinator::StampClock;
     template <class WithLeaders, class Without>
     using Choose = std::conditional_t<has_leader, WithLeaders, Without>;
-    using RequestHandler = Choose<LeaderRequestHandler<P, Coordinator>, cluster::RequestHandler<P, Coordinator>>;
+    using RequestHandler =
+        Choose<LeaderRequestHandler<P, Coordinator>, cluster::RequestHandler<P, MembersOf<P, Coordinator>>>;
     using Write = Choose<LeaderWrite<Coordinator>, WriteOperation<Coordinator>>;
     using Read = Choose<LeaderKeyRead<Coordinator>, ReadOperation<Coordinator>>;
     using Pages = Choose<LeaderPage<Coordinator>, PageOperation<Coordinator>>;
     using RepairFollowers = FollowerRepair<Coordinator>; // only in rings with leaders
-    using Repair = RepairOperation<P, Coordinator>;
-    using DeliverHints = HintDelivery<P, Coordinator>;
-    using Purge = PurgeOperation<Coordinator>;
+    using Repair = RepairOperation<P, CoordinatorBase>;
+    using DeliverHints = HintDelivery<P, CoordinatorBase>;
+    using Purge = PurgeOperation<CoordinatorBase>;
     using ChangeMembers = MemberTableOperation<Coordinator>;
     static constexpr bool has_member_table = Coordinator::has_member_table;
 };
@@ -63,10 +64,16 @@ struct RingContext {
     typename Ring::StampClock* shared_clock = nullptr; // one clock for all nodes of a process; null if each has its own
 };
 
+// Lets one vector type own the nodes of any ring: a vector of each Member type is slow to compile.
+class AnyMember {
+public:
+    virtual ~AnyMember() = default;
+};
+
 // A running node, from the opening of its engine until it stops. Stores and simulations use the same type. Thread-safe
 // under threads::Many.
 template <class Ring>
-class Member {
+class Member final : public AnyMember {
 public:
     using P = typename Ring::P;
     using Engine = engine::Engine<P>;
@@ -82,19 +89,19 @@ public:
     // The same, but the caller must call metadata().make_durable() before other nodes can reach this one.
     static Result<std::unique_ptr<Member>> prepare(NodeId self, std::unique_ptr<Engine> engine,
                                                    const RingContext<Ring>& context) {
-        auto member = std::unique_ptr<Member>(new Member(std::move(engine), context));
-        KVILT_TRY(member->begin(self, context));
+        auto member = std::unique_ptr<Member>(new Member(self, std::move(engine), context));
+        KVILT_TRY(member->begin(context));
         return member;
     }
 
-    void receive(const Message& request, ReplySink& sink) { request_handler_->handle(request, sink); }
+    void receive(const Message& request, ReplySink& sink) { request_handler_.handle(request, sink); }
 
     // A node that has lost its disk must refuse requests from before the fences that it knows of, and must not make
     // stamps that are earlier than what was purged: see FenceOperation.
     Result<void> enter_fence_epoch(std::uint64_t fence_epoch) {
-        KVILT_TRY(metadata_.reserve_time(coordinator_->stamp().time, 0));
+        KVILT_TRY(metadata_.reserve_time(coordinator_.stamp().time, 0));
         KVILT_TRY(metadata_.set_fence_epoch(fence_epoch));
-        coordinator_->learn_fence_epoch(fence_epoch);
+        coordinator_.learn_fence_epoch(fence_epoch);
         return {};
     }
 
@@ -105,41 +112,41 @@ public:
         return engine_->close();
     }
 
-    Coordinator& coordinator() noexcept { return *coordinator_; }
+    Coordinator& coordinator() noexcept { return coordinator_; }
     Engine& engine() noexcept { return *engine_; }
     const Engine& engine() const noexcept { return *engine_; }
-    ReplicaStore<P>& replica_store() noexcept { return *replica_store_; }
+    ReplicaStore<P>& replica_store() noexcept { return replica_store_; }
     Hints<P>& hints() noexcept { return hints_; }
     NodeMetadata<P>& metadata() noexcept { return metadata_; }
-    std::uint64_t superseded_writes() const noexcept { return request_handler_->superseded_writes(); }
-    std::uint64_t corruption_errors() const noexcept { return request_handler_->corruption_errors(); }
-    std::uint64_t failed_writes() const noexcept { return request_handler_->failed_writes(); }
+    std::uint64_t superseded_writes() const noexcept { return request_handler_.superseded_writes(); }
+    std::uint64_t corruption_errors() const noexcept { return request_handler_.corruption_errors(); }
+    std::uint64_t failed_writes() const noexcept { return request_handler_.failed_writes(); }
 
     typename Ring::Repair repair_with(NodeId peer, bool compares_only = false) {
-        return {*coordinator_, *replica_store_, *comparer_, peer, compares_only};
+        return {coordinator_, replica_store_, comparer_, peer, compares_only};
     }
     typename Ring::Repair repair_with(NodeId peer, ShardId only) {
-        return {*coordinator_, *replica_store_, *comparer_, std::vector<RepairLeg>{{peer, {only}}}, 0};
+        return {coordinator_, replica_store_, comparer_, std::vector<RepairLeg>{{peer, {only}}}, 0};
     }
     // Like repair_with(), but sends nothing to the peer.
     typename Ring::Repair receive_from(NodeId peer) {
-        RepairLeg leg{peer, coordinator_->placement().common(coordinator_->self(), peer), true};
-        return {*coordinator_, *replica_store_, *comparer_, std::vector<RepairLeg>{std::move(leg)}, 0};
+        RepairLeg leg{peer, coordinator_.placement().common(coordinator_.self(), peer), true};
+        return {coordinator_, replica_store_, comparer_, std::vector<RepairLeg>{std::move(leg)}, 0};
     }
     // Fetches everything that this node lacks from the leaders, before other nodes can reach it. The nodes in `lost`
     // have lost their disks, too. With `moves_version` it fetches only the shards that are moving to this node.
     typename Ring::RepairFollowers gather(std::vector<NodeId> lost = {}, std::uint64_t moves_version = 0)
         requires(Ring::has_leader)
     {
-        const auto& placement = coordinator_->placement();
+        const auto& placement = coordinator_.placement();
         for (std::uint32_t node = 0; node < placement.nodes(); ++node)
             if (!placement.is_member(NodeId{node})) lost.push_back(NodeId{node}); // dead
         return typename Ring::RepairFollowers(
-            *coordinator_, coordinator_->self(),
-            [this](const Message& request, ReplySink& sink) { request_handler_->handle_own(request, sink); },
+            coordinator_, coordinator_.self(),
+            [this](const Message& request, ReplySink& sink) { request_handler_.handle_own(request, sink); },
             std::move(lost), moves_version);
     }
-    typename Ring::DeliverHints deliver_hints_to(NodeId peer) { return {*coordinator_, hints_, peer}; }
+    typename Ring::DeliverHints deliver_hints_to(NodeId peer) { return {coordinator_, hints_, peer}; }
 
     // ---- shards that move: see MemberTableOperation
 
@@ -147,12 +154,12 @@ public:
     bool receives_shards() const noexcept
         requires Ring::has_member_table
     {
-        return members_->receives();
+        return members_.receives();
     }
     std::size_t received_moves() const noexcept
         requires Ring::has_member_table
     {
-        return members_->received_moves().size();
+        return members_.received_moves().size();
     }
     // Takes the data of each shard from the node that gives it up. If that is dead, it takes them from all replicas. So
     // it does if the policy needs the present cell: this node may have had the shard before, and would replace writes
@@ -160,88 +167,99 @@ public:
     ReceiveShards receive_shards()
         requires(!Ring::has_leader)
     {
-        const auto& placement = coordinator_->placement();
+        const auto& placement = coordinator_.placement();
         std::map<std::pair<NodeId, bool>, std::vector<ShardId>> shards;
-        for (const ShardMove& move : members_->received_moves()) {
+        for (const ShardMove& move : members_.received_moves()) {
             const bool is_there = placement.is_member(move.from);
             if (is_there) shards[{move.from, true}].push_back(move.shard);
             if (is_there && !Ring::Conflict::needs_current_value) continue;
             for (const NodeId replica : placement.replicas(move.shard))
-                if (replica != coordinator_->self() && placement.is_member(replica))
+                if (replica != coordinator_.self() && placement.is_member(replica))
                     shards[{replica, false}].push_back(move.shard);
         }
         std::vector<RepairLeg> legs;
         for (auto& [peer, of_peer] : shards) legs.push_back({peer.first, std::move(of_peer), peer.second});
-        return {*coordinator_, *replica_store_, *comparer_, std::move(legs), members_->moves_version()};
+        return {coordinator_, replica_store_, comparer_, std::move(legs), members_.moves_version()};
     }
     // With leaders it takes them from the leader that a majority confirms without this node. Only if too few replicas
     // are left, fewer are enough.
     ReceiveShards receive_shards()
         requires(Ring::has_leader && Ring::has_member_table)
     {
-        return gather({}, members_->moves_version());
+        return gather({}, members_.moves_version());
     }
     // Call it when receive_shards() has succeeded. If other shards are moving by now, it does nothing.
     Result<void> finish_receiving(const ReceiveShards& received)
         requires Ring::has_member_table
     {
-        return members_->finish_receiving(received.moves_version());
+        return members_.finish_receiving(received.moves_version());
     }
     // Whether this node has recorded the present table of members. If not, it refuses all requests.
-    bool knows_members() const noexcept { return members_->version() == coordinator_->placement().placement_version(); }
+    bool knows_members() const noexcept { return members_.version() == coordinator_.placement().placement_version(); }
     // See NodeMembers::catch_up.
     Result<void> catch_up_with_members()
         requires Ring::has_member_table
     {
-        KVILT_TRY(members_->catch_up(coordinator_->wall_us()));
-        if constexpr (Ring::has_leader) request_handler_->follow_members();
-        coordinator_->learn_fence_epoch(metadata_.fence_epoch());
+        KVILT_TRY(members_.catch_up(coordinator_.wall_us()));
+        if constexpr (Ring::has_leader) request_handler_.follow_members();
+        coordinator_.learn_fence_epoch(metadata_.fence_epoch());
         return {};
     }
     // Erases what this node has of shards that have moved away.
     Result<void> erase_given_up()
         requires Ring::has_member_table
     {
-        return members_->erase_given_up();
+        return members_.erase_given_up();
     }
 
 private:
-    Member(std::unique_ptr<Engine> engine, const RingContext<Ring>& context)
+    using Members = typename Ring::RequestHandler::Members;
+
+    // The parts after `records_read_` take the incarnation and the time from those records. Constructing them has no
+    // effects, so it does not matter if the records could not be read: begin() reports that.
+    Member(NodeId self, std::unique_ptr<Engine> engine, const RingContext<Ring>& context)
         : engine_(std::move(engine)), metadata_(*engine_),
-          hints_(*engine_, metadata_, hint_bytes_max(context.replication)) {}
+          hints_(*engine_, metadata_, hint_bytes_max(context.replication)),
+          records_read_(read_records(context.environment)),
+          own_clock_(ClockOf<typename Ring::Conflict>::options(context.conflict)),
+          coordinator_(self, metadata_.incarnation(), context.placement, context.network, *context.environment.clock,
+                       context.shared_clock != nullptr ? *context.shared_clock : own_clock_, context.replication),
+          replica_store_(*engine_, metadata_, context.placement.first_shards()), comparer_(replica_store_),
+          members_(make_members(self, context.placement)),
+          request_handler_(metadata_, replica_store_, comparer_, hints_, coordinator_, members_) {}
+
+    Result<void> read_records(const Environment& environment) {
+        KVILT_TRY(metadata_.open(environment));
+        return hints_.open();
+    }
+
+    Members make_members([[maybe_unused]] NodeId self, typename Ring::Placement& placement) {
+        if constexpr (Ring::has_member_table)
+            return Members(self, placement, metadata_, replica_store_, hints_);
+        else
+            return Members(placement);
+    }
 
     Result<void> record_close() {
-        if constexpr (P::on_disk) KVILT_TRY(metadata_.write_text("digests", replica_store_->tree().text()));
+        if constexpr (P::on_disk) KVILT_TRY(metadata_.write_text("digests", replica_store_.tree().text()));
         return metadata_.mark_closed();
     }
 
-    Result<void> begin(NodeId self, const RingContext<Ring>& context) {
-        KVILT_TRY(metadata_.open(context.environment));
-        KVILT_TRY(hints_.open());
-        using Options = ClockOf<typename Ring::Conflict>;
-        if (context.shared_clock == nullptr) stamp_clock_.emplace(Options::options(context.conflict));
-        typename Ring::StampClock& time = stamp_clock_ ? *stamp_clock_ : *context.shared_clock;
-        time.adopt(metadata_.time());
-        coordinator_.emplace(self, metadata_.incarnation(), context.placement, context.network,
-                             *context.environment.clock, time, context.replication);
-        coordinator_->set_failure_detector(context.failure_detector);
-        coordinator_->learn_fence_epoch(metadata_.fence_epoch());
-        replica_store_.emplace(*engine_, metadata_, context.placement.first_shards());
-        replica_store_->follow(context.placement.splits());
+    Result<void> begin(const RingContext<Ring>& context) {
+        KVILT_TRY(records_read_);
+        coordinator_.adopt(metadata_.time());
+        coordinator_.set_failure_detector(context.failure_detector);
+        coordinator_.learn_fence_epoch(metadata_.fence_epoch());
+        replica_store_.follow(context.placement.splits());
         if (metadata_.closed_cleanly()) {
             KVILT_TRY_ASSIGN(digests, metadata_.read_text("digests"));
-            (void)replica_store_->tree().read(digests); // if it fails, the digests are computed again
+            (void)replica_store_.tree().read(digests); // if it fails, the digests are computed again
         }
-        comparer_.emplace(*replica_store_);
-        if constexpr (!Ring::has_member_table) {
-            members_.emplace(context.placement);
-        } else {
-            members_.emplace(self, context.placement, metadata_, *replica_store_, hints_);
-            KVILT_TRY(members_->open(coordinator_->wall_us()));
-            coordinator_->learn_fence_epoch(metadata_.fence_epoch());
+        if constexpr (Ring::has_member_table) {
+            KVILT_TRY(members_.open(coordinator_.wall_us()));
+            coordinator_.learn_fence_epoch(metadata_.fence_epoch());
         }
-        request_handler_.emplace(metadata_, *replica_store_, *comparer_, hints_, *coordinator_, *members_);
-        if constexpr (Ring::has_leader) KVILT_TRY(request_handler_->open());
+        if constexpr (Ring::has_leader) KVILT_TRY(request_handler_.open());
         return {};
     }
 
@@ -255,12 +273,13 @@ private:
     std::unique_ptr<Engine> engine_;
     NodeMetadata<P> metadata_;
     Hints<P> hints_;
-    std::optional<typename Ring::StampClock> stamp_clock_{};
-    std::optional<Coordinator> coordinator_{};
-    std::optional<ReplicaStore<P>> replica_store_{};
-    std::optional<ReplicaComparer<P>> comparer_{};
-    std::optional<typename Ring::RequestHandler::Members> members_{};
-    std::optional<typename Ring::RequestHandler> request_handler_{};
+    Result<void> records_read_;
+    typename Ring::StampClock own_clock_; // unused if the nodes share a clock
+    Coordinator coordinator_;
+    ReplicaStore<P> replica_store_;
+    ReplicaComparer<P> comparer_;
+    Members members_;
+    typename Ring::RequestHandler request_handler_;
 };
 
 } // namespace kvilt::cluster

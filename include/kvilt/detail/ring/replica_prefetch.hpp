@@ -12,9 +12,10 @@
 namespace kvilt::cluster {
 
 // The lookup in one replica. The node cannot be closed while it exists.
-template <class Ring>
+template <class P>
 class ReplicaPrefetch {
 public:
+    template <class Ring>
     void begin(NodeSlot<Ring>& node_slot, Bytes stored_key, engine::LookupPurpose purpose) {
         guard_.emplace(node_slot.in_flight());
         if (*guard_) way_.emplace(node_slot.member()->engine(), stored_key, purpose);
@@ -22,17 +23,17 @@ public:
     bool step() { return way_ && way_->step(); }
 
 private:
-    std::optional<typename NodeSlot<Ring>::CallGuard> guard_{};
-    std::optional<engine::PrefetchLookup<typename Ring::P>> way_{};
+    std::optional<typename InFlightCalls<typename P::Threads>::CallGuard> guard_{};
+    std::optional<engine::PrefetchLookup<P>> way_{};
 };
 
 // `replicas` has at most `max` elements. Only warms the caches.
-template <class Ring, std::size_t max, class Seats>
-void prefetch_replicas(const Seats& node_slots, std::span<const NodeId> replicas, const StoredKey& stored,
+template <class Ring, std::size_t max, class Nodes>
+void prefetch_replicas(const Nodes& nodes, std::span<const NodeId> replicas, const StoredKey& stored,
                        engine::LookupPurpose purpose) {
-    std::array<ReplicaPrefetch<Ring>, max> ways;
-    for (std::size_t n = 0; n < replicas.size(); ++n) ways[n].begin(*node_slots[replicas[n].number], stored, purpose);
-    interleave(std::span<ReplicaPrefetch<Ring>>(ways));
+    std::array<ReplicaPrefetch<typename Ring::P>, max> ways;
+    for (std::size_t n = 0; n < replicas.size(); ++n) ways[n].begin(nodes.slot(replicas[n]), stored, purpose);
+    interleave(std::span<ReplicaPrefetch<typename Ring::P>>(ways));
 }
 
 } // namespace kvilt::cluster

@@ -1,6 +1,7 @@
 // The nodes of a ring in one process: a slot for each, the placement of their shards, and the network between them.
 #pragma once
 
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/env/in_process_network.hpp>
 #include <kvilt/detail/ring/node_slot.hpp>
 #include <kvilt/detail/ring/replica_prefetch.hpp>
@@ -50,8 +51,8 @@ public:
 
     // Whether the node belongs to the ring, running or not.
     bool known(NodeId node) const noexcept { return node.number < slots_.size() && placement_.is_member(node); }
-    NodeSlot<Ring>& slot(NodeId node) const noexcept { return *slots_[node.number]; }
-    const auto& slots() const noexcept { return slots_; }
+    NodeSlot<Ring>& slot(NodeId node) const noexcept { return static_cast<NodeSlot<Ring>&>(*slots_[node.number]); }
+    std::size_t slot_count() const noexcept { return slots_.size(); }
 
     bool suspects(NodeId node) const override {
         return node.number < slots_.size() && !slots_[node.number]->is_running();
@@ -62,21 +63,20 @@ public:
     void prefetch(ShardId shard, Bytes key, engine::LookupPurpose purpose) const {
         if constexpr (SteppedLookupIndex<typename Ring::P::Index> && replicas > 1) {
             const StoredKey stored = StoredKey::data(placement_.stored_number(shard), key);
-            prefetch_replicas<Ring, replicas>(slots_, placement_.replicas(shard).first(replicas), stored, purpose);
+            prefetch_replicas<Ring, replicas>(*this, placement_.replicas(shard).first(replicas), stored, purpose);
         }
     }
 
-    // Calls act(NodeId, Node&) -> Result<void> for each running node, and returns the first error.
-    template <class Act>
-    Result<void> each(Act act) const {
+    // Calls act() for each running node, and returns the first error.
+    Result<void> each(kvilt::detail::FunctionRef<Result<void>(NodeId, Node&)> act) const {
         Result<void> first;
-        const auto visit = [&](std::uint32_t number, NodeSlot<Ring>& slot) {
-            slot.with([&](Node& member) {
+        const auto visit = [&](std::uint32_t number, SlotBase& slot) {
+            static_cast<NodeSlot<Ring>&>(slot).with([&](Node& member) {
                 if (auto result = act(NodeId{number}, member); !result && first) first = std::move(result);
             });
         };
         if constexpr (members_can_change<Ring> && Ring::Threads::many) {
-            std::vector<NodeSlot<Ring>*> slots; // which stay where they are
+            std::vector<SlotBase*> slots; // which stay where they are
             {
                 const typename Gate::Pass pass(gate_);
                 for (const auto& slot : slots_) slots.push_back(slot.get());
@@ -92,17 +92,19 @@ public:
     void grow(std::size_t count) {
         if (count > network_.size()) network_.grow(count);
         while (slots_.size() < count) {
-            slots_.push_back(std::make_unique<NodeSlot<Ring>>(clock_));
+            slots_.push_back(std::unique_ptr<SlotBase>(new NodeSlot<Ring>(clock_)));
             network_.attach(NodeId{static_cast<std::uint32_t>(slots_.size() - 1)}, *slots_.back());
         }
     }
 
 private:
+    using SlotBase = typename NodeSlot<Ring>::Base; // so that all rings share the type of `slots_`
+
     Placement placement_;
     NodeId front_;
     const Clock& clock_;
     kvilt::detail::InProcessNetwork network_;
-    std::vector<std::unique_ptr<NodeSlot<Ring>>> slots_{};
+    std::vector<std::unique_ptr<SlotBase>> slots_{};
     [[no_unique_address]] mutable Gate gate_{};
 };
 

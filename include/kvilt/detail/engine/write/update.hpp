@@ -1,6 +1,7 @@
 // Writes that depend on the present record: a replica joins an incoming cell with the one that it has.
 #pragma once
 
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 
 #include <utility>
@@ -36,6 +37,13 @@ public:
         const auto end = [&]() -> Result<LogPosition> { return outcome.end; };
         KVILT_TRY(engine_.commit_loop(outcome.bytes, attempt, written, end, options, sync_by));
         return outcome.bytes != 0;
+    }
+
+    // Like update(), for callers outside the hot paths, which share one instantiation. Always reads the present record.
+    Result<bool> update_cold(Bytes key, const WriteOptions& options,
+                             kvilt::detail::FunctionRef<Decision(const Record*, Cell&)> decide,
+                             SyncBy sync_by = SyncBy::commit) {
+        return update(key, options, [] { return true; }, decide, sync_by);
     }
 
 private:

@@ -15,15 +15,28 @@
 
 namespace kvilt::cluster {
 
+struct FollowerProgress {
+    NodeId node{};
+    GroupStatus status{};
+    bool is_caught_up = false;
+    bool is_catching_up = false;
+    bool by_pages = false;
+    std::size_t tries = 0;
+    CatchUpChunk::Step step = CatchUpChunk::Step::whole;
+    std::uint64_t session = 0;
+    Position base{}; // the pages contain all newer cells
+    Position to{};   // the leader's position before the first page
+    bool replaces = false;
+    Cursor cursor{};
+};
+
 // Asks the leader what a follower lacks, and sends that to the follower: either the last writes at once, or pages of
 // all newer cells and then the last writes. Calls on_caught_up() for each follower that has reached the target.
 template <class Coordinator>
 class FollowerCatchUp : public LeaderOperation<Coordinator> {
 public:
     using Base = LeaderOperation<Coordinator>;
-    using typename Base::Purpose;
     using typename Base::R;
-    using typename Base::SentRequest;
 
     using Base::Base;
 
@@ -61,7 +74,7 @@ protected:
     // `by_pages` is set.
     void catch_up(NodeId node, const GroupStatus& status, bool by_pages) {
         for (std::size_t at = 0; at < followers_.size(); ++at) {
-            Follower& follower = followers_[at];
+            FollowerProgress& follower = followers_[at];
             if (follower.node != node || follower.is_caught_up || follower.is_catching_up) continue;
             this->observe_term(status);
             follower.status = status;
@@ -72,21 +85,6 @@ protected:
 
 private:
     static constexpr std::size_t tries_max = 1'000; // operations of other nodes may interrupt this one
-
-    struct Follower {
-        NodeId node{};
-        GroupStatus status{};
-        bool is_caught_up = false;
-        bool is_catching_up = false;
-        bool by_pages = false;
-        std::size_t tries = 0;
-        CatchUpChunk::Step step = CatchUpChunk::Step::whole;
-        std::uint64_t session = 0;
-        Position base{}; // the pages contain all newer cells
-        Position to{};   // the leader's position before the first page
-        bool replaces = false;
-        Cursor cursor{};
-    };
 
     void handle_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) final {
         if (this->is_election_message(sent)) return this->take_election_reply(sent, status);
@@ -126,7 +124,7 @@ private:
     // Reports a follower that has reached the target, and starts another attempt for any other.
     void check_progress(std::size_t at) {
         end_turn();
-        Follower& follower = followers_[at];
+        FollowerProgress& follower = followers_[at];
         follower.is_catching_up = false;
         if (follower.status.has(target_)) {
             follower.is_caught_up = true;
@@ -152,7 +150,7 @@ private:
     }
 
     void take_missing_writes(std::size_t at, const Message& reply, const GroupStatus& status) {
-        Follower& follower = followers_[at];
+        FollowerProgress& follower = followers_[at];
         const auto missing_writes = MissingWrites::read(reply.payload);
         if (!status.done || !missing_writes) return status.done ? fail_follower(at) : on_deposed();
         if (follower.step == CatchUpChunk::Step::page) {
@@ -190,7 +188,7 @@ private:
     // session must scan those writes.
     void begin_session(std::size_t at, const MissingWrites& missing_writes, bool continues) {
         take_turn();
-        Follower& follower = followers_[at];
+        FollowerProgress& follower = followers_[at];
         const std::uint64_t before = std::exchange(follower.session, next_session());
         follower.replaces = missing_writes.replaces && !continues;
         follower.base = continues ? follower.to : missing_writes.replaces ? Position{} : follower.status.position;
@@ -209,7 +207,7 @@ private:
     }
 
     void take_chunk_reply(std::size_t at, const GroupStatus& status) {
-        Follower& follower = followers_[at];
+        FollowerProgress& follower = followers_[at];
         const CatchUpChunk::Step given = follower.step;
         if (given == CatchUpChunk::Step::whole || given == CatchUpChunk::Step::end || !status.done) {
             follower.status = status;
@@ -236,7 +234,7 @@ private:
     Leader leader_{};
     Position target_{};
     std::uint64_t generation_ = 0; // counts the targets
-    std::vector<Follower> followers_{};
+    std::vector<FollowerProgress> followers_{};
     std::uint64_t sessions_ = 0;
     std::unique_lock<typename Coordinator::Mutex> turn_{};
     std::uint64_t cells_sent_ = 0;

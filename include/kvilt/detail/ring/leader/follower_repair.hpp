@@ -13,6 +13,15 @@
 
 namespace kvilt::cluster {
 
+struct TombstoneSweep {
+    NodeId follower;
+    std::size_t step;
+    std::string key_digests;                                // the tombstones of one of the two replicas
+    Position at;                                            // its position when it listed them
+    std::size_t shard() const noexcept { return step / 2; } // index in the group
+    bool of_leader() const noexcept { return step % 2 != 0; }
+};
+
 // For all groups, or for those of which one node is a replica. It skips replicas that cannot be reached. It also skips
 // groups without a leader, and reports that at the end. Afterwards a follower has no write of a former leader that the
 // present one lacks.
@@ -20,9 +29,7 @@ template <class Coordinator>
 class FollowerRepair : public FollowerCatchUp<Coordinator> {
 public:
     using Base = FollowerCatchUp<Coordinator>;
-    using typename Base::Purpose;
     using typename Base::R;
-    using typename Base::SentRequest;
 
     // With `local_handler` the operation only fills this node, which other nodes cannot reach yet: requests to this
     // node go to the handler. Where the node votes without being a replica, it also recovers the terms in which it may
@@ -196,15 +203,6 @@ private:
     //
     // Suppose that one replica has a tombstone and another, which is up to date, has no cell for that key. Then the
     // second one has purged the tombstone, which all replicas had confirmed. So the first one may remove it, too.
-
-    struct TombstoneSweep {
-        NodeId follower;
-        std::size_t step;
-        std::string key_digests;                                // the tombstones of one of the two replicas
-        Position at;                                            // its position when it listed them
-        std::size_t shard() const noexcept { return step / 2; } // index in the group
-        bool of_leader() const noexcept { return step % 2 != 0; }
-    };
 
     std::uint64_t round_of(std::size_t sweep) const noexcept { return round_ * R::replication_factor + sweep; }
     TombstoneSweep* sweep_of(const SentRequest& sent) noexcept {

@@ -19,6 +19,12 @@
 
 namespace kvilt::cluster {
 
+// The pages that a follower is receiving: see CatchUpChunk.
+struct CatchUpSession {
+    std::uint64_t number;
+    Cursor next;
+};
+
 // A node stops leading when it restarts: it may have lost writes that it had numbered, and must not use those numbers
 // again in the same term. Thread-safe under threads::Many; one call at a time holds the lock, and none sends messages.
 template <class P>
@@ -171,9 +177,7 @@ public:
         if (missing_writes.whole) {
             Result<bool> read = true;
             recent_.for_each_key_after(follower.position.sequence, [&](ShardId shard, Bytes key) {
-                if (read)
-                    read = replica_store_.read(
-                        shard, key, [&](const Cell& cell) { payload::append_cell(cells, shard, key, cell); });
+                if (read) read = replica_store_.append_cell(cells, shard, key);
             });
             KVILT_TRY(read);
         }
@@ -228,11 +232,6 @@ public:
     }
 
 private:
-    struct Session {
-        std::uint64_t number;
-        Cursor next;
-    };
-
     GroupStatus make_status(bool done) const {
         const Leader voted_for = state_.voted_for();
         const bool leader_known = known_leader_.term == voted_for.term;
@@ -325,7 +324,7 @@ private:
         ours.truncate(position);
         EngineBatch records;
         KVILT_TRY(state_.advance_to(records, position, true, ours));
-        session_ = Session{chunk.session, {}};
+        session_ = CatchUpSession{chunk.session, {}};
         return make_status(true);
     }
 
@@ -382,8 +381,8 @@ private:
     GroupState<P> state_;
     RecentWrites recent_;
     Position synced_{};
-    Leader known_leader_{};            // the last leader that a message has named
-    std::optional<Session> session_{}; // the session by which this node catches up
+    Leader known_leader_{};                   // the last leader that a message has named
+    std::optional<CatchUpSession> session_{}; // the session by which this node catches up
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
     [[no_unique_address]] mutable typename P::Threads::Mutex mutex_{};
 };

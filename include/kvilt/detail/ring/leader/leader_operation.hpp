@@ -11,6 +11,11 @@
 
 namespace kvilt::cluster {
 
+struct PollReply {
+    NodeId node;
+    GroupStatus status;
+};
+
 // First uses the leader that the coordinator remembers. If there is none, or if it does not answer or no longer leads,
 // the operation asks a majority of the voters for their status. The replies name the leader, or the replica with the
 // latest position, for which the operation then asks for votes. Several operations may do so at the same time, because
@@ -20,8 +25,6 @@ class LeaderOperation : public ParallelOperation<Coordinator> {
 public:
     using Base = ParallelOperation<Coordinator>;
     using R = typename Coordinator::Replication;
-    using typename Base::Purpose;
-    using typename Base::SentRequest;
 
     using Base::Base;
 
@@ -153,11 +156,6 @@ protected:
 
 private:
     static constexpr std::size_t attempts_max = 6;
-
-    struct PollReply {
-        NodeId node;
-        GroupStatus status;
-    };
 
     std::size_t majority() const noexcept { return needed_; }
     bool is_replica(NodeId node) const noexcept {

@@ -26,8 +26,6 @@ public:
     using Base = FollowerCatchUp<Coordinator>;
     using C = typename Coordinator::Conflict;
     using R = typename Coordinator::Replication;
-    using typename Base::Purpose;
-    using typename Base::SentRequest;
 
     LeaderRead(Coordinator& coordinator, ShardId shard, ConsistencyLevel level, const char* name)
         : Base(coordinator), shard_(shard), level_(level), name_(name) {}

@@ -19,7 +19,7 @@ class LeaderRequestHandler {
 public:
     using C = typename P::Conflict;
     using Group = GroupParticipant<P>;
-    using Members = typename RequestHandler<P, Coordinator>::Members;
+    using Members = MembersOf<P, Coordinator>;
 
     LeaderRequestHandler(NodeMetadata<P>& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
                          Hints<P>& hints, Coordinator& coordinator, Members& members)
@@ -261,14 +261,12 @@ private:
 
     Result<void> page(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         std::string cells;
-        std::uint64_t more = 0;
-        const auto add = [&](Bytes key, const Cell& cell) {
-            more = cells.size() >= request.number;
-            if (more == 0) payload::append_cell(cells, request.shard, key, cell);
-            return more == 0;
-        };
-        const auto read_page = [&] {
-            return replica_store_.walk(request.shard, request.key, request.reverse, add, WalkFor::client);
+        bool more = false;
+        const auto read_page = [&]() -> Result<void> {
+            KVILT_TRY_ASSIGN(
+                follows, replica_store_.read_page(request.shard, request.key, request.reverse, request.number, cells));
+            more = follows;
+            return {};
         };
         KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_page));
         reply.payload = cells;
@@ -282,10 +280,7 @@ private:
         const auto read_cells = [&]() -> Result<void> {
             Result<bool> found = true;
             payload::for_each_key_digest(request.context, [&](const payload::KeyDigest& key_digest) {
-                if (found)
-                    found = replica_store_.read(key_digest.shard, key_digest.key, [&](const Cell& cell) {
-                        payload::append_cell(cells, key_digest.shard, key_digest.key, cell);
-                    });
+                if (found) found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
             });
             KVILT_TRY(found);
             return {};
@@ -359,7 +354,7 @@ private:
         return answer(group, group.take(leader_of(request), *chunk, request.payload), request, reply, sink);
     }
 
-    RequestHandler<P, Coordinator> base_;
+    RequestHandler<P, Members> base_;
     NodeMetadata<P>& metadata_;
     ReplicaStore<P>& replica_store_;
     Coordinator& coordinator_;

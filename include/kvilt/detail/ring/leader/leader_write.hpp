@@ -22,8 +22,6 @@ public:
     using Base = FollowerCatchUp<Coordinator>;
     using C = typename Coordinator::Conflict;
     using R = typename Coordinator::Replication;
-    using typename Base::Purpose;
-    using typename Base::SentRequest;
 
     LeaderWrite(Coordinator& coordinator, const WriteRequest& request)
         : LeaderWrite(coordinator, request, coordinator.placement().shard_of(request.key)) {}

@@ -14,6 +14,40 @@
 
 namespace kvilt::cluster {
 
+enum class Purpose : std::uint8_t {
+    poll_voters, // ask for status: who leads, and which replica has the latest position?
+    request_vote,
+    begin_term,
+    request, // the read or write itself
+    confirm, // does the node accept the leader's term, and does it have the write?
+    append_write,
+    read_catch_up,
+    apply_catch_up,
+    recover_vote, // for which terms may the asking node have voted before it lost its disk?
+    restore_vote, // of the asking node to itself, so that it does not vote again in that term
+    erased,       // list tombstones that the other replica may have purged
+    read_cells,
+    forget,
+};
+
+struct SentRequest {
+    std::uint64_t tag = 0;
+    NodeId node = no_node;
+    Purpose purpose = Purpose::request;
+    std::uint64_t round = 0; // its meaning is up to the derived class
+};
+
+struct OwnedBytes {
+    std::string context{};
+    std::string payload{};
+};
+
+struct OutgoingRequest {
+    Message message;
+    OwnedBytes owned;
+    SentRequest sent;
+};
+
 // ask() only queues a request. The queue is sent when the present call is complete, so that calls do not nest over a
 // network that delivers within send().
 template <class Coordinator_>
@@ -54,39 +88,13 @@ public:
     std::uint64_t bytes() const noexcept { return bytes_; } // of all messages to other nodes and from them
 
 protected:
-    enum class Purpose : std::uint8_t {
-        poll_voters, // ask for status: who leads, and which replica has the latest position?
-        request_vote,
-        begin_term,
-        request, // the read or write itself
-        confirm, // does the node accept the leader's term, and does it have the write?
-        append_write,
-        read_catch_up,
-        apply_catch_up,
-        recover_vote, // for which terms may the asking node have voted before it lost its disk?
-        restore_vote, // of the asking node to itself, so that it does not vote again in that term
-        erased,       // list tombstones that the other replica may have purged
-        read_cells,
-        forget,
-    };
-    struct SentRequest {
-        std::uint64_t tag = 0;
-        NodeId node = no_node;
-        Purpose purpose = Purpose::request;
-        std::uint64_t round = 0; // its meaning is up to the derived class
-    };
-
     virtual void begin() = 0;
     virtual void handle_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) = 0;
     virtual void handle_refusal(const SentRequest& sent, Errc code, Bytes why) = 0;
     virtual void handle_loss(const SentRequest& sent) = 0;
 
-    // What `message` points to must outlive the operation. Pass context and payload here if they do not.
-    struct Owned {
-        std::string context{};
-        std::string payload{};
-    };
-    void ask(NodeId node, Purpose purpose, std::uint64_t round, Message message, Owned owned = {}) {
+    // What `message` points to must outlive the operation. Pass context and payload in `owned` if they do not.
+    void ask(NodeId node, Purpose purpose, std::uint64_t round, Message message, OwnedBytes owned = {}) {
         const SentRequest sent{tag(++asked_ % phases), node, purpose, round};
         message.operation = sent.tag;
         message.placement_version = placement_version_;
@@ -121,12 +129,6 @@ private:
     void count_bytes(const Message& message, NodeId other) noexcept {
         if (other != coordinator_.self()) bytes_ += message.bytes();
     }
-
-    struct OutgoingRequest {
-        Message message;
-        Owned owned;
-        SentRequest sent;
-    };
 
     std::optional<SentRequest> remove_sent(std::uint64_t tag, NodeId from) {
         for (auto at = unanswered_.begin(); at != unanswered_.end(); ++at) {

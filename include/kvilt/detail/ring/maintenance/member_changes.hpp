@@ -30,7 +30,7 @@ public:
             KVILT_TRY(check_capacity(spec.capacity));
             KVILT_TRY(check_running(no_node));
             node.number = static_cast<std::uint32_t>(std::max<std::size_t>(placement().nodes(), front() + 1));
-            if (node.number < cluster_.nodes().slots().size() && cluster_.node_slot(node).is_running())
+            if (node.number < cluster_.nodes().slot_count() && cluster_.node_slot(node).is_running())
                 return failure(Errc::unavailable, "join", "another node is joining: try again when it has joined");
             while (spec.directory.empty() && cluster_.opener().is_taken(node, placement())) ++node.number;
             cluster_.opener().keep_path(spec);

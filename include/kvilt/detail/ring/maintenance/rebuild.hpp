@@ -194,7 +194,7 @@ private:
         report.cells_saved += cells.cells();
         auto& coordinator = successor.coordinator();
         for (std::uint32_t other = 0; other < nodes(); ++other)
-            for (std::vector<typename Hints<typename Ring::P>::Hint> hints;;) {
+            for (std::vector<Hint> hints;;) {
                 KVILT_TRY_ASSIGN(next, old.hints().next(NodeId{other}, hints.empty() ? nullptr : &hints.back(), 1_MiB));
                 if (next.empty()) break;
                 hints = std::move(next);
@@ -257,7 +257,7 @@ private:
     Result<void> fence_old_requests(Node& member) {
         auto& front = cluster_.front_coordinator();
         const typename Cluster<Ring>::Gate::Closed closed(cluster_.nodes().gate()); // no request may run into the fence
-        FenceOperation fence(member.coordinator(), lost_);
+        FenceOperation<typename Ring::CoordinatorBase> fence(member.coordinator(), lost_);
         const Result<void>& fenced = fence.run();
         front.learn_fence_epoch(fence.new_fence_epoch()); // even if it has failed, some nodes refuse earlier ones now
         KVILT_TRY(fenced);

@@ -1,6 +1,7 @@
 // Hints: writes that a node stores for another node that is down, and delivers later (Dynamo, 4.6).
 #pragma once
 
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/node/long_stamps.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
 
@@ -10,6 +11,22 @@
 #include <vector>
 
 namespace kvilt::cluster {
+
+struct HintKey {
+    NodeId node{};
+    ShardId shard = 0;
+    Bytes key{};
+    std::uint64_t fence_epoch = 0; // of the message that brings the hint
+    StoredKey stored() const { return StoredKey::hint(node, shard, key); }
+};
+
+struct Hint {
+    ShardId shard = 0;
+    std::string key{};
+    std::string stamp{};
+    std::string value{};
+    Cell cell() const noexcept { return {Kind::put, stamp, value}; }
+};
 
 // One joined cell for each node and key, with the original stamps. A hint may be the only copy of an acknowledged
 // write. So it is removed only when its node has it, and never because of its age. When hints exceed `bytes_max`, new
@@ -33,14 +50,6 @@ public:
         });
     }
 
-    struct HintKey {
-        NodeId node{};
-        ShardId shard = 0;
-        Bytes key{};
-        std::uint64_t fence_epoch = 0; // of the message that brings the hint
-        StoredKey stored() const { return StoredKey::hint(node, shard, key); }
-    };
-
     // Joins `cell` with the hint that is stored for this key. `now_us` is the wall clock's time. Errc::full;
     // Errc::unavailable if there was a fence after the message was sent.
     Result<void> store_hint(const HintKey& hint_key, const Cell& cell, std::uint64_t now_us, bool sync) {
@@ -48,10 +57,10 @@ public:
         return put(hint_key, now_us, sync, cell.stamp.size() + cell.value.size(), joined(cell, scratch), bytes_max_);
     }
 
-    // Stores the cell that make(const Cell* present, std::string& scratch) -> Result<Cell> returns, like
-    // ReplicaStore::update.
-    template <class Make>
-    Result<void> update(const HintKey& hint_key, Make make, std::uint64_t now_us, bool sync, CellBuffer& result) {
+    using MakeCell = kvilt::detail::FunctionRef<Result<Cell>(const Cell* present, std::string& scratch)>;
+
+    // Stores the cell that make() returns, like ReplicaStore::update.
+    Result<void> update(const HintKey& hint_key, MakeCell make, std::uint64_t now_us, bool sync, CellBuffer& result) {
         std::string scratch;
         const auto choose = [&](const Cell* here, Cell& kept) -> engine::Decision {
             KVILT_TRY_ASSIGN(cell, make(here, scratch));
@@ -63,19 +72,10 @@ public:
     }
 
     // Calls use(const Cell&) with the hint for `node`, if there is one.
-    template <class Use>
-    Result<bool> read(NodeId node, ShardId shard, Bytes key, Use use) const {
+    Result<bool> read(NodeId node, ShardId shard, Bytes key, UseCell use) const {
         return engine_.read_newest(StoredKey::hint(node, shard, key),
                                    [&](const Record& record) { use(unpack(record.cell).cell); });
     }
-
-    struct Hint {
-        ShardId shard = 0;
-        std::string key{};
-        std::string stamp{};
-        std::string value{};
-        Cell cell() const noexcept { return {Kind::put, stamp, value}; }
-    };
 
     // Returns the hints for `node` after the hint `after`, or from the first one on; about `bytes_max` bytes.
     Result<std::vector<Hint>> next(NodeId node, const Hint* after, std::size_t bytes_max) const {
@@ -95,27 +95,24 @@ public:
     Result<void> remove_delivered(NodeId node, const Hint& hint) {
         const StoredKey stored = StoredKey::hint(node, hint.shard, hint.key);
         std::size_t bytes = 0;
-        KVILT_TRY_ASSIGN(
-            gone, updater_.update(
-                      stored, {}, [] { return true; },
-                      [&](const Record* present, Cell& made) -> engine::Decision {
-                          if (present == nullptr) return false;
-                          const Cell here = unpack(present->cell).cell;
-                          if (digest_of(here) != digest_of(hint.cell())) return false;
-                          bytes = stored_bytes(stored, here);
-                          metadata_.end_fallback_incarnation();
-                          made = Cell{.kind = Kind::tombstone};
-                          return true;
-                      },
-                      engine::SyncBy::caller)); // nobody syncs it: after a power loss the hint is delivered again
+        const auto decide = [&](const Record* present, Cell& made) -> engine::Decision {
+            if (present == nullptr) return false;
+            const Cell here = unpack(present->cell).cell;
+            if (digest_of(here) != digest_of(hint.cell())) return false;
+            bytes = stored_bytes(stored, here);
+            metadata_.end_fallback_incarnation();
+            made = Cell{.kind = Kind::tombstone};
+            return true;
+        };
+        // Nobody syncs it: after a power loss the hint is delivered again.
+        KVILT_TRY_ASSIGN(gone, updater_.update_cold(stored, {}, decide, engine::SyncBy::caller));
         if (gone) remove(bytes);
         return {};
     }
 
-    // Calls take(NodeId, const Hint&) -> Result<void> for each hint for which is_stray(NodeId, shard, key), and removes
-    // it.
-    template <class IsStray, class Take>
-    Result<void> take_strays(IsStray is_stray, Take take) {
+    // Calls take() for each hint for which is_stray() is true, and removes the hint.
+    Result<void> take_strays(kvilt::detail::FunctionRef<bool(NodeId, ShardId, Bytes key)> is_stray,
+                             kvilt::detail::FunctionRef<Result<void>(NodeId, const Hint&)> take) {
         for (std::vector<std::pair<NodeId, Hint>> found;; found.clear()) {
             KVILT_TRY(walk(prefix(StoredKey::all_hints()), [&](Bytes stored, const Cell& cell) {
                 const NodeId node = StoredKey::node_of_hint(stored);
@@ -159,7 +156,8 @@ private:
         };
     }
 
-    template <class Choose>
+    using Choose = kvilt::detail::FunctionRef<engine::Decision(const Cell* here, Cell& kept)>;
+
     Result<void> put(const HintKey& hint_key, std::uint64_t now_us, bool sync, std::size_t bytes_about, Choose choose,
                      std::size_t bytes_max) {
         if (bytes_.load() > bytes_max || bytes_max - bytes_.load() < bytes_about) {
@@ -183,7 +181,7 @@ private:
             made = pack(kept, std::min(here.since_us, now_us), scratch);
             return true;
         };
-        KVILT_TRY_ASSIGN(written, updater_.update(stored, {.sync = sync}, [] { return true; }, decide));
+        KVILT_TRY_ASSIGN(written, updater_.update_cold(stored, {.sync = sync}, decide));
         if (written) {
             add(after);
             if (before != 0) remove(before);
@@ -218,8 +216,7 @@ private:
         return LogRecord::bytes_for(cell.stamp.size() + 8, stored.size(), cell.value.size());
     }
 
-    template <class Visit>
-    Result<void> walk(Range range, Visit visit) const {
+    Result<void> walk(Range range, VisitCell visit) const {
         auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
         for (typename engine::Scan<P>::Verified verified; scan.next();) {
             KVILT_TRY(scan.verify_current(verified)); // the receiver gives the hint a new checksum

@@ -6,6 +6,7 @@
 #include <kvilt/detail/ring/node/hints.hpp>
 #include <kvilt/detail/ring/node/node_metadata.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
+#include <kvilt/detail/ring/placement/shard_placement.hpp>
 
 #include <optional>
 #include <string>
@@ -14,16 +15,27 @@
 
 namespace kvilt::cluster {
 
+// The table that a node has recorded, if there is one. Errc::corruption if it is malformed.
+template <class P>
+Result<std::optional<MemberTable>> read_member_table(const NodeMetadata<P>& metadata) {
+    KVILT_TRY_ASSIGN(text, metadata.read_text("members"));
+    if (text.empty()) return std::optional<MemberTable>();
+    auto table = MemberTable::read(text);
+    if (!table) return failure(Errc::corruption, "open node", "its record of the ring's members is malformed");
+    return table;
+}
+
 // In a ring whose members cannot change.
-template <class Placement>
 class FixedMembers {
 public:
-    explicit FixedMembers(const Placement& placement) : placement_(placement) {}
+    static constexpr bool has_table = false;
+
+    explicit FixedMembers(const PlacementBase& placement) : placement_(placement) {}
     PlacementVersion version() const noexcept { return placement_.placement_version(); }
     static bool lacks(ShardId) noexcept { return false; }
 
 private:
-    const Placement& placement_;
+    const PlacementBase& placement_;
 };
 
 // The node keeps two records about itself:
@@ -36,6 +48,8 @@ private:
 template <class P, class Placement>
 class NodeMembers {
 public:
+    static constexpr bool has_table = true;
+
     NodeMembers(NodeId self, Placement& placement, NodeMetadata<P>& metadata, ReplicaStore<P>& replica_store,
                 Hints<P>& hints)
         : self_(self), placement_(placement), metadata_(metadata), replica_store_(replica_store), hints_(hints),
@@ -44,7 +58,7 @@ public:
     // Takes the newer table: that of this node, or that of the placement. In a ring whose members have never changed
     // there is neither.
     Result<void> open(std::uint64_t now_us) {
-        KVILT_TRY_ASSIGN(own, read_own(metadata_));
+        KVILT_TRY_ASSIGN(own, read_member_table(metadata_));
         KVILT_TRY_ASSIGN(received, metadata_.read("received"));
         received_version_ = received;
         if (own && !placement_.accepts(*own)) return of_another_ring();
@@ -57,15 +71,6 @@ public:
         for (ShardId shard = 0; shard < table.shards(); ++shard)
             if (!table.holds(shard, self_)) given_up_.push_back(shard);
         return enter(table, now_us);
-    }
-
-    // The table that a node has recorded, if there is one. Errc::corruption if it is malformed.
-    static Result<std::optional<MemberTable>> read_own(const NodeMetadata<P>& metadata) {
-        KVILT_TRY_ASSIGN(text, metadata.read_text("members"));
-        if (text.empty()) return std::optional<MemberTable>();
-        auto table = MemberTable::read(text);
-        if (!table) return failure(Errc::corruption, "open node", "its record of the ring's members is malformed");
-        return table;
     }
 
     PlacementVersion version() const noexcept { return version_; } // of the table that this node has recorded
@@ -82,7 +87,7 @@ public:
     Result<void> adopt(const MemberTable& table, std::uint64_t now_us) {
         if (!placement_.accepts(table)) return of_another_ring();
         replica_store_.follow(placement_.splits()); // another node of this process may have changed the placement
-        KVILT_TRY_ASSIGN(own, read_own(metadata_));
+        KVILT_TRY_ASSIGN(own, read_member_table(metadata_));
         const std::size_t shards_before = own ? own->shards() : table.shards() - table.splits.size();
         const auto held = [&](ShardId shard) {
             const ShardId before = table.origin(shard, shards_before);
@@ -190,13 +195,14 @@ private:
         const auto is_stray = [&](NodeId node, ShardId shard, Bytes key) {
             return !table.is_replica(shard, node) || (!table.splits.empty() && placement_.shard_of(key) != shard);
         };
-        return hints_.take_strays(is_stray, [&](NodeId node, const auto& hint) -> Result<void> {
+        return hints_.take_strays(is_stray, [&](NodeId node, const Hint& hint) -> Result<void> {
             const ShardId shard = placement_.shard_of(hint.key);
             const bool stays = table.is_replica(shard, node);
             for (const NodeId replica : table.replicas_of(shard)) {
                 if (stays && replica != node) continue;
                 if (replica == self_)
-                    KVILT_TRY(replica_store_.write(shard, hint.key, hint.cell(), false, fence_epoch));
+                    KVILT_TRY(
+                        replica_store_.write_cold(shard, hint.key, hint.cell(), fence_epoch, engine::SyncBy::commit));
                 else
                     KVILT_TRY(hints_.store_moved({replica, shard, hint.key, fence_epoch}, hint.cell(), now_us));
             }

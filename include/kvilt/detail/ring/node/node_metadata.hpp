@@ -3,6 +3,7 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/ring/node/stored_key.hpp>
 #include <kvilt/env/environment.hpp>
@@ -68,7 +69,7 @@ public:
             KVILT_TRY(scan.status());
         }
         for (const std::string& key : stored) // a look-up also reads filters
-            KVILT_TRY(kvilt::detail::view_value(engine_, key, {}, [](Bytes) {}));
+            KVILT_TRY(view_stored(key, [](Bytes) {}));
         return {};
     }
 
@@ -156,10 +157,15 @@ public:
     }
     void end_fallback_incarnation() noexcept { fallback_incarnation_ended_ = true; }
 
+    using UseValue = kvilt::detail::FunctionRef<void(Bytes)>;
+
+    // Calls use() with the record of this name. Returns false if there is none.
+    Result<bool> view(Bytes name, UseValue use) const { return view_stored(StoredKey::own(name), use); }
+
     // Reads another number of this node by its name; 0 if there is none.
     Result<std::uint64_t> read(Bytes name) const {
         std::uint64_t number = 0;
-        KVILT_TRY(kvilt::detail::view_value(engine_, StoredKey::own(name), {}, [&](Bytes value) {
+        KVILT_TRY(view(name, [&](Bytes value) {
             if (value.size() == sizeof number) number = coding::load<std::uint64_t>(value.data());
         }));
         return number;
@@ -167,7 +173,7 @@ public:
 
     Result<std::string> read_text(Bytes name) const {
         std::string text;
-        KVILT_TRY(kvilt::detail::view_value(engine_, StoredKey::own(name), {}, [&](Bytes value) { text = value; }));
+        KVILT_TRY(view(name, [&](Bytes value) { text = value; }));
         return text;
     }
     Result<void> write_text(Bytes name, Bytes text) { return engine_.write(StoredKey::own(name), text, Always(), {}); }
@@ -196,6 +202,10 @@ public:
     }
 
 private:
+    Result<bool> view_stored(Bytes stored_key, UseValue use) const {
+        return kvilt::detail::view_value(engine_, stored_key, {}, use);
+    }
+
     // 0 if the log may lose writes when the process ends, or if nobody knows whether the machine has restarted.
     static std::uint64_t end_of_run(const Clock& clock, std::uint64_t incarnation) {
         if constexpr (P::LogKind::provides.has(Capability::survives_process))

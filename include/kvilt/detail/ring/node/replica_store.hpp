@@ -1,11 +1,13 @@
 // The keys that a node is a replica of: one joined cell for each key.
 #pragma once
 
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/engine/write/update.hpp>
 #include <kvilt/detail/ring/node/digest_tree.hpp>
 #include <kvilt/detail/ring/node/node_metadata.hpp>
 #include <kvilt/detail/ring/node/unsynced_writes.hpp>
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
 #include <kvilt/detail/shards/stored_shards.hpp>
 
 #include <algorithm>
@@ -15,8 +17,9 @@
 
 namespace kvilt::cluster {
 
-// A walk for a client's scan checks only what every read checks.
-enum class WalkFor : bool { copy, client };
+using UseCell = kvilt::detail::FunctionRef<void(const Cell&)>;
+// Gets a key and its cell, and returns whether to continue.
+using VisitCell = kvilt::detail::FunctionRef<bool(Bytes, const Cell&)>;
 
 // Every write is joined with the stored cell, under the engine's writer lock. So the newest record of a key is the join
 // of all that this node was ever told about it, and neither reads nor compaction join anything. Thread-safe under
@@ -44,6 +47,13 @@ public:
     template <class Use>
     [[gnu::always_inline]] Result<bool> read(ShardId shard, Bytes key, Use use) const {
         return engine_.read_newest(stored(shard, key), [&](const Record& record) { use(record.cell); });
+    }
+    // Like read(), for callers outside the hot paths, which share one instantiation.
+    Result<bool> read_cold(ShardId shard, Bytes key, UseCell use) const { return read(shard, key, use); }
+
+    // Appends the key's cell to a payload. Returns false if the key has no cell.
+    Result<bool> append_cell(std::string& cells, ShardId shard, Bytes key) const {
+        return read_cold(shard, key, [&](const Cell& cell) { payload::append_cell(cells, shard, key, cell); });
     }
 
     // Joins `cell` with the stored cell. Returns true if that changes the stored cell. In either case the cell is as
@@ -76,6 +86,11 @@ public:
             KVILT_TRY(sync_if_needed(sync));
         return written;
     }
+    // Like write() without `sync`, but not inlined: for cells that repair or hinted handoff copies from another node.
+    Result<bool> write_cold(ShardId shard, Bytes key, const Cell& cell, std::uint64_t fence_epoch,
+                            engine::SyncBy sync_by) {
+        return write(shard, key, cell, false, fence_epoch, sync_by);
+    }
 
     // Stores the cell that make(const Cell* present, std::string& scratch) -> Result<Cell> returns, and copies it to
     // `result`. `fence_epoch` as above.
@@ -91,16 +106,15 @@ public:
         };
         const std::size_t leaf = tree_.leaf_of(shard, key);
         const bool syncs = begin_synced(sync, leaf);
-        auto written = updater_.update(stored(shard, key), {.sync = sync}, [] { return true; }, decide);
+        auto written = update_record(stored(shard, key), {.sync = sync}, decide);
         if (syncs) end_synced(Unsynced::slot_of(leaf));
         tree_.mark_dirty(leaf); // after an error, too
         return written;
     }
 
-    // write_many() -> Result<void> calls write() with SyncBy::caller. One sync at the end makes all its writes as
+    // write_many() calls write_cold() with SyncBy::caller. One sync at the end makes all its writes as
     // durable as `sync` asks.
-    template <class WriteMany>
-    Result<void> write_and_sync(bool sync, WriteMany write_many) {
+    Result<void> write_and_sync(bool sync, kvilt::detail::FunctionRef<Result<void>()> write_many) {
         const bool syncs = P::durable && engine_.syncs({.sync = sync});
         if (syncs) unsynced_.begin(Unsynced::every_slot);
         Result<void> written = write_many();
@@ -139,16 +153,14 @@ public:
     // must have confirmed it, after every node had entered `fence_epoch`.
     Result<void> forget(ShardId shard, Bytes key, std::uint64_t digest, std::uint64_t fence_epoch) {
         std::string scratch;
-        KVILT_TRY_ASSIGN(gone, updater_.update(
-                                   stored(shard, key), {}, [] { return true; },
-                                   [&](const Record* present, Cell& made) -> engine::Decision {
-                                       if (present == nullptr || digest_of(present->cell) != digest) return false;
-                                       made = Cell{.kind = Kind::tombstone};
-                                       if constexpr (prunes<C>)
-                                           if (C::values(present->cell) != 0)
-                                               made = pruned(present->cell, fence_epoch, scratch);
-                                       return true;
-                                   }));
+        const auto decide = [&](const Record* present, Cell& made) -> engine::Decision {
+            if (present == nullptr || digest_of(present->cell) != digest) return false;
+            made = Cell{.kind = Kind::tombstone};
+            if constexpr (prunes<C>)
+                if (C::values(present->cell) != 0) made = pruned(present->cell, fence_epoch, scratch);
+            return true;
+        };
+        KVILT_TRY_ASSIGN(gone, updater_.update_cold(stored(shard, key), {}, decide));
         if (gone) tree_.mark_dirty(shard, key);
         return {};
     }
@@ -156,19 +168,17 @@ public:
     // Removes everything that the node has of a shard, of which it is no replica.
     Result<void> erase_shard(ShardId shard) {
         constexpr std::size_t keys_at_once = 1'000;
+        const auto erase = [](const Record* present, Cell& made) -> engine::Decision {
+            made = Cell{.kind = Kind::tombstone};
+            return present != nullptr;
+        };
         for (std::vector<std::string> keys;; keys.clear()) {
             KVILT_TRY(walk(shard, {}, false, [&](Bytes key, const Cell&) {
                 keys.emplace_back(key);
                 return keys.size() < keys_at_once;
             }));
             for (const std::string& key : keys) {
-                KVILT_TRY(updater_.update(
-                    stored(shard, key), {}, [] { return true; },
-                    [&](const Record* present, Cell& made) -> engine::Decision {
-                        made = Cell{.kind = Kind::tombstone};
-                        return present != nullptr;
-                    },
-                    engine::SyncBy::caller));
+                KVILT_TRY(updater_.update_cold(stored(shard, key), {}, erase, engine::SyncBy::caller));
                 tree_.mark_dirty(shard, key);
             }
             if (keys.size() < keys_at_once) return {};
@@ -178,17 +188,23 @@ public:
     // Calls visit(key, cell) -> bool for the records of a shard until it returns false: upwards from `from`, or in
     // reverse downwards from the last key below `from` (empty: from the last key).
     // Repair, rebuild and catch-up give the cells new checksums on other nodes, so each cell is verified first.
-    template <class Visit>
-    Result<void> walk(ShardId shard, Bytes from, bool reverse, Visit visit, WalkFor purpose = WalkFor::copy) const {
-        Range range = reverse ? range_below(shard, from) : range_from(shard, from);
-        if (range.empty()) return {};
-        auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
-        const auto direction = reverse ? kvilt::detail::Direction::backward : kvilt::detail::Direction::forward;
-        for (typename engine::Scan<P>::Verified verified; kvilt::detail::step(scan, direction);) {
-            if (purpose == WalkFor::copy) KVILT_TRY(scan.verify_current(verified));
-            if (!visit(StoredKey::key_of_data(scan.key()), scan.cell())) return {};
-        }
-        return scan.status();
+    Result<void> walk(ShardId shard, Bytes from, bool reverse, VisitCell visit) const {
+        return walk_for<WalkFor::copy>(shard, from, reverse, visit);
+    }
+
+    // Appends a page of a client's scan to `cells`, in the order of walk(), until `cells` has at least `bytes` bytes.
+    // Returns whether more cells follow.
+    Result<bool> read_page(ShardId shard, Bytes from, bool reverse, std::size_t bytes, std::string& cells) const {
+        bool more = false;
+        KVILT_TRY(walk_for<WalkFor::client>(shard, from, reverse, [&](Bytes key, const Cell& cell) {
+            if (cells.size() >= bytes) {
+                more = true;
+                return false;
+            }
+            payload::append_cell(cells, shard, key, cell);
+            return true;
+        }));
+        return more;
     }
 
     Result<void> refresh(ShardId shard) {
@@ -216,6 +232,31 @@ private:
     // A node that restarts makes stamps up to this far ahead of its clock. A fifth of the default `drift_max`, so
     // that other nodes do not refuse them.
     static constexpr std::uint64_t time_step = std::uint64_t{100'000} << 12; // us, shifted as in a hybrid clock
+
+    // Clients' writes take this path only if the conflict policy needs the current value.
+    template <class Decide>
+    [[gnu::always_inline]] Result<bool> update_record(Bytes stored_key, const WriteOptions& options, Decide& decide) {
+        if constexpr (C::needs_current_value)
+            return updater_.update(stored_key, options, [] { return true; }, decide);
+        else
+            return updater_.update_cold(stored_key, options, decide);
+    }
+
+    // A walk for a client's scan checks only what every read checks.
+    enum class WalkFor : bool { copy, client };
+
+    template <WalkFor purpose, class Visit>
+    Result<void> walk_for(ShardId shard, Bytes from, bool reverse, Visit visit) const {
+        Range range = reverse ? range_below(shard, from) : range_from(shard, from);
+        if (range.empty()) return {};
+        auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
+        const auto direction = reverse ? kvilt::detail::Direction::backward : kvilt::detail::Direction::forward;
+        for ([[maybe_unused]] typename engine::Scan<P>::Verified verified; kvilt::detail::step(scan, direction);) {
+            if constexpr (purpose == WalkFor::copy) KVILT_TRY(scan.verify_current(verified));
+            if (!visit(StoredKey::key_of_data(scan.key()), scan.cell())) return {};
+        }
+        return scan.status();
+    }
 
     Range range_from(ShardId shard, Bytes from) const {
         const ShardId number = shards_.number(shard);

@@ -4,64 +4,28 @@
 #include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/detail/ring/node/hints.hpp>
 #include <kvilt/detail/ring/node/node_members.hpp>
-#include <kvilt/detail/ring/node/replica_comparer.hpp>
+#include <kvilt/detail/ring/node/repair_handler.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
 #include <kvilt/detail/ring/protocol/coordinator.hpp>
-#include <kvilt/detail/ring/protocol/payload.hpp>
 
-#include <algorithm>
 #include <string>
 #include <type_traits>
 #include <utility>
 
 namespace kvilt::cluster {
 
-inline Result<void> malformed_message() { return failure(Errc::corruption, "exchange", "the message is malformed"); }
-
-template <class Conflict>
-Result<void> check_stamp(const Cell& cell) {
-    if (Conflict::well_formed(cell)) return {};
-    return failure(Errc::corruption, "write", "a cell has a malformed stamp");
-}
-
-// Stores the cells that another node sends during anti-entropy or hinted handoff, as encoded by payload::append_cell().
-// One device sync makes all of them as durable as `sync` asks.
-// Errc::unavailable if there was a fence after `fence_epoch`.
-template <class P, class Coordinator>
-Result<void> store_cells(ReplicaStore<P>& replica_store, Coordinator& coordinator, Bytes cells, bool sync,
-                         std::uint64_t fence_epoch) {
-    if (cells.empty()) return {};
-    const auto store = [&](const payload::Entry& entry) -> Result<void> {
-        if (entry.shard >= replica_store.shards()) return malformed_message();
-        KVILT_TRY(check_stamp<typename P::Conflict>(entry.cell));
-        coordinator.adopt(entry.cell);
-        KVILT_TRY(replica_store.write(entry.shard, entry.key, entry.cell, false, fence_epoch, engine::SyncBy::caller));
-        return {};
-    };
-    bool read = true;
-    KVILT_TRY(replica_store.write_and_sync(sync, [&] {
-        Result<void> written;
-        read = payload::for_each_cell(cells, [&](const payload::Entry& entry) {
-            if (written) written = store(entry);
-        });
-        return written;
-    }));
-    return read ? Result<void>{} : malformed_message();
-}
-
-// Thread-safe under threads::Many.
-template <class P, class Coordinator>
+// `Members_` is NodeMembers or FixedMembers. Thread-safe under threads::Many.
+template <class P, class Members_>
 class RequestHandler {
 public:
     using C = typename P::Conflict;
-    using Placement = typename Coordinator::Placement;
-    using Members =
-        std::conditional_t<Coordinator::has_member_table, NodeMembers<P, Placement>, FixedMembers<Placement>>;
+    using Coordinator = CoordinatorBaseOf<typename P::Threads, C>;
+    using Members = Members_;
 
     RequestHandler(NodeMetadata<P>& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
                    Hints<P>& hints, Coordinator& coordinator, Members& members)
-        : metadata_(metadata), replica_store_(replica_store), comparer_(comparer), hints_(hints),
-          coordinator_(coordinator), members_(members) {}
+        : metadata_(metadata), replica_store_(replica_store), hints_(hints), coordinator_(coordinator),
+          members_(members), repair_(metadata, replica_store, comparer, hints, coordinator) {}
 
     void handle(const Message& request, ReplySink& sink) {
         Message reply = reply_to(request);
@@ -137,33 +101,16 @@ private:
             return update(request, reply, sink);
         case MessageKind::read_page:
             return page(request, reply, sink);
-        case MessageKind::digests:
-            return compare(request, reply, sink, [this](const auto& common, const Message& of) {
-                return comparer_.digests(common, of.number, of.payload);
-            });
-        case MessageKind::keys:
-            return compare(request, reply, sink, [this](const auto& common, const Message& of) {
-                return comparer_.key_digests(common, payload::decode_numbers<std::uint32_t>(of.payload));
-            });
-        case MessageKind::exchange:
-            return exchange(request, reply, sink);
-        case MessageKind::list_tombstones:
-            return erased(request, reply, sink);
-        case MessageKind::confirm_tombstones:
-            return confirm(request, reply, sink);
-        case MessageKind::fence:
-            return fence(request, reply, sink);
-        case MessageKind::drop_tombstones:
-            KVILT_TRY(forget(request));
-            break;
         case MessageKind::read_members:
         case MessageKind::adopt_members:
             return change_members(request, reply, sink);
+        case MessageKind::list_tombstones:
+        case MessageKind::confirm_tombstones:
+            if (lacks_data(request)) return still_receives();
+            [[fallthrough]];
         default:
-            return failure(Errc::invalid_argument, "serve", name_of(request.kind));
+            return repair_.handle(request, reply, sink);
         }
-        sink.reply(reply);
-        return {};
     }
 
     // A damaged copy gives an error and is never sent. With `sync`, a copy is made durable before it is sent.
@@ -193,9 +140,9 @@ private:
     }
 
     // Writes to this node's own replica, or stores a hint if `to` names another node.
-    [[gnu::always_inline]] Result<void> write(const typename Hints<P>::HintKey& to, const Cell& cell, bool sync) {
+    [[gnu::always_inline]] Result<void> write(const HintKey& to, const Cell& cell, bool sync) {
         KVILT_TRY(check_stamp<C>(cell));
-        KVILT_TRY(coordinator_.observe(cell));
+        KVILT_TRY(coordinator_.observe(C::time(cell)));
         const bool safe = P::durable && sync;
         if (to.node != no_node && to.node != coordinator_.self())
             return hints_.store_hint(to, cell, coordinator_.wall_us(), safe);
@@ -235,133 +182,12 @@ private:
         if (lacks_data(request)) [[unlikely]]
             return still_receives();
         std::string cells;
-        const auto add = [&](Bytes key, const Cell& cell) {
-            if (cells.size() >= request.number) {
-                reply.number = 1;
-                return false;
-            }
-            payload::append_cell(cells, request.shard, key, cell);
-            return true;
-        };
-        KVILT_TRY(replica_store_.walk(request.shard, request.key, request.reverse, add, WalkFor::client));
+        KVILT_TRY_ASSIGN(more,
+                         replica_store_.read_page(request.shard, request.key, request.reverse, request.number, cells));
+        if (more) reply.number = 1;
         if (request.sync) KVILT_TRY(replica_store_.sync_before_read());
         reply.payload = cells;
         sink.reply(reply);
-        return {};
-    }
-
-    // ---- repair
-
-    template <class Make>
-    Result<void> compare(const Message& request, Message& reply, ReplySink& sink, Make make) {
-        const auto common = request.context.empty() ? coordinator_.placement().common(coordinator_.self(), request.from)
-                                                    : payload::decode_numbers<ShardId>(request.context);
-        for (const ShardId shard : common)
-            if (shard >= coordinator_.placement().shards()) return malformed_message();
-        KVILT_TRY_ASSIGN(text, make(common, request));
-        reply.payload = text;
-        sink.reply(reply);
-        return {};
-    }
-
-    // Takes cells that other nodes have stored already, with one device sync for all of them, and returns the cells
-    // that the sender wants.
-    Result<void> exchange(const Message& request, Message& reply, ReplySink& sink) {
-        KVILT_TRY(take_all(request.payload, request.sync, request.fence_epoch));
-        std::string cells;
-        Result<bool> found = true;
-        const bool asked = payload::for_each_key_digest(request.context, [&](const payload::KeyDigest& key_digest) {
-            if (found)
-                found = replica_store_.read(key_digest.shard, key_digest.key, [&](const Cell& cell) {
-                    payload::append_cell(cells, key_digest.shard, key_digest.key, cell);
-                });
-        });
-        KVILT_TRY(found);
-        if (!asked) return malformed_message();
-        reply.payload = cells;
-        sink.reply(reply);
-        return {};
-    }
-
-    Result<void> take_all(Bytes cells, bool sync, std::uint64_t fence_epoch) {
-        return store_cells(replica_store_, coordinator_, cells, sync, fence_epoch);
-    }
-
-    // ---- tombstones that all replicas have: see PurgeOperation
-
-    // Values that have expired become tombstones here.
-    Result<void> erased(const Message& request, Message& reply, ReplySink& sink) {
-        if (lacks_data(request)) [[unlikely]]
-            return still_receives();
-        std::string key_digests;
-        [[maybe_unused]] std::string expired, scratch;
-        [[maybe_unused]] const Deadline now = has_deadlines<C> ? coordinator_.wall_us() : 0;
-        KVILT_TRY(replica_store_.walk(request.shard, {}, false, [&](Bytes key, Cell cell) {
-            if constexpr (has_deadlines<C>)
-                if (C::deadline(cell) <= now) {
-                    cell = C::expired(cell, scratch);
-                    payload::append_cell(expired, request.shard, key, cell);
-                }
-            if (!ReplicaStore<P>::can_forget(cell)) return true;
-            payload::append_key_digest(key_digests, request.shard, key, digest_of(cell));
-            reply.number = std::max(reply.number, C::time(cell));
-            return true;
-        }));
-        if constexpr (has_deadlines<C>) KVILT_TRY(take_all(expired, false, request.fence_epoch));
-        reply.payload = key_digests;
-        sink.reply(reply);
-        return {};
-    }
-
-    // If this node still has the value of a tombstone, it takes the tombstone, whatever its own clock shows.
-    Result<void> confirm(const Message& request, Message& reply, ReplySink& sink) {
-        if (lacks_data(request)) [[unlikely]]
-            return still_receives();
-        std::string same;
-        [[maybe_unused]] std::string expired, scratch;
-        Result<bool> found = true;
-        payload::for_each_key_digest(request.payload, [&](const payload::KeyDigest& key_digest) {
-            if (found)
-                found = replica_store_.read(key_digest.shard, key_digest.key, [&](Cell cell) {
-                    if constexpr (has_deadlines<C>)
-                        if (C::deadline(cell) != no_deadline) {
-                            cell = C::expired(cell, scratch);
-                            if (digest_of(cell) == key_digest.digest)
-                                payload::append_cell(expired, key_digest.shard, key_digest.key, cell);
-                        }
-                    if (digest_of(cell) == key_digest.digest)
-                        payload::append_key_digest(same, key_digest.shard, key_digest.key, key_digest.digest);
-                });
-        });
-        KVILT_TRY(found);
-        if constexpr (has_deadlines<C>) KVILT_TRY(take_all(expired, false, request.fence_epoch));
-        KVILT_TRY(metadata_.make_durable());
-        reply.payload = same;
-        sink.reply(reply);
-        return {};
-    }
-
-    // From now on, also after a restart, this node only makes stamps that are later than the purged tombstones.
-    // Otherwise a new write would lose to a tombstone on replicas that still have it, and win on the others.
-    Result<void> fence(const Message& request, Message& reply, ReplySink& sink) {
-        // A purge names times. Its fence must be new here: requests from before it may have the number of a former one.
-        if (!request.context.empty() && request.number <= metadata_.fence_epoch())
-            return failure(Errc::unavailable, "fence", "another fence came first: try again");
-        KVILT_TRY(adopt_times(request));
-        KVILT_TRY(metadata_.set_fence_epoch(request.number));
-        coordinator_.learn_fence_epoch(request.number);
-        const std::string time = coordinator_.encode_latest_time();
-        reply.number = hints_.count();
-        reply.context = time; // later than what was purged before
-        sink.reply(reply);
-        return {};
-    }
-
-    Result<void> adopt_times(const Message& request) {
-        for (const std::uint64_t time : payload::decode_numbers<std::uint64_t>(request.context)) {
-            coordinator_.adopt(time);
-            KVILT_TRY(metadata_.reserve_time(time, 0));
-        }
         return {};
     }
 
@@ -374,13 +200,13 @@ private:
     // one. So of two operations at most one can go on. A repeated message gets the same answer.
     Result<void> change_members(const Message& request, Message& reply, ReplySink& sink) {
         const auto again = std::pair(request.from, request.operation);
-        if constexpr (!Coordinator::has_member_table) return failure(Errc::invalid_argument, "serve", "fixed members");
+        if constexpr (!Members::has_table) return failure(Errc::invalid_argument, "serve", "fixed members");
         if (request.number <= metadata_.fence_epoch() &&
             !(request.number == metadata_.fence_epoch() && again == members_changed_by_))
             return failure(Errc::unavailable, "change members", "another change or fence came first: try again");
-        KVILT_TRY(adopt_times(request));
+        KVILT_TRY(repair_.adopt_times(request));
         std::string text;
-        if constexpr (Coordinator::has_member_table) {
+        if constexpr (Members::has_table) {
             if (request.kind == MessageKind::adopt_members) {
                 const auto table = MemberTable::read(request.payload);
                 if (!table || table->version != request.number) return malformed_message();
@@ -402,24 +228,21 @@ private:
         return {};
     }
 
-    Result<void> forget(const Message& request) {
-        Result<void> result;
-        payload::for_each_key_digest(request.payload, [&](const payload::KeyDigest& of) {
-            if (result) result = replica_store_.forget(of.shard, of.key, of.digest, request.number);
-        });
-        return result;
-    }
-
     NodeMetadata<P>& metadata_;
     ReplicaStore<P>& replica_store_;
-    ReplicaComparer<P>& comparer_;
     Hints<P>& hints_;
     Coordinator& coordinator_;
     Members& members_;
+    RepairHandler<P> repair_;
     std::pair<NodeId, std::uint64_t> members_changed_by_{no_node, 0}; // sender and number of the last such message
     typename P::Threads::template Atomic<std::uint64_t> superseded_writes_{0};
     typename P::Threads::template Atomic<std::uint64_t> corruption_errors_{0};
     typename P::Threads::template Atomic<std::uint64_t> failed_writes_{0};
 };
+
+// The record of the members that a node with this coordinator keeps.
+template <class P, class Coordinator>
+using MembersOf =
+    std::conditional_t<Coordinator::has_member_table, NodeMembers<P, typename Coordinator::Placement>, FixedMembers>;
 
 } // namespace kvilt::cluster

@@ -2,6 +2,7 @@
 // docs/formats/stamps.md
 #pragma once
 
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/node/node_metadata.hpp>
 
 #include <algorithm>
@@ -47,11 +48,8 @@ struct RingRecord {
 // A node begins a new generation when it opens, when it closes and at each repair(). It records that durably before
 // other nodes hear of it. So a node whose generation is older than the others know was restored from a backup: it lacks
 // writes that it had acknowledged, and still has keys whose tombstones were purged. For one thread at a time.
-template <class P>
 class RingIdentity {
 public:
-    using Engine = engine::Engine<P>;
-
     // `nodes` is the number of the first nodes. If `copies_can_change`, the ring may have been made with another number
     // of replicas.
     RingIdentity(std::size_t nodes, std::size_t copies, bool copies_can_change)
@@ -78,10 +76,10 @@ public:
     }
 
     // Whether an engine belongs to a node of this ring that `has_left(NodeId)`, so that its files can be removed.
-    template <class HasLeft>
-    Result<bool> is_left_over(const Engine& engine, HasLeft has_left) const {
+    template <class P>
+    Result<bool> is_left_over(engine::Engine<P>& engine, kvilt::detail::FunctionRef<bool(NodeId)> has_left) const {
         bool left_over = false;
-        KVILT_TRY(kvilt::detail::view_value(engine, StoredKey::own(name), {}, [&](Bytes text) {
+        KVILT_TRY(NodeMetadata<P>(engine).view(name, [&](Bytes text) {
             const auto kept = RingRecord::read(text, first_nodes_);
             left_over = kept && kept->ring == present_.ring && has_left(NodeId{kept->node});
         }));
@@ -89,38 +87,14 @@ public:
     }
 
     // Reads what a node has recorded. Errc::incompatible: its directory belongs to another node or another ring.
-    Result<void> load(NodeId node, const Engine& engine, const std::string& directory) {
+    template <class P>
+    Result<void> load(NodeId node, engine::Engine<P>& engine, const std::string& directory) {
         own_[node.number] = 0;
         std::optional<RingRecord> kept;
-        KVILT_TRY_ASSIGN(there, kvilt::detail::view_value(engine, StoredKey::own(name), {}, [&](Bytes text) {
-                             kept = RingRecord::read(text, first_nodes_);
-                         }));
+        KVILT_TRY_ASSIGN(there, NodeMetadata<P>(engine).view(
+                                    name, [&](Bytes text) { kept = RingRecord::read(text, first_nodes_); }));
         if (!there) return {};
-        if (!kept) return failure(Errc::corruption, "open node", directory + ": its record of the ring is malformed");
-        if (present_.ring == 0) {
-            present_.ring = kept->ring;
-            named_by_ = directory;
-        }
-        if (kept->ring != present_.ring)
-            return failure(Errc::incompatible, "open node",
-                           directory + " and " + named_by_ +
-                               " are of different rings: name the directories that belong together, or empty the wrong "
-                               "one and rebuild its node");
-        if (kept->node != node.number)
-            return failure(Errc::incompatible, "open node",
-                           directory + " is the directory of node " + std::to_string(kept->node) +
-                               " and was named for node " + std::to_string(node.number) +
-                               ": mount the disks where they were, and name the directories in the order in which the "
-                               "ring was made");
-        if (copies_can_change_) present_.copies = kept->copies;
-        if (kept->copies != present_.copies) return refuse_copies(directory, kept->copies, present_.copies);
-        grow(kept->generations.size());
-        kept->generations.resize(own_.size());
-        present_.written = std::min(present_.written, kept->written);
-        own_[node.number] = kept->generations[node.number];
-        for (std::size_t other = 0; other < own_.size(); ++other)
-            present_.generations[other] = std::max(present_.generations[other], kept->generations[other]);
-        return {};
+        return adopt(node, kept, directory);
     }
 
     static Result<void> refuse_copies(const std::string& directory, std::size_t kept, std::size_t wanted) {
@@ -153,14 +127,16 @@ public:
     }
 
     // Begins a new generation durably. Afterwards the caller must save() it on all running nodes.
-    Result<void> advance_generation(NodeId node, Engine& engine, std::uint64_t by = 1) {
+    template <class P>
+    Result<void> advance_generation(NodeId node, engine::Engine<P>& engine, std::uint64_t by = 1) {
         KVILT_TRY(write_generation(node, engine, by));
         KVILT_TRY(NodeMetadata<P>(engine).make_durable());
         publish_generation(node);
         return {};
     }
     // The two halves of that. The caller must make the engine durable in between.
-    Result<void> write_generation(NodeId node, Engine& engine, std::uint64_t by = 1) {
+    template <class P>
+    Result<void> write_generation(NodeId node, engine::Engine<P>& engine, std::uint64_t by = 1) {
         RingRecord record = present_;
         record.node = node.number;
         record.generations[node.number] = std::max(own_[node.number], present_.generations[node.number]) + by;
@@ -171,12 +147,14 @@ public:
     void publish_generation(NodeId node) noexcept { present_.generations[node.number] = own_[node.number]; }
     // For a rebuilt node. It skips so many generations that no backup of the former directory can pass for the present
     // one, even if the other nodes have missed some generations.
-    Result<void> replace_node(NodeId node, Engine& engine) {
+    template <class P>
+    Result<void> replace_node(NodeId node, engine::Engine<P>& engine) {
         return advance_generation(node, engine, std::uint64_t{1} << 20);
     }
 
     // As durable as any write.
-    Result<void> save(NodeId node, Engine& engine) const {
+    template <class P>
+    Result<void> save(NodeId node, engine::Engine<P>& engine) const {
         RingRecord record = present_;
         record.node = node.number;
         return engine.put_metadata(StoredKey::own(name), record.text());
@@ -184,6 +162,34 @@ public:
 
 private:
     static constexpr const char* name = "ring";
+
+    Result<void> adopt(NodeId node, std::optional<RingRecord>& kept, const std::string& directory) {
+        if (!kept) return failure(Errc::corruption, "open node", directory + ": its record of the ring is malformed");
+        if (present_.ring == 0) {
+            present_.ring = kept->ring;
+            named_by_ = directory;
+        }
+        if (kept->ring != present_.ring)
+            return failure(Errc::incompatible, "open node",
+                           directory + " and " + named_by_ +
+                               " are of different rings: name the directories that belong together, or empty the wrong "
+                               "one and rebuild its node");
+        if (kept->node != node.number)
+            return failure(Errc::incompatible, "open node",
+                           directory + " is the directory of node " + std::to_string(kept->node) +
+                               " and was named for node " + std::to_string(node.number) +
+                               ": mount the disks where they were, and name the directories in the order in which the "
+                               "ring was made");
+        if (copies_can_change_) present_.copies = kept->copies;
+        if (kept->copies != present_.copies) return refuse_copies(directory, kept->copies, present_.copies);
+        grow(kept->generations.size());
+        kept->generations.resize(own_.size());
+        present_.written = std::min(present_.written, kept->written);
+        own_[node.number] = kept->generations[node.number];
+        for (std::size_t other = 0; other < own_.size(); ++other)
+            present_.generations[other] = std::max(present_.generations[other], kept->generations[other]);
+        return {};
+    }
 
     std::size_t first_nodes_;
     bool copies_can_change_;

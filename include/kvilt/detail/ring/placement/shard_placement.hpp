@@ -21,41 +21,22 @@ concept SplittingMap = requires(Map& map, std::string key, std::size_t place) {
     { map.shard_at(place) } -> std::same_as<ShardId>;
 };
 
-// Thread-safe except for adopt(), during which no other thread may use the placement.
-template <PartitionPolicy Partition>
-class ShardPlacement {
+// The part of a placement that does not depend on the partition policy. Code that needs no more is compiled once for
+// all partition policies.
+class PlacementBase {
 public:
-    using Map = typename Partition::Map;
-    // Whether a ring may be opened with another number of replicas than before: its layout must tell its first nodes.
-    static constexpr bool copies_can_change = requires(std::string_view layout) { Map::nodes_of(layout); };
-
-    ShardPlacement(Map map, std::size_t copies)
-        : map_(std::move(map)), stored_shards_(map_.shards()), placement_version_(map_.placement_version()) {
-        table_.copies = std::min(copies, map_.nodes().size()); // the ring may have fewer nodes than a program wants
-        std::vector<NodeId> order;
-        for (ShardId shard = 0; shard < map_.shards(); ++shard) {
-            map_.preference_list(shard, order);
-            table_.replicas.insert(table_.replicas.end(), order.begin(),
-                                   order.begin() + static_cast<std::ptrdiff_t>(table_.copies));
-        }
-    }
-
-    const Map& map() const noexcept { return map_; }
-    std::size_t shards() const noexcept { return map_.shards(); }
+    std::size_t shards() const noexcept { return shards_; }
     PlacementVersion placement_version() const noexcept { return placement_version_; }
-    ShardId shard_of(Bytes key) const { return map_.shard_of(placed_part(key)); }
+    std::uint64_t members_version() const noexcept { return table_.version; }
     // Replicas of each shard. Only while a ring is opened, these may be others than the program wants.
     std::size_t copies() const noexcept { return table_.copies; }
 
     // All node numbers are below this one. In a ring whose members have changed, some belong to no node: ask
     // is_member().
-    std::size_t nodes() const noexcept { return table_.version == 0 ? map_.nodes().size() : table_.members.size(); }
+    std::size_t nodes() const noexcept { return table_.version == 0 ? first_nodes_ : table_.members.size(); }
     bool is_member(NodeId node) const noexcept {
-        return table_.version == 0 ? node.number < map_.nodes().size() : table_.is_member(node);
+        return table_.version == 0 ? node.number < first_nodes_ : table_.is_member(node);
     }
-
-    // The number that the stored keys of a shard begin with.
-    ShardId stored_number(ShardId shard) const noexcept { return stored_shards_.number(shard); }
 
     // The nodes that hold a copy of the shard, the first choice first.
     std::span<const NodeId> replicas(ShardId shard) const noexcept { return table_.replicas_of(shard); }
@@ -89,6 +70,51 @@ public:
         return count;
     }
 
+    // The shards whose data both nodes have, ascending.
+    std::vector<ShardId> common(NodeId a, NodeId b) const {
+        std::vector<ShardId> shards;
+        for (ShardId shard = 0; shard < shards_; ++shard)
+            if (holds(shard, a) && holds(shard, b)) shards.push_back(shard);
+        return shards;
+    }
+
+protected:
+    PlacementBase(std::size_t first_nodes, std::size_t shards, PlacementVersion version)
+        : placement_version_(version), first_nodes_(first_nodes), shards_(shards) {}
+
+    MemberTable table_{}; // version 0, with no members, if the partition policy has computed the replicas
+    PlacementVersion placement_version_;
+    std::size_t first_nodes_; // that the partition policy names
+    std::size_t shards_;
+};
+
+// Thread-safe except for adopt(), during which no other thread may use the placement.
+template <PartitionPolicy Partition>
+class ShardPlacement : public PlacementBase {
+public:
+    using Map = typename Partition::Map;
+    // Whether a ring may be opened with another number of replicas than before: its layout must tell its first nodes.
+    static constexpr bool copies_can_change = requires(std::string_view layout) { Map::nodes_of(layout); };
+
+    ShardPlacement(Map map, std::size_t copies)
+        : PlacementBase(map.nodes().size(), map.shards(), map.placement_version()), map_(std::move(map)),
+          stored_shards_(map_.shards()) {
+        table_.copies = std::min(copies, map_.nodes().size()); // the ring may have fewer nodes than a program wants
+        std::vector<NodeId> order;
+        for (ShardId shard = 0; shard < map_.shards(); ++shard) {
+            map_.preference_list(shard, order);
+            table_.replicas.insert(table_.replicas.end(), order.begin(),
+                                   order.begin() + static_cast<std::ptrdiff_t>(table_.copies));
+        }
+    }
+
+    const Map& map() const noexcept { return map_; }
+    std::size_t shards() const noexcept { return map_.shards(); } // a constant for most partition policies
+    ShardId shard_of(Bytes key) const { return map_.shard_of(placed_part(key)); }
+
+    // The number that the stored keys of a shard begin with.
+    ShardId stored_number(ShardId shard) const noexcept { return stored_shards_.number(shard); }
+
     // All other nodes, in the order in which they take the place of a replica that cannot be reached. A node that
     // leaves takes no more hints.
     std::vector<NodeId> fallback_nodes(ShardId shard) const {
@@ -105,14 +131,6 @@ public:
             if (stays && !is_replica(shard, node)) order.push_back(node);
         }
         return order;
-    }
-
-    // The shards whose data both nodes have, ascending.
-    std::vector<ShardId> common(NodeId a, NodeId b) const {
-        std::vector<ShardId> shards;
-        for (ShardId shard = 0; shard < map_.shards(); ++shard)
-            if (holds(shard, a) && holds(shard, b)) shards.push_back(shard);
-        return shards;
     }
 
     // ---- shards in the order of their keys, if the partition policy keeps that order
@@ -159,7 +177,6 @@ public:
 
     // ---- rings whose members change
 
-    std::uint64_t members_version() const noexcept { return table_.version; }
     // The present table; its version is 0 if the members have never changed.
     MemberTable members() const {
         MemberTable table = table_;
@@ -187,6 +204,7 @@ public:
             stored_shards_.split(table.splits[at]);
         }
         table_ = table;
+        shards_ = map_.shards();
         placement_version_ = version_of(table);
     }
     // Differs from the versions of partition policies, which count from 0.
@@ -216,7 +234,8 @@ public:
 protected:
     // With other replicas than the first nodes of the partition policy: `copies` for each shard.
     ShardPlacement(Map map, std::size_t copies, std::vector<NodeId> replicas)
-        : map_(std::move(map)), stored_shards_(map_.shards()), placement_version_(map_.placement_version()) {
+        : PlacementBase(map.nodes().size(), map.shards(), map.placement_version()), map_(std::move(map)),
+          stored_shards_(map_.shards()) {
         table_.copies = copies;
         table_.replicas = std::move(replicas);
     }
@@ -224,8 +243,6 @@ protected:
 private:
     Map map_;
     StoredShards stored_shards_;
-    MemberTable table_{}; // version 0, with no members, if the partition policy has computed the replicas
-    PlacementVersion placement_version_;
 };
 
 } // namespace kvilt::cluster

@@ -48,45 +48,19 @@ struct PlacementOf {
                                     ShardPlacement<Partition>>;
 };
 
+// The part of a Coordinator that does not depend on the partition and replication policies. Request handlers and repair
+// operations need no more, so they are compiled once for all of these policies.
+//
 // Thread-safe under threads::Many. `self` is a node, or the number after the last node: that is the store's own front,
 // which no network cut separates from the nodes.
-template <ThreadsTag Threads, PartitionPolicy Partition_, ReplicationPolicy Replication_, ConflictPolicy Conflict_>
-class Coordinator {
+template <ThreadsTag Threads, class ClockPolicy>
+class CoordinatorBase {
 public:
-    using Partition = Partition_;
-    using Replication = Replication_;
-    using Conflict = Conflict_;
-    using Mutex = typename Threads::Mutex;
-    static constexpr bool has_leader = Replication::kind == ReplicationKind::leader;
-    using Placement = typename PlacementOf<Partition, Replication>::type;
-
-    // Whether all present replicas can be replaced, one after the other. With Ack::async only the leader may have a
-    // write. Where all nodes elect the leaders, a new node would change what a majority is. The moves of shards know no
-    // sites.
-    static constexpr bool replicas_can_move = [] {
-        if constexpr (has_leader)
-            return !Replication::all_nodes_vote && Replication::provides.has(Capability::reads_see_writes);
-        else
-            return sites_of<Replication> == 1;
-    }();
-    // Whether shards can be split while the ring is in use.
-    static constexpr bool shards_can_split = replicas_can_move && SplittingMap<typename Partition::Map>;
-    // Whether nodes can join and leave. Other partitions have too few shards to move, or shards of unequal sizes.
-    static constexpr bool members_can_change =
-        shards_can_split || (replicas_can_move && requires(const typename Partition::Map& map) { map.table(); });
-    // Whether its nodes are prepared for that.
-    static constexpr bool has_member_table = !has_leader || members_can_change;
-
-    using StampClock = typename ClockOf<Conflict>::type::template Source<Threads>;
-
-    Coordinator(NodeId self, std::uint32_t incarnation, const Placement& placement, Network& network, Clock& wall,
-                StampClock& clock, const typename Replication::Options& replication)
-        : self_(self), incarnation_(incarnation), placement_(placement), network_(network), wall_(wall), clock_(clock),
-          replication_(replication), operations_(mix(self.number + 1, incarnation) >> 20), leader_cache_(placement) {}
+    using StampClock = typename ClockPolicy::template Source<Threads>;
 
     NodeId self() const noexcept { return self_; }
-    const Placement& placement() const noexcept { return placement_; }
-    const typename Replication::Options& replication() const noexcept { return replication_; }
+    const PlacementBase& placement() const noexcept { return placement_; }
+    std::size_t replication_factor() const noexcept { return replication_factor_; }
 
     void set_failure_detector(const FailureDetector* failure_detector) noexcept {
         failure_detector_ = failure_detector;
@@ -100,9 +74,8 @@ public:
 
     WriteStamp stamp() { return {self_, incarnation_, clock_.now(wall_us())}; } // never returns the same stamp twice
 
-    // Makes all later stamps greater than that of `cell`, which another node has just made. Errc::clock_ahead if that
-    // node's clock is too far ahead.
-    [[gnu::always_inline]] Result<void> observe(const Cell& cell) { return observe(Conflict::time(cell)); }
+    // Makes all later stamps greater than `time`, from a cell that another node has just made. Errc::clock_ahead if
+    // that node's clock is too far ahead.
     [[gnu::always_inline]] Result<void> observe(std::uint64_t time) {
         if (time <= clock_.last()) return {};
         if (clock_.observe(time, wall_seen_us_.load(std::memory_order_relaxed)))
@@ -110,8 +83,7 @@ public:
         return clock_.observe(time, wall_us());
     }
 
-    // Like observe(), for cells that some node has stored already: they are never refused.
-    void adopt(const Cell& cell) noexcept { adopt(Conflict::time(cell)); }
+    // Like observe(), for the times of cells that some node has stored already: they are never refused.
     void adopt(std::uint64_t time) noexcept { clock_.adopt(time); }
 
     std::uint64_t wall_us() {
@@ -137,14 +109,95 @@ public:
     // A time after all that this coordinator has given or observed, as refusals and replies to fences carry it. Empty
     // if stamps have no times.
     std::string encode_latest_time() {
-        if constexpr (requires { typename Conflict::Clock; })
-            return payload::encode_numbers(std::vector<std::uint64_t>{stamp().time});
-        else
-            return {};
+        if (!stamps_have_times_) return {};
+        return payload::encode_numbers(std::vector<std::uint64_t>{stamp().time});
     }
     void adopt_times(Bytes times) {
         for (const std::uint64_t time : payload::decode_numbers<std::uint64_t>(times)) adopt(time);
     }
+
+    // Returns false if no reply will come. The message must name the placement version with which its operation has
+    // chosen the receivers: this node may have adopted another one since.
+    bool send(Message& message, NodeId to, ReplySink& sink) {
+        message.from = self_;
+        message.to = to;
+        return network_.send(message, sink);
+    }
+
+protected:
+    CoordinatorBase(NodeId self, std::uint32_t incarnation, const PlacementBase& placement, Network& network,
+                    Clock& wall, StampClock& clock, std::size_t replication_factor, bool stamps_have_times)
+        : self_(self), incarnation_(incarnation), placement_(placement), network_(network), wall_(wall), clock_(clock),
+          replication_factor_(replication_factor), stamps_have_times_(stamps_have_times),
+          operations_(mix(self.number + 1, incarnation) >> 20) {}
+
+private:
+    void learn_from_refusal(const Message& reply) {
+        if (*reply.error != Errc::unavailable || reply.number <= fence_epoch()) return;
+        adopt_times(reply.context);
+        learn_fence_epoch(reply.number);
+    }
+
+    NodeId self_;
+    std::uint32_t incarnation_;
+    const PlacementBase& placement_;
+    Network& network_;
+    Clock& wall_;
+    StampClock& clock_;
+    std::size_t replication_factor_;
+    bool stamps_have_times_;
+    const FailureDetector* failure_detector_ = nullptr;
+    typename Threads::template Atomic<std::uint64_t> wall_seen_us_{0};
+    typename Threads::template Atomic<std::uint64_t> fence_epoch_{0};
+    typename Threads::template Atomic<std::uint64_t> operations_; // below 2^48: see Operation::phases
+};
+
+template <ThreadsTag Threads, ConflictPolicy Conflict>
+using CoordinatorBaseOf = CoordinatorBase<Threads, typename ClockOf<Conflict>::type>;
+
+// Thread-safe under threads::Many.
+template <ThreadsTag Threads, PartitionPolicy Partition_, ReplicationPolicy Replication_, ConflictPolicy Conflict_>
+class Coordinator : public CoordinatorBaseOf<Threads, Conflict_> {
+public:
+    using Base = CoordinatorBaseOf<Threads, Conflict_>;
+    using Partition = Partition_;
+    using Replication = Replication_;
+    using Conflict = Conflict_;
+    using Mutex = typename Threads::Mutex;
+    static constexpr bool has_leader = Replication::kind == ReplicationKind::leader;
+    using Placement = typename PlacementOf<Partition, Replication>::type;
+
+    // Whether all present replicas can be replaced, one after the other. With Ack::async only the leader may have a
+    // write. Where all nodes elect the leaders, a new node would change what a majority is. The moves of shards know no
+    // sites.
+    static constexpr bool replicas_can_move = [] {
+        if constexpr (has_leader)
+            return !Replication::all_nodes_vote && Replication::provides.has(Capability::reads_see_writes);
+        else
+            return sites_of<Replication> == 1;
+    }();
+    // Whether shards can be split while the ring is in use.
+    static constexpr bool shards_can_split = replicas_can_move && SplittingMap<typename Partition::Map>;
+    // Whether nodes can join and leave. Other partitions have too few shards to move, or shards of unequal sizes.
+    static constexpr bool members_can_change =
+        shards_can_split || (replicas_can_move && requires(const typename Partition::Map& map) { map.table(); });
+    // Whether its nodes are prepared for that.
+    static constexpr bool has_member_table = !has_leader || members_can_change;
+
+    using typename Base::StampClock;
+
+    Coordinator(NodeId self, std::uint32_t incarnation, const Placement& placement, Network& network, Clock& wall,
+                StampClock& clock, const typename Replication::Options& replication)
+        : Base(self, incarnation, placement, network, wall, clock, Replication::replication_factor, stamps_have_times),
+          replication_(replication), leader_cache_(placement) {}
+
+    const Placement& placement() const noexcept { return static_cast<const Placement&>(Base::placement()); }
+    const typename Replication::Options& replication() const noexcept { return replication_; }
+
+    using Base::adopt;
+    using Base::observe;
+    [[gnu::always_inline]] Result<void> observe(const Cell& cell) { return observe(Conflict::time(cell)); }
+    void adopt(const Cell& cell) noexcept { adopt(Conflict::time(cell)); }
 
     // The leader of each group, as far as this coordinator knows.
     LeaderCache<Threads>& leader_cache() noexcept
@@ -159,20 +212,8 @@ public:
         return catch_up_mutex_;
     }
 
-    // Returns false if no reply will come. The message must name the placement version with which its operation has
-    // chosen the receivers: this node may have adopted another one since.
-    bool send(Message& message, NodeId to, ReplySink& sink) {
-        message.from = self_;
-        message.to = to;
-        return network_.send(message, sink);
-    }
-
 private:
-    void learn_from_refusal(const Message& reply) {
-        if (*reply.error != Errc::unavailable || reply.number <= fence_epoch()) return;
-        adopt_times(reply.context);
-        learn_fence_epoch(reply.number);
-    }
+    static constexpr bool stamps_have_times = requires { typename Conflict::Clock; };
 
     struct NoLeaderCache {
         explicit NoLeaderCache(const Placement&) noexcept {}
@@ -181,17 +222,7 @@ private:
         explicit GroupLeaderCache(const Placement& placement) : LeaderCache<Threads>(placement.groups_max()) {}
     };
 
-    NodeId self_;
-    std::uint32_t incarnation_;
-    const Placement& placement_;
-    Network& network_;
-    Clock& wall_;
-    StampClock& clock_;
     typename Replication::Options replication_;
-    const FailureDetector* failure_detector_ = nullptr;
-    typename Threads::template Atomic<std::uint64_t> wall_seen_us_{0};
-    typename Threads::template Atomic<std::uint64_t> fence_epoch_{0};
-    typename Threads::template Atomic<std::uint64_t> operations_; // below 2^48: see Operation::phases
     [[no_unique_address]] std::conditional_t<has_leader, GroupLeaderCache, NoLeaderCache> leader_cache_;
     [[no_unique_address]] std::conditional_t<has_leader, Mutex, threads::One::Mutex> catch_up_mutex_{};
 };

@@ -30,6 +30,11 @@ struct KeyPage {
     std::optional<std::string> next{};
 };
 
+struct PageReply {
+    std::string cells;
+    bool more;
+};
+
 // Joins the replies, up to the last key that all of them have reached. If values may expire, the replicas get the
 // tombstones of those that have, before the operation is done.
 template <class Coordinator>
@@ -78,7 +83,7 @@ public:
     Result<Page> page(ValueOf value_of) const {
         std::map<std::string, JoinedCell<C>, std::less<>> joined;
         std::optional<std::string> horizon;
-        for (const Reply& reply : replies_) {
+        for (const PageReply& reply : replies_) {
             Bytes last;
             const bool read = payload::for_each_cell(reply.cells, [&](const payload::Entry& entry) {
                 joined[std::string(entry.key)].add(entry.cell);
@@ -158,11 +163,6 @@ private:
         if (replicas_.counted(replicas_.count(State::answered)) >= needed_) finish();
     }
 
-    struct Reply {
-        std::string cells;
-        bool more;
-    };
-
     Coordinator& coordinator_;
     PageRequest request_;
     Replicas replicas_;
@@ -171,7 +171,7 @@ private:
     std::size_t needed_ = 1;
     bool syncs_ = false;
     bool tells_tombstones_ = false; // the second phase, which only values that expire need
-    std::vector<Reply> replies_{};
+    std::vector<PageReply> replies_{};
 };
 
 } // namespace kvilt::cluster

@@ -50,7 +50,7 @@ private:
 
     Hints<P>& hints_;
     NodeId to_;
-    std::vector<typename Hints<P>::Hint> batch_{};
+    std::vector<Hint> batch_{};
     std::uint64_t hints_delivered_ = 0;
 };
 

@@ -35,7 +35,6 @@ public:
     } // whose tombstones were removed, or whose stamps were pruned
 
 private:
-    static constexpr std::size_t copies = Coordinator::Replication::replication_factor;
     enum class Phase : std::uint8_t { list, confirm, fence, forget };
 
     Result<void> send_next() override {
@@ -80,7 +79,7 @@ private:
             break;
         case Phase::confirm:
             key_digests_ = reply.payload;
-            if (++home_ < copies && !key_digests_.empty()) break;
+            if (++home_ < this->coordinator().replication_factor() && !key_digests_.empty()) break;
             if (!key_digests_.empty()) confirmed_.emplace_back(shard_, key_digests_);
             next_shard();
             break;
@@ -93,7 +92,7 @@ private:
             this->coordinator().learn_fence_epoch(this->fence_epoch() + 1); // that node refuses earlier ones now
             break;
         case Phase::forget:
-            if (++home_ < copies) break;
+            if (++home_ < this->coordinator().replication_factor()) break;
             payload::for_each_key_digest(confirmed_[shard_].second,
                                          [this](const payload::KeyDigest&) { ++purged_keys_; });
             home_ = 0;

@@ -20,6 +20,12 @@ struct RepairLeg {
     bool only_receives = false;    // the other node gives up these shards, so it needs nothing
 };
 
+// A key whose cell a repair has yet to send or to request.
+struct RepairKey {
+    ShardId shard = 0;
+    std::string key{};
+};
+
 // Descends both nodes' digest trees where digests differ, compares the keys of the leaves that it reaches, and
 // exchanges the cells that differ. The traffic is proportional to the differences. Afterwards both nodes have the join
 // of what they had at the start. It may run during writes and other repairs. With `compares_only` it only counts the
@@ -155,10 +161,10 @@ private:
         });
         if (!read) return malformed();
         std::set<std::pair<ShardId, Bytes>> differing;
-        for (const KeyRef& key_ref : to_request_) differing.insert({key_ref.shard, key_ref.key});
-        for (const auto& [key_ref, digest] : here) {
-            if (!leg_.only_receives) to_send_.push_back({key_ref.first, std::string(key_ref.second)});
-            differing.insert(key_ref);
+        for (const RepairKey& repair_key : to_request_) differing.insert({repair_key.shard, repair_key.key});
+        for (const auto& [repair_key, digest] : here) {
+            if (!leg_.only_receives) to_send_.push_back({repair_key.first, std::string(repair_key.second)});
+            differing.insert(repair_key);
         }
         differing_ += differing.size();
         if (compares_only_) {
@@ -171,11 +177,6 @@ private:
 
     // ---- exchange the cells
 
-    struct KeyRef {
-        ShardId shard = 0;
-        std::string key{};
-    };
-
     Result<void> exchange() {
         if (to_request_.empty() && to_send_.empty()) {
             phase_ = Phase::list;
@@ -184,11 +185,9 @@ private:
         std::string cells;
         for (std::size_t count = 0; !to_send_.empty() && count < cells_at_once && cells.size() < bytes_at_once;
              ++count) {
-            const KeyRef key_ref = std::move(to_send_.back());
+            const RepairKey repair_key = std::move(to_send_.back());
             to_send_.pop_back();
-            KVILT_TRY_ASSIGN(found, replica_store_.read(key_ref.shard, key_ref.key, [&](const Cell& cell) {
-                payload::append_cell(cells, key_ref.shard, key_ref.key, cell);
-            }));
+            KVILT_TRY_ASSIGN(found, replica_store_.append_cell(cells, repair_key.shard, repair_key.key));
             sent_ += found;
         }
         std::string wanted;
@@ -207,9 +206,9 @@ private:
             Result<bool> written = true;
             const bool read = payload::for_each_cell(reply.payload, [&](const payload::Entry& entry) {
                 if (!written || !P::Conflict::well_formed(entry.cell)) return;
-                this->coordinator().adopt(entry.cell);
-                written = replica_store_.write(entry.shard, entry.key, entry.cell, false, this->fence_epoch(),
-                                               engine::SyncBy::caller);
+                this->coordinator().adopt(P::Conflict::time(entry.cell));
+                written = replica_store_.write_cold(entry.shard, entry.key, entry.cell, this->fence_epoch(),
+                                                    engine::SyncBy::caller);
                 received_ += written && *written;
             });
             if (!read) return malformed();
@@ -234,8 +233,8 @@ private:
     std::vector<std::uint32_t> leaves_{};  // whose digests differ
     std::vector<std::uint32_t> asked_leaves_{};
     std::size_t listed_ = 0;
-    std::vector<KeyRef> to_request_{};
-    std::vector<KeyRef> to_send_{};
+    std::vector<RepairKey> to_request_{};
+    std::vector<RepairKey> to_send_{};
     std::uint64_t received_ = 0;
     std::uint64_t sent_ = 0;
     std::uint64_t differing_ = 0;

@@ -1,0 +1,32 @@
+// A non-owning reference to a callable, like std::function_ref of C++26.
+#pragma once
+
+#include <type_traits>
+
+namespace kvilt::detail {
+
+template <class Signature>
+class FunctionRef;
+
+// A function that takes its callback as a FunctionRef is compiled once, and not once for each caller. Each call of the
+// callback is indirect, so hot paths take a template parameter instead. The callable must outlive the reference.
+template <class R, class... Args>
+class FunctionRef<R(Args...)> {
+public:
+    template <class F>
+        requires(!std::is_same_v<F, FunctionRef>)
+    [[gnu::always_inline]] FunctionRef(const F& callable) noexcept : callable_(&callable), call_(&call<F>) {}
+
+    [[gnu::always_inline]] R operator()(Args... args) const { return call_(callable_, static_cast<Args&&>(args)...); }
+
+private:
+    template <class F>
+    static R call(const void* callable, Args... args) {
+        return (*static_cast<const F*>(callable))(static_cast<Args&&>(args)...);
+    }
+
+    const void* callable_;
+    R (*call_)(const void*, Args...);
+};
+
+} // namespace kvilt::detail

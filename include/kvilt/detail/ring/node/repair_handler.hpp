@@ -1,0 +1,205 @@
+// Carries out the requests of anti-entropy, hinted handoff, purges and fences.
+#pragma once
+
+#include <kvilt/detail/ring/node/hints.hpp>
+#include <kvilt/detail/ring/node/replica_comparer.hpp>
+#include <kvilt/detail/ring/node/replica_store.hpp>
+#include <kvilt/detail/ring/protocol/coordinator.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
+
+#include <algorithm>
+#include <string>
+
+namespace kvilt::cluster {
+
+inline Result<void> malformed_message() { return failure(Errc::corruption, "exchange", "the message is malformed"); }
+
+template <class Conflict>
+Result<void> check_stamp(const Cell& cell) {
+    if (Conflict::well_formed(cell)) return {};
+    return failure(Errc::corruption, "write", "a cell has a malformed stamp");
+}
+
+// RequestHandler passes these requests on once it has admitted them. Thread-safe under threads::Many.
+template <class P>
+class RepairHandler {
+public:
+    using C = typename P::Conflict;
+    using Coordinator = CoordinatorBaseOf<typename P::Threads, C>;
+
+    RepairHandler(NodeMetadata<P>& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
+                  Hints<P>& hints, Coordinator& coordinator)
+        : metadata_(metadata), replica_store_(replica_store), comparer_(comparer), hints_(hints),
+          coordinator_(coordinator) {}
+
+    // Replies only if it succeeds. Errc::invalid_argument for other kinds of requests.
+    Result<void> handle(const Message& request, Message& reply, ReplySink& sink) {
+        switch (request.kind) {
+        case MessageKind::digests:
+        case MessageKind::keys:
+            return compare(request, reply, sink);
+        case MessageKind::exchange:
+            return exchange(request, reply, sink);
+        case MessageKind::list_tombstones:
+            return erased(request, reply, sink);
+        case MessageKind::confirm_tombstones:
+            return confirm(request, reply, sink);
+        case MessageKind::fence:
+            return fence(request, reply, sink);
+        case MessageKind::drop_tombstones:
+            KVILT_TRY(forget(request));
+            sink.reply(reply);
+            return {};
+        default:
+            return failure(Errc::invalid_argument, "serve", name_of(request.kind));
+        }
+    }
+
+    // Makes this node's future stamps later than the times in the request, also after a restart.
+    Result<void> adopt_times(const Message& request) {
+        for (const std::uint64_t time : payload::decode_numbers<std::uint64_t>(request.context)) {
+            coordinator_.adopt(time);
+            KVILT_TRY(metadata_.reserve_time(time, 0));
+        }
+        return {};
+    }
+
+private:
+    // ---- repair
+
+    Result<void> compare(const Message& request, Message& reply, ReplySink& sink) {
+        const auto common = request.context.empty() ? coordinator_.placement().common(coordinator_.self(), request.from)
+                                                    : payload::decode_numbers<ShardId>(request.context);
+        for (const ShardId shard : common)
+            if (shard >= coordinator_.placement().shards()) return malformed_message();
+        KVILT_TRY_ASSIGN(text,
+                         request.kind == MessageKind::digests
+                             ? comparer_.digests(common, request.number, request.payload)
+                             : comparer_.key_digests(common, payload::decode_numbers<std::uint32_t>(request.payload)));
+        reply.payload = text;
+        sink.reply(reply);
+        return {};
+    }
+
+    // Takes cells that other nodes have stored already, with one device sync for all of them, and returns the cells
+    // that the sender wants.
+    Result<void> exchange(const Message& request, Message& reply, ReplySink& sink) {
+        KVILT_TRY(store_cells(request.payload, request.sync, request.fence_epoch));
+        std::string cells;
+        Result<bool> found = true;
+        const bool asked = payload::for_each_key_digest(request.context, [&](const payload::KeyDigest& key_digest) {
+            if (found) found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
+        });
+        KVILT_TRY(found);
+        if (!asked) return malformed_message();
+        reply.payload = cells;
+        sink.reply(reply);
+        return {};
+    }
+
+    // Stores the cells that another node sends during anti-entropy or hinted handoff, as encoded by
+    // payload::append_cell(). One device sync makes all of them as durable as `sync` asks. Errc::unavailable if there
+    // was a fence after `fence_epoch`.
+    Result<void> store_cells(Bytes cells, bool sync, std::uint64_t fence_epoch) {
+        if (cells.empty()) return {};
+        const auto store = [&](const payload::Entry& entry) -> Result<void> {
+            if (entry.shard >= replica_store_.shards()) return malformed_message();
+            KVILT_TRY(check_stamp<C>(entry.cell));
+            coordinator_.adopt(C::time(entry.cell));
+            KVILT_TRY(
+                replica_store_.write_cold(entry.shard, entry.key, entry.cell, fence_epoch, engine::SyncBy::caller));
+            return {};
+        };
+        bool read = true;
+        KVILT_TRY(replica_store_.write_and_sync(sync, [&] {
+            Result<void> written;
+            read = payload::for_each_cell(cells, [&](const payload::Entry& entry) {
+                if (written) written = store(entry);
+            });
+            return written;
+        }));
+        return read ? Result<void>{} : malformed_message();
+    }
+
+    // ---- tombstones that all replicas have: see PurgeOperation
+
+    // Values that have expired become tombstones here.
+    Result<void> erased(const Message& request, Message& reply, ReplySink& sink) {
+        std::string key_digests;
+        [[maybe_unused]] std::string expired, scratch;
+        [[maybe_unused]] const Deadline now = has_deadlines<C> ? coordinator_.wall_us() : 0;
+        KVILT_TRY(replica_store_.walk(request.shard, {}, false, [&](Bytes key, Cell cell) {
+            if constexpr (has_deadlines<C>)
+                if (C::deadline(cell) <= now) {
+                    cell = C::expired(cell, scratch);
+                    payload::append_cell(expired, request.shard, key, cell);
+                }
+            if (!ReplicaStore<P>::can_forget(cell)) return true;
+            payload::append_key_digest(key_digests, request.shard, key, digest_of(cell));
+            reply.number = std::max(reply.number, C::time(cell));
+            return true;
+        }));
+        if constexpr (has_deadlines<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
+        reply.payload = key_digests;
+        sink.reply(reply);
+        return {};
+    }
+
+    // If this node still has the value of a tombstone, it takes the tombstone, whatever its own clock shows.
+    Result<void> confirm(const Message& request, Message& reply, ReplySink& sink) {
+        std::string same;
+        [[maybe_unused]] std::string expired, scratch;
+        Result<bool> found = true;
+        payload::for_each_key_digest(request.payload, [&](const payload::KeyDigest& key_digest) {
+            if (found)
+                found = replica_store_.read_cold(key_digest.shard, key_digest.key, [&](Cell cell) {
+                    if constexpr (has_deadlines<C>)
+                        if (C::deadline(cell) != no_deadline) {
+                            cell = C::expired(cell, scratch);
+                            if (digest_of(cell) == key_digest.digest)
+                                payload::append_cell(expired, key_digest.shard, key_digest.key, cell);
+                        }
+                    if (digest_of(cell) == key_digest.digest)
+                        payload::append_key_digest(same, key_digest.shard, key_digest.key, key_digest.digest);
+                });
+        });
+        KVILT_TRY(found);
+        if constexpr (has_deadlines<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
+        KVILT_TRY(metadata_.make_durable());
+        reply.payload = same;
+        sink.reply(reply);
+        return {};
+    }
+
+    // From now on, also after a restart, this node only makes stamps that are later than the purged tombstones.
+    // Otherwise a new write would lose to a tombstone on replicas that still have it, and win on the others.
+    Result<void> fence(const Message& request, Message& reply, ReplySink& sink) {
+        // A purge names times. Its fence must be new here: requests from before it may have the number of a former one.
+        if (!request.context.empty() && request.number <= metadata_.fence_epoch())
+            return failure(Errc::unavailable, "fence", "another fence came first: try again");
+        KVILT_TRY(adopt_times(request));
+        KVILT_TRY(metadata_.set_fence_epoch(request.number));
+        coordinator_.learn_fence_epoch(request.number);
+        const std::string time = coordinator_.encode_latest_time();
+        reply.number = hints_.count();
+        reply.context = time; // later than what was purged before
+        sink.reply(reply);
+        return {};
+    }
+
+    Result<void> forget(const Message& request) {
+        Result<void> result;
+        payload::for_each_key_digest(request.payload, [&](const payload::KeyDigest& of) {
+            if (result) result = replica_store_.forget(of.shard, of.key, of.digest, request.number);
+        });
+        return result;
+    }
+
+    NodeMetadata<P>& metadata_;
+    ReplicaStore<P>& replica_store_;
+    ReplicaComparer<P>& comparer_;
+    Hints<P>& hints_;
+    Coordinator& coordinator_;
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,304 @@
+// The engines of a ring's nodes and their directories.
+#pragma once
+
+#include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/engine/store_directory.hpp>
+#include <kvilt/detail/ring/in_parallel.hpp>
+#include <kvilt/detail/ring/open/members_file.hpp>
+#include <kvilt/detail/ring/open/node_directories.hpp>
+#include <kvilt/detail/ring/open/ring_identity.hpp>
+#include <kvilt/detail/ring/placement/shard_placement.hpp>
+#include <kvilt/env/posix.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// The part of NodeOpener that does not depend on the partition and replication policies.
+template <class P>
+class NodeEngines {
+public:
+    using Engine = engine::Engine<P>;
+
+    const Environment& environment() const noexcept { return environment_; }
+
+    // The file system of nodes below the store's directory. It stays with the directory that was opened, even if that
+    // is moved.
+    FileSystem& files() const noexcept
+        requires P::on_disk
+    {
+        return *disk_.environment.files;
+    }
+
+    // The store's own directory, which has the manifest of the ring.
+    const engine::StoreDirectory& disk() const noexcept
+        requires P::on_disk
+    {
+        return disk_;
+    }
+
+    // Whether a node that cannot start for this reason is down, and the others start. A new ring needs all its nodes.
+    bool can_go_on_without(const Error& why) const noexcept {
+        const Errc code = why.code;
+        return exists_already_ && (code == Errc::corruption || code == Errc::io || code == Errc::full ||
+                                   code == Errc::not_found || code == Errc::read_only);
+    }
+
+    std::vector<std::unique_ptr<Engine>> take_engines() noexcept { return std::move(engines_); }
+    const std::optional<Error>& down_reason(NodeId node) const noexcept { return down_reason_[node.number]; }
+
+    // Call it when all nodes of a new store have started.
+    Result<void> create_manifest() {
+        if constexpr (P::on_disk) {
+            if (disk_.manifest) return {};
+            auto made = engine::Manifest::create(disk_.environment, disk_.directory, {.formats = options_.formats});
+            if (!made) return std::unexpected(std::move(made).error());
+            disk_.manifest = std::move(*made);
+            exists_already_ = true;
+        }
+        return {};
+    }
+
+    // `fresh`: creates an engine, where there must be none.
+    Result<std::unique_ptr<Engine>> open_engine(NodeId node, bool fresh) const {
+        engine::EngineOptions<P> options = options_;
+        options.create = fresh;
+        if constexpr (P::tables && P::durable)
+            if (options.log.spare_bytes_max != 0) options.reserve_users = reserve_users_;
+        if constexpr (P::on_disk) {
+            if (fresh && exists_already_) KVILT_TRY(directories_.check_parent(node));
+            KVILT_TRY(directories_.owner(node).check());
+            auto engine = Engine::open(options, directory_of(node), disk_.environment);
+            if (!engine && engine.error() == Errc::full && files().remove(directory_of(node) + "/ballast"))
+                engine = Engine::open(options, directory_of(node), disk_.environment); // after a crash on a full disk
+            if (engine && fresh) KVILT_TRY(directories_.owner(node).claim());
+            if (!engine && !fresh && engine.error() == Errc::not_found)
+                return failure(Errc::not_found, "open node",
+                               directory_of(node) + " has no data of node " + std::to_string(node.number) +
+                                   ": mount its disk there, or rebuild() the node");
+            if (engine && !fresh) // a node that cannot start must not keep the others from starting
+                if (auto readable = NodeMetadata<P>(**engine).check_readable(); !readable)
+                    return std::unexpected(std::move(readable).error());
+            return engine;
+        } else {
+            return Engine::open(std::move(options));
+        }
+    }
+
+    // Checks an engine that was opened again. Errc::not_found: the node must be rebuilt. Errc::incompatible: the engine
+    // belongs to another node.
+    Result<void> admit(NodeId node, Engine& engine) {
+        KVILT_TRY_ASSIGN(is_complete, NodeMetadata<P>(engine).is_complete());
+        if (!is_complete) return std::unexpected(incomplete_error(node));
+        KVILT_TRY(ring_identity_->load(node, engine, directory_of(node)));
+        KVILT_TRY(ring_identity_->check_current(node));
+        return directories_.owner(node).claim();
+    }
+
+    // While the result exists, nodes that are full or damaged still write their metadata, if necessary into reserved
+    // space. Only for opening, closing and changes of the nodes: a client that keeps retrying its writes would use the
+    // reserve up.
+    [[nodiscard]] engine::ReserveAccess use_reserve() const noexcept { return engine::ReserveAccess(reserve_users_); }
+
+    RingIdentity& ring_identity() noexcept { return *ring_identity_; }
+
+    const std::string& directory_of(NodeId node) const noexcept { return directories_.of(node); }
+
+    // Call it for each directory that the user names. See NodeDirectories.
+    void keep_path(NodeSpec& spec) const {
+        if constexpr (P::on_disk)
+            if (!spec.directory.empty()) spec.directory = directories_.kept_path(spec.directory);
+    }
+    // Whether the directory that a node with this number would have was named for another member.
+    bool is_taken(NodeId node, const PlacementBase& placement) {
+        if constexpr (P::on_disk) {
+            directories_.set(node, {});
+            return directories_.neighbour(node, placement) != no_node;
+        }
+        return false;
+    }
+
+    // Records the table in the store's own directory.
+    Result<void> save_members(const MemberTable& table) const {
+        if constexpr (P::on_disk) return MembersFile(files(), disk_.directory).write(table);
+        return {};
+    }
+
+    // Removes all files of a node, which must be down.
+    Result<void> remove_files(NodeId node) const {
+        if constexpr (P::on_disk) return directories_.remove_files(node);
+        return {};
+    }
+    // The same for a node that has left. It leaves a file that names the present members.
+    Result<void> remove_files(NodeId node, const MemberTable& table) const {
+        if constexpr (P::on_disk) return directories_.remove_files(node, table);
+        return {};
+    }
+
+    // Whether the node is in this directory already.
+    bool is_in(NodeId node, const NodeSpec& spec) const {
+        if constexpr (P::on_disk) return directories_.path_of(node, spec) == directory_of(node);
+        return false;
+    }
+
+protected:
+    // For rings in memory.
+    explicit NodeEngines(const engine::EngineOptions<P>& options)
+        requires(!P::on_disk)
+        : options_(options), environment_(Environment::system()) {
+        environment_.executor = nullptr; // nodes in memory wait for no device: see in_parallel()
+    }
+
+    NodeEngines(const engine::EngineOptions<P>& options, const std::string& directory, const Environment& environment)
+        requires P::on_disk
+        : options_(options), environment_(environment) {
+        disk_.environment = environment;
+        disk_.directory = directory;
+    }
+
+    Result<void> check_free(NodeId node, const NodeSpec& spec, const PlacementBase& placement) const {
+        if (const NodeId other = directories_.neighbour(node, placement); other != no_node)
+            return failure(Errc::exists, "prepare node",
+                           directory_of(node) + " and the directory of node " + std::to_string(other.number) +
+                               " overlap: name another directory");
+        KVILT_TRY(directories_.check_parent(node));
+        KVILT_TRY_ASSIGN(free, directories_.is_free(node));
+        if (free) return directories_.owner(node).check();
+        bool left_over = spec.directory.empty() && !placement.is_member(node); // nobody else uses this name
+        if (!left_over)
+            if (const auto engine = open_engine(node, false))
+                left_over =
+                    ring_identity_
+                        ->is_left_over(**engine, [&](NodeId of) { return of == node || !placement.is_member(of); })
+                        .value_or(false);
+        if (left_over) return {};
+        return failure(Errc::exists, "prepare node",
+                       directory_of(node) + " is not empty: name another directory for the node, or empty this one");
+    }
+
+    // Whether any directory contains a node that has run before: the nodes of a new ring first run when all engines
+    // exist.
+    bool any_node_has_data() const {
+        for (std::uint32_t node = 0; node < directories_.all().size(); ++node)
+            if (directories_.has_manifest(directory_of(NodeId{node}))) // else opening it would leave a lock file
+                if (const auto engine = open_engine(NodeId{node}, false))
+                    if (NodeMetadata<P>(**engine).read("incarnation").value_or(0) != 0) return true;
+        return false;
+    }
+
+    // If no engine is open, fails with the reason why the first member is down.
+    Result<void> check_any_open(const PlacementBase& placement) const {
+        for (const auto& engine : engines_)
+            if (engine != nullptr) return {};
+        std::uint32_t first = 0;
+        while (!placement.is_member(NodeId{first})) ++first;
+        Error why = *down_reason_[first];
+        if (!left_behind_.empty())
+            why.subject += "; " + left_behind_ + " names the nodes of this ring: remove it to make a new ring";
+        return std::unexpected(std::move(why));
+    }
+
+    Result<void> open_all(const PlacementBase& placement) {
+        std::size_t members = 0;
+        for (std::uint32_t node = 0; node < placement.nodes(); ++node) members += placement.is_member(NodeId{node});
+        options_ = engine::options_per_shard(options_, members);
+        std::vector<NodeId> all(placement.nodes());
+        for (std::uint32_t node = 0; node < all.size(); ++node) all[node].number = node;
+        return open_nodes(all, placement);
+    }
+
+    // Opens the nodes, or opens them again in other directories.
+    Result<void> open_nodes(const std::vector<NodeId>& nodes, const PlacementBase& placement) {
+        engines_.resize(std::max<std::size_t>(engines_.size(), placement.nodes()));
+        down_reason_.resize(engines_.size());
+        for (const NodeId node : nodes) engines_[node.number].reset(); // two may exchange their directories
+        const auto open_one = [&](std::size_t number) { return open_node(nodes[number], placement); };
+        for (Result<void>& begun : in_parallel(environment_.executor, nodes.size(), open_one))
+            KVILT_TRY(std::move(begun));
+        return {};
+    }
+
+    Result<void> load_identities() {
+        ring_identity_->grow(engines_.size());
+        for (std::uint32_t node = 0; node < engines_.size(); ++node)
+            if (engines_[node] != nullptr)
+                KVILT_TRY(ring_identity_->load(NodeId{node}, *engines_[node], directory_of(NodeId{node})));
+        return {};
+    }
+
+    // Closes the engines that are older than the other nodes know them, and begins a new generation on the rest.
+    Result<void> begin_generations() {
+        for (std::uint32_t node = 0; node < engines_.size(); ++node) {
+            if (engines_[node] == nullptr) continue;
+            if (auto present = ring_identity_->check_current(NodeId{node}); !present) {
+                down_reason_[node] = std::move(present).error();
+                engines_[node].reset();
+            }
+        }
+        ring_identity_->assign_ring_id(*environment_.random);
+        for (std::uint32_t node = 0; node < engines_.size(); ++node) {
+            if (engines_[node] == nullptr) continue;
+            Result<void> written = directories_.owner(NodeId{node}).claim();
+            if (written) written = ring_identity_->write_generation(NodeId{node}, *engines_[node]);
+            if (written) continue;
+            if (!can_go_on_without(written.error())) return written;
+            down_reason_[node] = std::move(written).error(); // a node whose disk is full is down
+            engines_[node].reset();
+        }
+        return {};
+    }
+
+    engine::EngineOptions<P> options_;
+    Environment environment_;
+    [[no_unique_address]] engine::StoreDirectoryOf<P> disk_{};
+    NodeDirectories directories_{};
+    std::shared_ptr<engine::ReserveUsers> reserve_users_ = std::make_shared<engine::ReserveUsers>(0U);
+    std::string left_behind_{};                   // see NodeDirectories::follow_former_nodes
+    bool exists_already_ = false;                 // the ring is not new
+    std::optional<RingIdentity> ring_identity_{}; // only for rings on disk
+    std::vector<std::unique_ptr<Engine>> engines_{};
+    std::vector<std::optional<Error>> down_reason_{};
+
+private:
+    static Error incomplete_error(NodeId node) {
+        return {Errc::not_found, 0, "open node",
+                "node " + std::to_string(node.number) +
+                    " lacks data because its rebuild did not finish: rebuild it again"};
+    }
+
+    Result<void> open_node(NodeId node, const PlacementBase& placement) {
+        if (!placement.is_member(node)) {
+            down_reason_[node.number] = Error{Errc::not_found, 0, "open node", "it has left the ring"};
+            return {};
+        }
+        auto engine = open_engine(node, !exists_already_);
+        if (!engine) {
+            if (!can_go_on_without(engine.error())) return std::unexpected(std::move(engine).error());
+            down_reason_[node.number] = std::move(engine).error();
+            return {};
+        }
+        NodeMetadata<P> metadata(**engine);
+        if (!exists_already_) KVILT_TRY(metadata.set_complete()); // nodes of a new ring lack nothing
+        KVILT_TRY_ASSIGN(is_complete, metadata.is_complete());
+        if constexpr (P::tables && P::durable) flush_short_runs(**engine);
+        if (is_complete)
+            engines_[node.number] = std::move(*engine);
+        else
+            down_reason_[node.number] = incomplete_error(node);
+        return {};
+    }
+
+    // Each close() logs the digests of a node, even after a run that has only read. So the WAL of short runs is mostly
+    // garbage, and is flushed earlier than the engine would. One process would have doubled the size of the segments.
+    void flush_short_runs(Engine& engine) const {
+        if (engine.has_short_segments(options_.log.segment_bytes_min) && !engine.device_full())
+            (void)engine.flush(); // after an error, later writes retry it
+    }
+};
+
+} // namespace kvilt::cluster
