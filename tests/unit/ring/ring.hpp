@@ -21,9 +21,9 @@ using namespace kvilt;
 
 // ---- The types of rings
 //
-// Each type takes 5 s to compile, and each combination of memtable, log, table and conflict policy another 5 s. So
-// tests share those below, and only one that is about the difference declares another. Unless a comment says otherwise,
-// a ring has three replicas, reads and writes need two of them, and the last write wins.
+// Each type takes seconds to compile. So tests share those below, and only a test that is about the difference declares
+// another. Unless a comment says otherwise, a ring has three replicas, reads and writes need two of them, and the last
+// write wins.
 
 // Has SSTables and mapped files, which tests can damage, but no scans. For one thread.
 using Strict = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Ring<16>, replication::Quorum<3, 2, 2>,
@@ -45,16 +45,17 @@ using Ranged = assemble<memtable::Art<threads::Many>, log::Mapped, table::None, 
 template <class Replication, class Conflict = conflict::LastWriteWins<>>
 using Of = assemble<memtable::Art<>, log::Written, table::None, partition::ScatterGather<partition::Ring<16>>,
                     Replication, Conflict>;
-template <class Replication, class Conflict = conflict::LastWriteWins<>>
+template <class Replication>
 using SlottedOf = assemble<memtable::Art<>, log::Written, table::None, partition::ScatterGather<partition::Slots<64>>,
-                           Replication, Conflict>;
+                           Replication, conflict::LastWriteWins<>>;
 
 // The first choice: it has scans, and nodes can join and leave.
 using Slotted = SlottedOf<replication::Quorum<3, 2, 2>>;
 // Its reads would miss writes that Slotted has acknowledged.
 using ReadOne = SlottedOf<replication::Quorum<3, 1, 3>>;
-// Keeps concurrent values.
-using Siblings = SlottedOf<replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
+// Keeps concurrent values. Has few shards, so that nodes join and leave quickly.
+using Siblings = assemble<memtable::Art<>, log::Written, table::None, partition::ScatterGather<partition::Slots<8>>,
+                          replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
 // Keeps concurrent values, and fallback nodes take the writes of replicas that are down.
 using Sloppy = Of<replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<>>;
 // Its values have TTLs.
