@@ -5,26 +5,24 @@
 
 #include <doctest/doctest.h>
 
+#include "orders.hpp"
 #include <functional>
 #include <optional>
 #include <utility>
 
 using namespace kvilt;
+using namespace collections_test;
 
 namespace {
 
-struct Order {
-    std::string user{};
-    std::int64_t id = 0;
-    std::string status{};
-};
-using Plain = Table<Order, PrimaryKey<&Order::user, &Order::id>>;
-using Orders = Table<Order, PrimaryKey<&Order::user, &Order::id>, kvilt::Index<&Order::status>>;
+using Plain = OrdersWith<>;
+using Orders = OrdersWith<kvilt::Index<&Order::status>>;
 
 struct Paid {
     std::string user{};
     std::int64_t id = 0;
     std::string state{}; // was status
+    std::int64_t cents = 0;
 };
 using Bills = Table<Paid, PrimaryKey<&Paid::user, &Paid::id>, kvilt::Index<&Paid::state>, Store<>>;
 
@@ -104,7 +102,7 @@ TEST_CASE("two threads may open a table at the same time whose rows a function c
     const std::function<Paid(const Order&)> rename = [&](const Order& old) {
         // What a second thread would do while the first one builds the index.
         if (!std::exchange(nested, true)) second = Bills::open(store, "orders", rename).value();
-        return Paid{old.user, old.id, old.status};
+        return Paid{old.user, old.id, old.status, old.cents};
     };
     auto first = Bills::open(store, "orders", rename).value();
     first.put({"ann", 2, "open"}).value();

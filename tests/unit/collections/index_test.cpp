@@ -1,55 +1,26 @@
 // Secondary indexes of tables: what they find, when they are built and dropped, and what verify() sees.
 #include <kvilt/env/manual_clock.hpp>
-#include <kvilt/env/thread_executor.hpp>
 #include <kvilt/expiry.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
+#include "orders.hpp"
+#include "world.hpp"
 #include <functional>
 #include <thread>
 
 using namespace kvilt;
+using namespace collections_test;
 
 namespace {
 
-using InMemory = Store<>;
-using Tree = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
-using Shards = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::HashMod>;
-
-struct Order {
-    std::string user{};
-    std::int64_t id = 0;
-    std::string status{};
-    std::int64_t cents = 0;
-    bool operator==(const Order&) const = default;
-};
-using Key = PrimaryKey<&Order::user, &Order::id>;
-using Plain = Table<Order, Key>;
-using Orders = Table<Order, Key, kvilt::Index<&Order::status>>;
-using MoreOrders = Table<Order, Key, UniqueIndex<&Order::cents>, kvilt::Index<&Order::status, &Order::cents>>;
-
-// Real threads in a world in memory.
-class World {
-public:
-    template <class S>
-    S open(const typename S::Options& options = {}) {
-        Environment environment = world_.environment();
-        environment.executor = &threads_;
-        return S::open("store", options, environment).value();
-    }
-
-private:
-    MemoryWorld world_{{.file_bytes_max = 64_MiB}};
-    ThreadExecutor threads_{};
-};
+using Plain = OrdersWith<>;
+using Orders = OrdersWith<kvilt::Index<&Order::status>>;
+using MoreOrders = OrdersWith<UniqueIndex<&Order::cents>, kvilt::Index<&Order::status, &Order::cents>>;
 
 template <class Rows>
 std::string ids_in(Rows rows) {
@@ -148,7 +119,7 @@ TEST_CASE("a unique index refuses a second row with the same members, and says w
 TEST_CASE("a row gets its unique entry although another thread writes and erases the same row meanwhile") {
     using Unique = UniqueIndex<&Order::cents>;
     InMemory store;
-    auto orders = Table<Order, Key, Unique>::open(store, "orders").value();
+    auto orders = OrdersWith<Unique>::open(store, "orders").value();
     const Order order{"ann", 7, "open", 500};
     const auto listed = collections::catalogue_of(store)->find("orders")->entry;
     collections::Declaration declaration("orders", "table");
@@ -195,8 +166,8 @@ TEST_CASE("a query by an index that names no value has all rows in its order, or
               }).value() == "carl1 bob5 ann6 ");
     };
     check(InMemory());
-    check(Store<memtable::Art<>, log::None, table::None, partition::ScatterGather<partition::HashMod>>(
-        {.partition = {.shards = 3}}));
+    World world;
+    check(world.open<MergedTrees>({.partition = {.shards = 3}}));
 }
 
 TEST_CASE("a unique index allows many rows without a value") {
@@ -230,7 +201,8 @@ TEST_CASE("a unique index allows many rows without a value") {
     CHECK(users.verify().value() == 3);
 }
 
-TEST_CASE_TEMPLATE("an index is built for the rows that are there, and stays until it is dropped", S, Tree, Shards) {
+TEST_CASE_TEMPLATE("an index is built for the rows that are there, and stays until it is dropped", S, SharedTree,
+                   HashedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     {
@@ -268,8 +240,8 @@ TEST_CASE_TEMPLATE("an index is built for the rows that are there, and stays unt
     CHECK(pairs_in(store) == 0);
 }
 
-TEST_CASE_TEMPLATE("threads that open a table with a new index and change its rows leave all entries right", S, Tree,
-                   Shards) {
+TEST_CASE_TEMPLATE("threads that open a table with a new index and change its rows leave all entries right", S,
+                   SharedTree, HashedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     constexpr int rows = 400;
@@ -294,7 +266,7 @@ TEST_CASE_TEMPLATE("threads that open a table with a new index and change its ro
     for (int n = 0; n < rows; ++n) CHECK(orders.get(std::to_string(n % 7), n).value()->status.size() == 6);
 }
 
-TEST_CASE_TEMPLATE("the rows of a query are erased by one record, whatever their number", S, Tree, Shards) {
+TEST_CASE_TEMPLATE("the rows of a query are erased by one record, whatever their number", S, SharedTree, HashedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     auto plain = Plain::open(store, "plain").value();
@@ -331,7 +303,8 @@ TEST_CASE_TEMPLATE("the rows of a query are erased by one record, whatever their
     CHECK(orders.verify().value() == 1);
 }
 
-TEST_CASE_TEMPLATE("a row that another thread changes is erased only if the query still finds it", S, Tree, Shards) {
+TEST_CASE_TEMPLATE("a row that another thread changes is erased only if the query still finds it", S, SharedTree,
+                   HashedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     auto orders = Orders::open(store, "orders").value();
@@ -377,7 +350,8 @@ TEST_CASE("in a transaction, indexes show its own writes, and a loop the state a
         CHECK(orders.verify().value() == 5);
     };
     check(InMemory());
-    check(Store<memtable::Art<>, log::None, table::None, partition::HashMod>({.partition = {.shards = 3}}));
+    World world;
+    check(world.open<HashedTrees>({.partition = {.shards = 3}}));
 }
 
 TEST_CASE("verify() sees a row without its entry, and an entry without its row") {
@@ -413,11 +387,11 @@ TEST_CASE("verify() sees a row without its entry, and an entry without its row")
 TEST_CASE("a store that was opened for reading has the indexes that it was left with") {
     World world;
     {
-        auto store = world.open<Tree>();
+        auto store = world.open<SharedTree>();
         auto orders = Orders::open(store, "orders").value();
         orders.put({"ann", 1, "open"}).value();
     }
-    auto store = world.open<Tree>({.read_only = true});
+    auto store = world.open<SharedTree>({.read_only = true});
     CHECK(ids_in(Orders::open(store, "orders").value().by<&Order::status>("open")) == "ann1 ");
     CHECK(Plain::open(store, "orders").value().contains("ann", 1).value());
     CHECK(MoreOrders::open(store, "orders").error() == Errc::read_only);
@@ -426,7 +400,7 @@ TEST_CASE("a store that was opened for reading has the indexes that it was left 
 TEST_CASE("a row and its entries expire at the same moment") {
     using namespace std::chrono_literals;
     ManualClock clock;
-    assemble<conflict::Expiring> store({.conflict = {.clock = &clock}});
+    Expiring store({.conflict = {.clock = &clock}});
     auto orders = MoreOrders::open(store, "orders").value();
     orders.put({"ann", 1, "open", 1}, {.expires_in = 10s}).value();
     orders.put({"ann", 2, "open", 2}, {.expires_in = 20s}).value();

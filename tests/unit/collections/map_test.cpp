@@ -1,48 +1,24 @@
 // Maps: their names and types, keys of other types, ranges, threads, and what a process may do with them.
-#include <kvilt/env/thread_executor.hpp>
-#include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
 #include "../env/temporary_directory.hpp"
+#include "world.hpp"
 #include <atomic>
 #include <sys/wait.h>
 #include <thread>
 #include <unistd.h>
 
 using namespace kvilt;
+using namespace collections_test;
 
 namespace {
 
-using InMemory = Store<>;
-using Tree = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
-using Shards =
-    Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::ScatterGather<partition::HashMod>>;
-
 enum class Index : std::uint8_t { by_url, by_user };
 using IndexKey = std::tuple<Index, std::string>;
-
-// Real threads in a world in memory.
-class World {
-public:
-    template <class S>
-    S open(const typename S::Options& options = {}) {
-        Environment environment = world_.environment();
-        environment.executor = &threads_;
-        return S::open("store", options, environment).value();
-    }
-    MemoryWorld& memory() { return world_; }
-
-private:
-    MemoryWorld world_{{.file_bytes_max = 64_MiB}};
-    ThreadExecutor threads_{};
-};
 
 template <class Scan>
 std::string keys_in(Scan scan) {
@@ -184,7 +160,7 @@ TEST_CASE("scans return the keys of a range, of the same first members, or with 
     CHECK(pairs.query(257).begin() == std::default_sentinel);
 }
 
-TEST_CASE_TEMPLATE("one batch changes several maps and the store's own keys", S, Tree, Shards) {
+TEST_CASE_TEMPLATE("one batch changes several maps and the store's own keys", S, SharedTree, MergedTrees) {
     World world;
     auto store = world.open<S>();
     auto urls = Map<int, std::string>::open(store, "urls").value();
@@ -224,14 +200,14 @@ TEST_CASE("a change that throws leaves the value as it was") {
 
 TEST_CASE("a map stays open while its store is moved") {
     World world;
-    auto store = world.open<Tree>();
+    auto store = world.open<SharedTree>();
     auto map = Map<int, int>::open(store, "numbers").value();
-    const Tree moved = std::move(store);
+    const SharedTree moved = std::move(store);
     map.put(1, 2, {.sync = true}).value();
     CHECK(map.get(1).value() == 2);
 }
 
-TEST_CASE_TEMPLATE("threads that create one map get the same, and lose no change", S, Tree, Shards) {
+TEST_CASE_TEMPLATE("threads that create one map get the same, and lose no change", S, SharedTree, MergedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     constexpr int threads = 4;
@@ -245,7 +221,7 @@ TEST_CASE_TEMPLATE("threads that create one map get the same, and lose no change
     CHECK(map_names(store).value().size() == 1);
 }
 
-TEST_CASE_TEMPLATE("each pair of a queue is taken by one thread", S, Tree, Shards) {
+TEST_CASE_TEMPLATE("each pair of a queue is taken by one thread", S, SharedTree, MergedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     auto queue = Map<std::uint64_t, std::uint64_t>::open(store, "queue").value();
@@ -266,7 +242,8 @@ TEST_CASE_TEMPLATE("each pair of a queue is taken by one thread", S, Tree, Shard
     CHECK(sum == jobs * (jobs - 1) / 2);
 }
 
-TEST_CASE_TEMPLATE("a store that was opened for reading has its maps, and gets no new ones", S, Tree, Shards) {
+TEST_CASE_TEMPLATE("a store that was opened for reading has its maps, and gets no new ones", S, SharedTree,
+                   MergedTrees) {
     World world;
     {
         auto store = world.open<S>();
@@ -282,7 +259,7 @@ TEST_CASE_TEMPLATE("a store that was opened for reading has its maps, and gets n
 TEST_CASE("a copy that was made while a map was created gives no other map its pairs") {
     for (const std::string shard : {"0", "1", "2"}) {
         World world;
-        auto store = world.open<Shards>({.partition = {.shards = 3}});
+        auto store = world.open<MergedTrees>({.partition = {.shards = 3}});
         bool created = false;
         world.memory().on_call([&](const Call& call) {
             if (created || !call.path.starts_with("copy/shard-" + shard)) return;
@@ -293,14 +270,14 @@ TEST_CASE("a copy that was made while a map was created gives no other map its p
         store.checkpoint("copy").value();
         REQUIRE(created);
         Environment environment = world.memory().environment();
-        auto copy = Shards::open("copy", {.partition = {.shards = 3}}, environment).value();
+        auto copy = MergedTrees::open("copy", {.partition = {.shards = 3}}, environment).value();
         CHECK(!Map<std::string, int>::open(copy, "new").value().pop_first().value());
     }
 }
 
 TEST_CASE("a forked child cannot change the maps of its parent") {
     const TemporaryDirectory directory;
-    auto store = Tree::open(directory / "store").value();
+    auto store = SharedTree::open(directory / "store").value();
     auto map = Map<int, int>::open(store, "numbers").value();
     map.put(1, 1).value();
     const pid_t child = ::fork();

@@ -1,28 +1,23 @@
 // Maps whose rows were written with older types of their values.
 #include <kvilt/expiry.hpp>
-#include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
+#include "world.hpp"
 #include <atomic>
 #include <chrono>
 #include <thread>
+#include <utility>
 
 using namespace kvilt;
+using namespace collections_test;
 
 namespace {
-
-using InMemory = Store<>;
-using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using Shards = Store<memtable::Art<>, log::Mapped, table::None, partition::ScatterGather<partition::HashMod>>;
 
 namespace first {
 struct Link {
@@ -223,7 +218,8 @@ TEST_CASE("a function may use the store") {
     CHECK(links_of<Renamed>(store, follow).value().get("a").value() == Renamed{"https://b", 1});
 }
 
-TEST_CASE_TEMPLATE("rows can be converted at once, so that the next program needs no function", S, InMemory, Shards) {
+TEST_CASE_TEMPLATE("rows can be converted at once, so that the next program needs no function", S, InMemory,
+                   MergedTrees) {
     MemoryWorld world;
     auto store = [&] {
         if constexpr (collections::on_disk<S>)
@@ -250,17 +246,15 @@ TEST_CASE_TEMPLATE("rows can be converted at once, so that the next program need
 }
 
 TEST_CASE("a checkpoint of shards can read its rows, if they are converted meanwhile") {
-    using Threaded = Store<memtable::Art<threads::Many>, log::Mapped, table::None, partition::HashMod>;
     MemoryWorld world;
-    auto store = Threaded::open("store", {.partition = {.shards = 2}}, world.environment()).value();
+    auto store = MergedTrees::open("store", {.partition = {.shards = 2}}, world.environment()).value();
     for (int n = 0; n < 20; ++n) links_of<first::Link>(store).value().put(std::to_string(n), {"old", n}).value();
     auto links = links_of<third::Link>(store).value();
     std::atomic<bool> converted = false;
     std::thread other;
-    int copies = 0;
-    world.on_call([&](const Call& call) { // begins when one shard is copied, and the other is not
-        if (call.kind != CallKind::list || call.done || call.path.find("copy") == std::string::npos) return;
-        if (++copies != 2) return;
+    bool begun = false;
+    world.on_call([&](const Call& call) { // begins when the content of one shard's copy is fixed, but not the other's
+        if (!call.path.contains("copy/shard-") || std::exchange(begun, true)) return;
         other = std::thread([&] {
             links.migrate().value();
             converted = true;
@@ -270,14 +264,14 @@ TEST_CASE("a checkpoint of shards can read its rows, if they are converted meanw
     store.checkpoint("copy").value();
     other.join();
     world.on_call({});
-    auto copy = Threaded::open("copy", {.partition = {.shards = 2}}, world.environment()).value();
+    auto copy = MergedTrees::open("copy", {.partition = {.shards = 2}}, world.environment()).value();
     const auto copied = links_of<third::Link>(copy).value();
     for (int n = 0; n < 20; ++n) CHECK(copied.get(std::to_string(n)).value()->hits == n);
 }
 
 TEST_CASE("a converted row keeps its deadline") {
     using namespace std::chrono_literals;
-    assemble<conflict::Expiring> store;
+    Expiring store;
     links_of<first::Link>(store).value().put("a", {"https://a", 1}, {.expires_in = 1h}).value();
     auto links = links_of<third::Link>(store).value();
     CHECK(links.migrate().value() == 1);
@@ -321,14 +315,14 @@ TEST_CASE("a function can refuse a row: then reading it returns the error") {
 TEST_CASE("a store that is open for reading shows its rows with a newer struct") {
     MemoryWorld world;
     {
-        auto store = Tree::open("store", {}, world.environment()).value();
+        auto store = SharedTree::open("store", {}, world.environment()).value();
         links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     }
-    auto store = Tree::open("store", {.read_only = true}, world.environment()).value();
+    auto store = SharedTree::open("store", {.read_only = true}, world.environment()).value();
     CHECK(links_of<third::Link>(store).value().get("a").value() == third::Link{7, "https://a", std::nullopt, 1});
 }
 
-TEST_CASE_TEMPLATE("after any crash, each row that is there can be read", S, Tree, Shards) {
+TEST_CASE_TEMPLATE("after any crash, each row that is there can be read", S, SharedTree, MergedTrees) {
     struct Fourth { // unlike a third::Link, it does not record the type of the rows
         std::int64_t hits = 0;
         double stars = 0;

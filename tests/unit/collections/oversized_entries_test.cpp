@@ -1,22 +1,20 @@
 // An entry that exceeds the size limits fails its whole commit, whichever way it takes into the store.
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
+#include "world.hpp"
 #include <string>
 
 using namespace kvilt;
+using namespace collections_test;
 
 namespace {
-
-using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
 
 struct User {
     int id = 0;
@@ -30,7 +28,7 @@ const std::string too_long(70'000, 'a');
 
 TEST_CASE("a batch with an oversized key fails, also after its records were copied") {
     MemoryWorld world;
-    auto store = Tree::open("store", {}, world.environment()).value();
+    auto store = SharedTree::open("store", {}, world.environment()).value();
     Batch batch;
     batch.put("short", "1");
     SUBCASE("put") { batch.put(too_long, "2"); }
@@ -54,7 +52,7 @@ TEST_CASE("a batch with an oversized key fails, also after its records were copi
 
 TEST_CASE("a row whose index entry is oversized is never written") {
     MemoryWorld world;
-    auto store = Tree::open("store", {}, world.environment()).value();
+    auto store = SharedTree::open("store", {}, world.environment()).value();
     auto users = Users::open(store, "users").value();
     const User user{1, too_long};
     CHECK(users.put(user).error() == Errc::invalid_argument);
@@ -69,7 +67,7 @@ TEST_CASE("a row whose index entry is oversized is never written") {
 
 TEST_CASE("the bounds of an erased range may be longer than a key") {
     MemoryWorld world;
-    auto store = Tree::open("store", {}, world.environment()).value();
+    auto store = SharedTree::open("store", {}, world.environment()).value();
     const std::string below(key_bytes_max, 'a');
     const std::string above = below.substr(1) + 'b';
     store.put(below, "").value();

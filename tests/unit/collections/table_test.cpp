@@ -1,28 +1,22 @@
 // Tables: rows and their keys, queries with conditions and pages, and where the rows lie.
 #include <kvilt/map.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 
 #include <doctest/doctest.h>
 
 #include "../../compositions/history/history_generator.hpp"
+#include "orders.hpp"
+#include "world.hpp"
 #include <algorithm>
 #include <set>
 
 using namespace kvilt;
+using namespace collections_test;
 
 namespace {
 
-struct Order {
-    std::string user;
-    std::int64_t id = 0;
-    std::string status{};
-    std::int64_t cents = 0;
-    bool operator==(const Order&) const = default;
-};
-using Orders = Table<Order, PrimaryKey<&Order::user, &Order::id>>;
+using Orders = OrdersWith<>;
 
 // A key of three members, among them unsigned ones.
 struct Message {
@@ -222,7 +216,8 @@ TEST_CASE("a table is opened with the key that it was created with, or refused w
 }
 
 TEST_CASE("a dropped table takes its rows with it, also from hashed shards") {
-    Store<memtable::Art<>, log::None, table::None, partition::HashMod> store;
+    World world;
+    auto store = world.open<HashedTrees>();
     auto orders = std::optional(Orders::open(store, "orders").value());
     auto kept = Orders::open(store, "kept").value();
     auto map = Map<int, int>::open(store, "map").value();
@@ -282,7 +277,8 @@ TEST_CASE("rows are sorted as the tuples of their keys are") {
         double d = 0;
     };
     const auto key = [](const Random& row) { return std::tuple(row.a, row.b, row.c, row.d); };
-    Store<memtable::Art<>, log::None, table::None, partition::ScatterGather<partition::HashMod>> store;
+    World world;
+    auto store = world.open<MergedTrees>();
     auto table =
         Table<Random, PrimaryKey<&Random::a, &Random::b, &Random::c, &Random::d>>::open(store, "random").value();
     std::set<decltype(key(Random()))> keys;

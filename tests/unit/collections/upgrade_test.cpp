@@ -13,16 +13,13 @@
 #include <doctest/doctest.h>
 
 #include "../seed.hpp"
+#include "world.hpp"
 #include <random>
 
 using namespace kvilt;
+using namespace collections_test;
 
 namespace {
-
-using InMemory = Store<>;
-using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using Followed = Store<memtable::Art<>, log::WithHistory<log::Mapped>>;
-using Shards = Store<memtable::Art<>, log::None, table::None, partition::HashMod>;
 
 struct User {
     std::int32_t id = 0;
@@ -131,7 +128,7 @@ TEST_CASE("a disk that fills up during a migration leaves the table readable for
     int unfinished = 0;
     for (std::uint64_t capacity = 200_KiB; capacity < 2_MiB; capacity += 200_KiB) {
         MemoryWorld world;
-        auto store = Tree::open("store", {}, world.environment()).value();
+        auto store = SharedTree::open("store", {}, world.environment()).value();
         add_users(store, 50);
         world.set_capacity(capacity);
         if (auto titled = Users<TitledUser>::open(store, "users", pad)) {
@@ -262,7 +259,7 @@ TEST_CASE("unknown fields are kept in nested structs, and a write that would los
 
 TEST_CASE("a put that keeps unknown fields removes the TTL, and a migration keeps it") {
     using namespace std::chrono_literals;
-    assemble<conflict::Expiring> store;
+    Expiring store;
     for (const int id : {1, 2}) ById<NotedUser>::open(store, "users").value().put(id, {}, {.expires_in = 1h}).value();
     ById<User>::open(store, "users").value().put(1, {}).value();
     const auto users = ById<TitledUser>::open(store, "users", migration<1>(to_titled)).value();
@@ -360,7 +357,7 @@ TEST_CASE("an unnumbered function converts each row once, or the map is refused"
 
 TEST_CASE("a write that was prepared before the definition changed is not committed as it is") {
     MemoryWorld world;
-    auto store = Tree::open("store", {}, world.environment()).value();
+    auto store = SharedTree::open("store", {}, world.environment()).value();
     auto older = std::optional(Users<User>::open(store, "users").value());
     Batch batch;
     batch.in(*older).put({1, "batch"});
@@ -384,7 +381,7 @@ TEST_CASE("a write that was prepared before the definition changed is not commit
 
 TEST_CASE("a table that was opened while its store was read-only writes nothing that the catalogue does not know") {
     MemoryWorld world;
-    auto store = Tree::open("store", {}, world.environment()).value();
+    auto store = SharedTree::open("store", {}, world.environment()).value();
     Users<User, Index<&User::name>>::open(store, "users").value();
     world.inject({.kind = CallKind::sync});
     REQUIRE(!store.sync());
@@ -479,7 +476,8 @@ TEST_CASE("a subscriber's collection does not read the catalogue of a closed sto
 }
 
 TEST_CASE("rows are converted in all shards of a store that writes to two") {
-    Shards from({.partition = {.shards = 4}});
+    World world;
+    auto from = world.open<HashedTrees>({.partition = {.shards = 4}});
     InMemory to;
     for (int id = 0; id < 40; ++id) ById<User>::open(from, "users").value().put(id, {id, "ann"}).value();
     auto both = write_to_both(from, to).value();

@@ -1,15 +1,10 @@
 // Transactions: what they read, what they write, and when they run again.
 #include <kvilt/env/manual_clock.hpp>
-#include <kvilt/env/thread_executor.hpp>
 #include <kvilt/expiry.hpp>
-#include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/memtable/hash.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/testing/sim/random.hpp>
@@ -18,6 +13,8 @@
 #include <doctest/doctest.h>
 
 #include "../../from_environment.hpp"
+#include "../collections/orders.hpp"
+#include "../collections/world.hpp"
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -28,25 +25,16 @@
 #include <variant>
 
 using namespace kvilt;
+using namespace collections_test;
 
 namespace {
-
-using InMemory = Store<>;
-using Shards =
-    Store<memtable::Art<threads::Many>, log::None, table::None, partition::ScatterGather<partition::HashMod>>;
 
 struct Account {
     long cents = 0;
     bool operator==(const Account&) const = default;
 };
 
-struct Order {
-    std::string user;
-    int id = 0;
-    long cents = 0;
-    bool operator==(const Order&) const = default;
-};
-using Orders = Table<Order, PrimaryKey<&Order::user, &Order::id>>;
+using Orders = OrdersWith<>;
 
 template <class Rows>
 std::string ids_in(Rows rows) {
@@ -219,7 +207,8 @@ TEST_CASE("what would not be part of the transaction is refused while its functi
         CHECK(map.get(2).value() == 2);
     };
     check(InMemory());
-    check(Shards({.partition = {.shards = 2}}));
+    World world;
+    check(world.open<MergedTrees>({.partition = {.shards = 2}}));
 }
 
 TEST_CASE("a batch is applied if all keys have the expected values") {
@@ -267,19 +256,18 @@ TEST_CASE("a long transaction beside many writes succeeds if they change nothing
         CHECK(runs_of("read7") == 1); // the same value again
         CHECK(runs_of("read70") == (ordered ? 2 : 1));
     };
+    constexpr log::Options small{.segment_bytes_min = 16_KiB, .segment_bytes_max = 64_KiB};
+    constexpr log::HistoryOptions cleaned{
+        .segment_bytes_min = 16_KiB, .segment_bytes_max = 64_KiB, .history_bytes_max = 1};
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    const auto open = [&]<class S>(std::type_identity<S>, const char* directory) {
-        return S::open(directory, {.log = {.segment_bytes_min = 16_KiB, .segment_bytes_max = 64_KiB}},
-                       world.environment())
-            .value();
-    };
-    check(Store<memtable::Hash<>>({.log = {.segment_bytes_min = 16_KiB, .segment_bytes_max = 64_KiB}}));
-    check(open(std::type_identity<Store<memtable::Art<>, log::Mapped>>(), "cleaned"));
-    check(open(std::type_identity<Store<memtable::Art<>, log::Mapped, table::Lsm<>>>(), "tree"));
+    check(test_stores::HashInMemory({.log = {.segment_bytes_min = 16_KiB, .segment_bytes_max = 64_KiB}}));
+    check(Followed::open("cleaned", {.log = cleaned}, world.environment()).value());
+    check(SharedTree::open("tree", {.log = small}, world.environment()).value());
 }
 
 TEST_CASE("transactions over shards lose no update, and see each other whole") {
-    Shards bank({.partition = {.shards = 4}});
+    World world;
+    auto bank = world.open<MergedTrees>({.partition = {.shards = 4}});
     constexpr int accounts = 8;
     for (int n = 0; n < accounts; ++n) bank.put(kvilt::key<int>(n), 100L).value();
     std::atomic<int> wrong = 0;
@@ -309,17 +297,17 @@ TEST_CASE("transactions over shards lose no update, and see each other whole") {
 TEST_CASE("tables have transactions, also over shards without a common order") {
     const auto check = [](auto store) {
         auto orders = Orders::open(store, "orders").value();
-        for (const int id : {1, 3, 5}) orders.put({"ann", id, 10}).value();
+        for (const int id : {1, 3, 5}) orders.put({"ann", id, "open", 10}).value();
         int runs = 0;
         transact(store, [&](auto& t) {
-            CHECK(t.in(orders).get("ann", 3).value() == Order{"ann", 3, 10});
-            t.in(orders).put({"ann", 4, 7});
+            CHECK(t.in(orders).get("ann", 3).value() == Order{"ann", 3, "open", 10});
+            t.in(orders).put({"ann", 4, "open", 7});
             t.in(orders).erase("ann", 3);
             CHECK(ids_in(t.in(orders).query("ann").from(2).reverse()) == (runs == 0 ? "5 4 " : "5 4 2 "));
             CHECK(t.in(orders).update("ann", 5, [](Order& order) { order.cents = 0; }).value());
             const auto write = [&] {
-                orders.put({"bob", 2, 1}).value(); // in another partition
-                orders.put({"ann", 2, 1}).value();
+                orders.put({"bob", 2, "open", 1}).value(); // in another partition
+                orders.put({"ann", 2, "open", 1}).value();
             };
             if (++runs == 1) std::thread(write).join();
         }).value();
@@ -328,7 +316,8 @@ TEST_CASE("tables have transactions, also over shards without a common order") {
         CHECK(orders.get("ann", 5).value()->cents == 0);
     };
     check(InMemory());
-    check(Store<memtable::Art<>, log::None, table::None, partition::HashMod>({.partition = {.shards = 3}}));
+    World world;
+    check(world.open<HashedTrees>({.partition = {.shards = 3}}));
 }
 
 TEST_CASE("random reads, scans and writes in transactions are those of a std::map") {
@@ -385,7 +374,8 @@ TEST_CASE("random reads, scans and writes in transactions are those of a std::ma
         }
     };
     check(InMemory());
-    check(Shards({.partition = {.shards = 3}}));
+    World world;
+    check(world.open<MergedTrees>({.partition = {.shards = 3}}));
 }
 
 TEST_CASE("a function aborts with an error of its own, and the caller gets it back") {
@@ -472,8 +462,6 @@ private:
     std::thread thread_;
 };
 
-using Expiring = assemble<conflict::Expiring>;
-
 struct Session {
     int id = 0;
     int user = 0;
@@ -484,7 +472,8 @@ using Sessions = Table<Session, PrimaryKey<&Session::id>, kvilt::Index<&Session:
 } // namespace
 
 TEST_CASE("a transaction commits although another thread keeps changing what it reads") {
-    Shards store({.partition = {.shards = 4}});
+    World world;
+    auto store = world.open<MergedTrees>({.partition = {.shards = 4}});
     Batch batch;
     for (int key = 0; key < 8; ++key) batch.put(kvilt::key<int>(key), 0);
     store.apply(batch).value();
@@ -506,7 +495,8 @@ TEST_CASE("a transaction commits although another thread keeps changing what it 
 }
 
 TEST_CASE("a function that waits for another writer neither deadlocks nor overwrites it") {
-    Shards store({.partition = {.shards = 2}});
+    World world;
+    auto store = world.open<MergedTrees>({.partition = {.shards = 2}});
     store.put("count", 0).value();
     int runs = 0;
     const auto raise = [&](auto& t) {
@@ -532,7 +522,6 @@ TEST_CASE("waiting for a lease to run out does not count as work, from which the
 
 namespace {
 
-using Tree = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
 using TreePolicies =
     engine::EnginePolicies<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, conflict::Overwrite>;
 
@@ -559,7 +548,7 @@ struct InterruptedEngine : engine::Engine<TreePolicies> {
 
 TEST_CASE("a commit finishes although flushes keep freeing the log that it validates against") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    const auto options = detail::engine_options<Tree::Composition, TreePolicies>({});
+    const auto options = detail::engine_options<SharedTree::Composition, TreePolicies>({});
     auto recovery = engine::Recovery<TreePolicies>::begin(options, "store", world.environment()).value();
     const auto node = std::make_unique<InterruptedEngine>(recovery.finish().value());
     const auto commit = [&] {
@@ -627,7 +616,8 @@ TEST_CASE("a row that expires during a transaction keeps its index entries until
 }
 
 TEST_CASE("verify() within a transaction over shards counts each written row once") {
-    Shards store({.partition = {.shards = 4}});
+    World world;
+    auto store = world.open<MergedTrees>({.partition = {.shards = 4}});
     auto sessions = Sessions::open(store, "sessions").value();
     for (int id = 0; id < 10; ++id) sessions.put({id, id % 3}).value();
     transact(store, [&](auto& t) {
@@ -641,7 +631,8 @@ TEST_CASE("verify() within a transaction over shards counts each written row onc
 }
 
 TEST_CASE("clear() over shards finds an entry that moves between them") {
-    Shards store({.partition = {.shards = 16}});
+    World world;
+    auto store = world.open<MergedTrees>({.partition = {.shards = 16}});
     auto jobs = Map<int, int>::open(store, "jobs").value();
     for (std::uint64_t round = from_environment("KVILT_STEPS", 100); round > 0; --round) {
         jobs.put(0, 1).value();
@@ -793,7 +784,8 @@ TEST_CASE("the cursors of a transaction follow the laws") {
         CHECK(transact(store, [&](auto& t) { return laws::check_scans(t, test); }).value() == "");
     };
     check(InMemory());
-    check(Shards({.partition = {.shards = 3}}));
+    World world;
+    check(world.open<MergedTrees>({.partition = {.shards = 3}}));
 }
 
 TEST_CASE("scans that skip what a transaction has erased are those of a std::map") {
@@ -831,5 +823,6 @@ TEST_CASE("scans that skip what a transaction has erased are those of a std::map
         }).value();
     };
     check(InMemory());
-    check(Shards({.partition = {.shards = 3}}));
+    World world;
+    check(world.open<MergedTrees>({.partition = {.shards = 3}}));
 }
