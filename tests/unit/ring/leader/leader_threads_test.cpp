@@ -5,6 +5,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../ring.hpp"
 #include <atomic>
 #include <map>
 #include <string>
@@ -13,15 +14,12 @@
 
 using namespace kvilt;
 
-using LeaderStore =
-    Store<memtable::Art<threads::Many>, log::Mapped, table::None, partition::Ring<4>, replication::LeaderFollower<3>>;
-
 TEST_CASE("threads write and read while leaders change, and no acknowledged write is missing in the end") {
     MemoryWorld world;
     auto store =
-        LeaderStore::open("ring",
-                          {.log = {.sync = Sync::every_write, .segment_bytes_min = 4_KiB}, .partition = {.nodes = 4}},
-                          world.environment())
+        ring::Leaders::open("ring",
+                            {.log = {.sync = Sync::every_write, .segment_bytes_min = 4_KiB}, .partition = {.nodes = 4}},
+                            world.environment())
             .value();
     constexpr int writers = 3;
     constexpr int writes = 400;

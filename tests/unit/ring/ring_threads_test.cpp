@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../../unit/env/temporary_directory.hpp"
+#include "../env/temporary_directory.hpp"
 #include <algorithm>
 #include <atomic>
 #include <string>
