@@ -226,9 +226,7 @@ private:
             auto next = way == 2 ? world_->crash(CrashChoice::seeded(draw.next(), 50)) : world_->kill();
             store_.reset();
             world_ = std::move(next);
-            if (options_.loses_time)
-                for (const char* file : {"store/CLOCK", "store/shard-0/CLOCK"})
-                    static_cast<void>(world_->files().remove(file));
+            if (options_.loses_time) static_cast<void>(world_->files().remove("store/CLOCK"));
             if (draw.one_in(2)) clock().set_wall_time(clock().wall_time() - from_us(draw.below(100) * 1'000'000));
             ticks_ = to_us(clock().monotonic_time());
             open();

@@ -4,8 +4,10 @@
 
 #include "campaign.hpp"
 #include "expiry_history.hpp"
+#include "matrix.hpp"
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 using history::ExpiryHistory;
 
 namespace {
@@ -26,52 +28,49 @@ void check(const typename S::Options& options) {
 } // namespace
 
 TEST_CASE("what has expired stays away in an LSM tree") {
-    check<Expires<memtable::Art<>, log::Mapped, table::Lsm<>>>(
-        {.memtable = {.entries_max = 40},
-         .log = {.segment_bytes_min = 4_KiB},
-         .table = {.file_bytes_max = 4_KiB, .level_bytes_base = 8_KiB}});
+    check<ExpiringTree>({.memtable = {.entries_max = 40},
+                         .log = {.segment_bytes_min = 4_KiB},
+                         .table = {.file_bytes_max = 4_KiB, .level_bytes_base = 8_KiB}});
 }
 
 TEST_CASE("what has expired stays away in an LSM tree without a log, with several runs and a worker") {
-    check<Expires<memtable::SkipList<threads::Many>, table::Lsm<compaction::Tiered, reads::Cached>>>(
+    check<Expires<memtable::SkipList<threads::Many>, table::Lsm<compaction::Tiered>>>(
         {.memtable = {.entries_max = 40}, .table = {.file_bytes_max = 4_KiB, .level_bytes_base = 8_KiB}});
 }
 
-TEST_CASE("what has expired stays away in a log") {
-    check<Expires<memtable::Art<>, log::Mapped>>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}});
+TEST_CASE("what has expired stays away in a log with a hash table") {
+    check<ExpiringHashLog>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}});
 }
 
-TEST_CASE("what has expired stays away in a log with a hash table and a worker") {
-    check<Expires<memtable::Hash<threads::Many>, log::Written>>(
-        {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}});
+TEST_CASE("what has expired stays away in a log with a worker") {
+    check<SharedExpiringLog>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}});
 }
 
 TEST_CASE("what has expired stays away in memory") { check<Expires<memtable::Art<threads::Many>>>({}); }
 
 TEST_CASE("what has expired stays away in a cache") { check<Expires<memtable::Cache<>>>({}); }
 
-TEST_CASE("what has expired stays away in LSM trees over ranges") {
-    check<Expires<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Range>>(
-        {.memtable = {.entries_max = 20},
-         .log = {.segment_bytes_min = 4_KiB},
-         .table = {.file_bytes_max = 4_KiB, .level_bytes_base = 8_KiB},
-         .partition = {.splits = {"2", "4"}}});
+TEST_CASE("what has expired stays away in hashed LSM trees") {
+    check<HashShards<ExpiringTree>>({.memtable = {.entries_max = 20},
+                                     .log = {.segment_bytes_min = 4_KiB},
+                                     .table = {.file_bytes_max = 4_KiB, .level_bytes_base = 8_KiB},
+                                     .partition = {.shards = 3}});
 }
 
 TEST_CASE("what has expired stays away in hashed logs with workers and merged scans") {
-    check<Expires<memtable::SkipList<threads::Many>, log::Written, partition::ScatterGather<partition::HashMod>>>(
+    check<MergedShards<SharedExpiringLog>>(
         {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.shards = 3}});
 }
 
 TEST_CASE("what has expired stays away in shards in memory") {
-    check<Expires<memtable::Hash<>, partition::Slots<>>>({});
+    check<Expires<memtable::Art<threads::Many>, partition::Range>>({.partition = {.splits = {"2", "4"}}});
     check<Expires<memtable::Cache<>, partition::HashMod>>({.partition = {.shards = 3}});
 }
 
 TEST_CASE("a store that forgets how late it was is found out") {
-    using Tree = Expires<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Range>;
     std::size_t found = 0;
     for (std::uint64_t seed = 1; seed <= 5; ++seed)
-        found += ExpiryHistory<Tree>({.store = {}, .seed = seed, .loses_time = true}).run(1'500).empty() ? 0 : 1;
+        found +=
+            ExpiryHistory<ExpiringTree>({.store = {}, .seed = seed, .loses_time = true}).run(1'500).empty() ? 0 : 1;
     CHECK(found > 0);
 }

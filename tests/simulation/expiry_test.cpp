@@ -3,11 +3,13 @@
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 
+#include "../compositions/matrix.hpp"
 #include "campaign.hpp"
 #include "crash_during.hpp"
 #include <map>
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 
 namespace {
 
@@ -106,22 +108,21 @@ private:
     Deadline seen_ = 0;        // the latest time that the store has shown
 };
 
-using Tree = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, conflict::Expiring>;
-using Log = assemble<memtable::Hash<>, log::Written, conflict::Expiring>;
-using Shards = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, partition::HashMod, conflict::Expiring>;
+using Shards = HashShards<ExpiringTree>;
 
-const Tree::Options small_tree{.memtable = {.entries_max = 12},
-                               .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}};
+const ExpiringTree::Options small_tree{.memtable = {.entries_max = 12},
+                                       .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}};
 const Shards::Options small_shards{.memtable = small_tree.memtable, .log = small_tree.log, .partition = {.shards = 3}};
 
 } // namespace
 
 TEST_CASE("what has expired in an LSM tree stays away after crashes and with a clock that was set back") {
-    CHECK(Workload<Tree>(small_tree, false).run() == "");
+    CHECK(Workload<ExpiringTree>(small_tree, false).run() == "");
 }
 
 TEST_CASE("what has expired in a log stays away after crashes and with a clock that was set back") {
-    CHECK(Workload<Log>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}}, false).run() == "");
+    CHECK(Workload<ExpiringHashLog>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}}, false).run() ==
+          "");
 }
 
 TEST_CASE("what has expired in shards stays away after crashes and with a clock that was set back") {
@@ -129,14 +130,14 @@ TEST_CASE("what has expired in shards stays away after crashes and with a clock 
 }
 
 TEST_CASE("values with deadlines are as safe as others in crashes") {
-    campaign::crash<Tree>({.store = small_tree, .actions = 100});
+    campaign::crash<ExpiringTree>({.store = small_tree, .actions = 100});
     campaign::crash<Shards>({.store = small_shards, .actions = 60});
 }
 
 TEST_CASE("whichever call fails, a log with deadlines loses nothing acknowledged") {
-    campaign::fail<Log>({.store = {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}}});
+    campaign::fail<ExpiringHashLog>({.store = {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}}});
 }
 
 TEST_CASE("a store that forgets in a crash how late it was is found out") {
-    CHECK(Workload<Tree>(small_tree, true).run() != "");
+    CHECK(Workload<ExpiringTree>(small_tree, true).run() != "");
 }

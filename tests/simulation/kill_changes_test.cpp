@@ -3,6 +3,7 @@
 #include <kvilt/changes.hpp>
 #include <kvilt/kvilt.hpp>
 
+#include "../stores.hpp"
 #include "../unit/env/temporary_directory.hpp"
 #include "campaign.hpp"
 #include <csignal>
@@ -10,6 +11,7 @@
 #include <unistd.h>
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 
 namespace {
 
@@ -258,18 +260,17 @@ template <class S>
     }
 }
 
-using Tree = assemble<memtable::Art<threads::Many>, log::WithHistory<log::Mapped>, table::Lsm<>, partition::HashMod>;
-using OneTree = assemble<memtable::Art<>, log::WithHistory<log::Written>, table::Lsm<>>;
+using Shards = MergedShards<SharedFeedTree>;
 using Cleaned = assemble<memtable::Art<>, log::WithHistory<log::Written>>;
 
 } // namespace
 
 TEST_CASE("a copy that follows a store is equal to it after crashes of both: shards with tables") {
-    crash_both<Tree>({.memtable = {.entries_max = 30}, .log = log_options, .partition = {.shards = 3}}, false);
+    crash_both<Shards>({.memtable = {.entries_max = 30}, .log = log_options, .partition = {.shards = 3}}, false);
 }
 
 TEST_CASE("a copy that follows a store is equal to it after crashes of both: a short history") {
-    crash_both<OneTree>({.memtable = {.entries_max = 100}, .log = short_history}, true);
+    crash_both<SharedFeedTree>({.memtable = {.entries_max = 100}, .log = short_history}, true);
 }
 
 TEST_CASE("a copy that follows a store is equal to it after crashes of both: a cleaned log") {
@@ -279,13 +280,13 @@ TEST_CASE("a copy that follows a store is equal to it after crashes of both: a c
 TEST_CASE("a copy that follows a store is equal to it after real processes were killed") {
     const TemporaryDirectory place;
     const std::string& directory = place.path();
-    const Tree::Options options{.memtable = {.entries_max = 30}, .log = log_options, .partition = {.shards = 3}};
+    const Shards::Options options{.memtable = {.entries_max = 30}, .log = log_options, .partition = {.shards = 3}};
     std::uint64_t commits = 0;
     for (std::uint64_t round = 1; round <= 10 * from_environment("KVILT_CAMPAIGN", 1); ++round) {
         int ends[2];
         REQUIRE(::pipe(ends) == 0);
         const pid_t child = ::fork();
-        if (child == 0) write_and_follow<Tree>(directory, options, round, ends[1]);
+        if (child == 0) write_and_follow<Shards>(directory, options, round, ends[1]);
         char done = 0;
         for (std::uint64_t batches = 1 + mix(round) % 100; batches > 0; --batches)
             REQUIRE(::read(ends[0], &done, 1) == 1);
@@ -296,8 +297,8 @@ TEST_CASE("a copy that follows a store is equal to it after real processes were 
         ::close(ends[0]);
         ::close(ends[1]);
 
-        auto store = Tree::open(directory + "/store", options).value();
-        auto copy = Tree::open(directory + "/copy", options).value();
+        auto store = Shards::open(directory + "/store", options).value();
+        auto copy = Shards::open(directory + "/copy", options).value();
         auto feed = subscribe(store, copy.get(position_key).value().value()).value();
         for (; const auto commit = feed.next().value(); ++commits) apply(copy, *commit, position_key).value();
         for (int key = 0; key < 50; ++key)

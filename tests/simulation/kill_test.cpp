@@ -2,6 +2,7 @@
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/sim/workload.hpp>
 
+#include "../compositions/matrix.hpp"
 #include "campaign.hpp"
 #include <csignal>
 #include <filesystem>
@@ -9,6 +10,7 @@
 #include <unistd.h>
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 
 namespace {
 
@@ -125,21 +127,17 @@ constexpr table::Options small_tables{.file_bytes_max = 64_KiB, .level_bytes_bas
 } // namespace
 
 TEST_CASE("a killed process loses nothing acknowledged: mapped log and tables, with a background thread") {
-    using Events = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
-    kill_repeatedly<Events>({.memtable = {.entries_max = 40}, .log = small_segments, .table = small_tables}, 3000);
+    kill_repeatedly<SharedTree>({.memtable = {.entries_max = 40}, .log = small_segments, .table = small_tables}, 3000);
 }
 
 TEST_CASE("a killed process loses nothing acknowledged: written log and levels") {
-    using Levels = Store<memtable::Art<>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>>>;
     kill_repeatedly<Levels>({.memtable = {.entries_max = 40}, .log = small_segments, .table = small_tables}, 3000);
 }
 
 TEST_CASE("a killed process loses nothing acknowledged: mapped log, cleaned") {
-    using Bitcask = Store<memtable::Hash<>, log::Mapped>;
-    kill_repeatedly<Bitcask>({.log = small_segments}, 24'000);
+    kill_repeatedly<presets::Bitcask>({.log = small_segments}, 24'000);
 }
 
 TEST_CASE("a killed process loses nothing acknowledged: written log, cleaned") {
-    using Bitcask = Store<memtable::Hash<threads::Many>, log::Written>;
-    kill_repeatedly<Bitcask>({.log = small_segments}, 24'000);
+    kill_repeatedly<SharedHashLog>({.log = small_segments}, 24'000);
 }

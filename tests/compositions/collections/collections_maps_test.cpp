@@ -7,11 +7,13 @@
 
 #include "../campaign.hpp"
 #include "../history/history_generator.hpp"
+#include "../matrix.hpp"
 #include <map>
 #include <memory>
 #include <tuple>
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 using history::RandomNumbers;
 
 namespace {
@@ -259,23 +261,21 @@ void check(const typename S::Options& options) {
 
 } // namespace
 
-TEST_CASE("maps in a hash table in memory are equal to std::maps") { check<Store<memtable::Hash<>>>({}); }
+TEST_CASE("maps in a hash table over a log are equal to std::maps, also after crashes") { check<presets::Bitcask>({}); }
 
 TEST_CASE("maps in an LSM tree are equal to std::maps, also after crashes") {
-    check<Store<memtable::Art<>, log::Mapped, table::Lsm<>>>(
-        {.memtable = {.bytes_max = 64_KiB},
-         .log = {.segment_bytes_min = 4_KiB},
-         .table = {.file_bytes_max = 64_KiB, .level_bytes_base = 128_KiB}});
+    check<Tree>({.memtable = {.bytes_max = 64_KiB},
+                 .log = {.segment_bytes_min = 4_KiB},
+                 .table = {.file_bytes_max = 64_KiB, .level_bytes_base = 128_KiB}});
 }
 
 TEST_CASE("maps over hashed shards with merged scans are equal to std::maps, also after crashes") {
-    check<Store<memtable::SkipList<>, log::Written, table::None, partition::ScatterGather<partition::HashMod>>>(
-        {.log = {.segment_bytes_min = 4_KiB}, .partition = {.shards = 3}});
+    check<RingOfTrees>(
+        {.memtable = {.bytes_max = 64_KiB}, .log = {.segment_bytes_min = 4_KiB}, .partition = {.nodes = 3}});
 }
 
 TEST_CASE("maps over ranges are equal to std::maps, also after crashes") {
-    check<Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Range>>(
-        {.memtable = {.bytes_max = 64_KiB},
-         .log = {.segment_bytes_min = 4_KiB},
-         .partition = {.splits = {"b", std::string("\xffkvilt:m\x01g"), "\xffkvilt:m\x02"}}});
+    check<RangeShards<Tree>>({.memtable = {.bytes_max = 64_KiB},
+                              .log = {.segment_bytes_min = 4_KiB},
+                              .partition = {.splits = {"b", std::string("\xffkvilt:m\x01g"), "\xffkvilt:m\x02"}}});
 }

@@ -7,12 +7,14 @@
 
 #include "../campaign.hpp"
 #include "../history/history_generator.hpp"
+#include "../matrix.hpp"
 #include <algorithm>
 #include <map>
 #include <memory>
 #include <tuple>
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 using history::RandomNumbers;
 
 namespace {
@@ -165,19 +167,19 @@ private:
     }
 
     // Asks in one go, and in pages of random size.
-    template <class Ask>
-    void check(Ask ask, std::vector<Item> expected, RandomNumbers& draw) {
+    template <class Query>
+    void check(Query query, std::vector<Item> expected, RandomNumbers& draw) {
         const bool reverse = draw.one_in(2);
         if (reverse) std::reverse(expected.begin(), expected.end());
-        const auto query = [&] { return reverse ? ask().reverse() : ask(); };
+        if (reverse) query.reverse();
         std::vector<Item> rows;
-        for (const Item& row : query()) rows.push_back(row);
+        for (const Item& row : query) rows.push_back(row);
         REQUIRE(rows == expected);
-        REQUIRE(query().count().value() == expected.size());
+        REQUIRE(query.count().value() == expected.size());
         rows.clear();
         std::string token;
         do {
-            auto page = query().limit(draw.from_to(1, 5)).after(token).page().value();
+            auto page = Query(query).limit(draw.from_to(1, 5)).after(token).page().value();
             std::move(page.rows.begin(), page.rows.end(), std::back_inserter(rows));
             token = page.next;
         } while (!token.empty());
@@ -192,22 +194,21 @@ private:
                 if (draw.one_in(2)) return ask_indexes(a, b, draw);
             switch (draw.below(5)) {
             case 0:
-                return check([&] { return items_->query(a.owner); },
-                             rows_where([&](const Item& row) { return row.owner == a.owner; }), draw);
+                return check(items_->query(a.owner), rows_where([&](const Item& row) { return row.owner == a.owner; }),
+                             draw);
             case 1:
-                return check([&] { return items_->query(a.owner).between(a.name, b.name); },
-                             rows_where([&](const Item& row) {
+                return check(items_->query(a.owner).between(a.name, b.name), rows_where([&](const Item& row) {
                                  return row.owner == a.owner && row.name >= a.name && row.name <= b.name;
                              }),
                              draw);
             case 2:
-                return check([&] { return items_->query(a.owner).prefix(a.name); }, rows_where([&](const Item& row) {
+                return check(items_->query(a.owner).prefix(a.name), rows_where([&](const Item& row) {
                                  return row.owner == a.owner && row.name.starts_with(a.name);
                              }),
                              draw);
             case 3: {
                 const int below = static_cast<int>(draw.below(5)) * 20'000 - 1;
-                return check([&] { return items_->query(a.owner, a.name).from(b.number).below(below); },
+                return check(items_->query(a.owner, a.name).from(b.number).below(below),
                              rows_where([&](const Item& row) {
                                  return row.owner == a.owner && row.name == a.name && row.number >= b.number &&
                                         row.number < below;
@@ -215,7 +216,7 @@ private:
                              draw);
             }
             default:
-                return check([&] { return items_->query(a.owner).below(a.name); },
+                return check(items_->query(a.owner).below(a.name),
                              rows_where([&](const Item& row) { return row.owner == a.owner && row.name < a.name; }),
                              draw);
             }
@@ -224,28 +225,28 @@ private:
 
     void ask_indexes(const Item& a, const Item& b, RandomNumbers& draw) {
         const auto ticket = rows_where([&](const Item& row) { return row.ticket == a.ticket; });
-        check([&] { return items_->template by<&Item::ticket>(a.ticket); }, ticket, draw);
+        check(items_->template by<&Item::ticket>(a.ticket), ticket, draw);
         auto rows = rows_where([&](const Item& row) { return row.number == a.number && row.name >= b.name; });
         std::sort(rows.begin(), rows.end(),
                   [](const Item& x, const Item& y) { return std::tie(x.name, x.owner) < std::tie(y.name, y.owner); });
-        check([&] { return items_->template by<&Item::number>(a.number).from(b.name); }, rows, draw);
+        check(items_->template by<&Item::number>(a.number).from(b.name), rows, draw);
         if constexpr (collections::ordered<S>) ask_everywhere(a, b, draw);
     }
 
     // Queries that name no member.
     void ask_everywhere(const Item& a, const Item& b, RandomNumbers& draw) {
-        check([&] { return items_->query().from(a.owner).below(b.owner); },
+        check(items_->query().from(a.owner).below(b.owner),
               rows_where([&](const Item& row) { return row.owner >= a.owner && row.owner < b.owner; }), draw);
         auto rows = rows_where([&](const Item& row) { return row.ticket >= a.ticket; });
         std::sort(rows.begin(), rows.end(), [](const Item& x, const Item& y) {
             return std::tuple(x.ticket, key_of(x)) < std::tuple(y.ticket, key_of(y));
         });
-        check([&] { return items_->template by<&Item::ticket>().from(a.ticket); }, rows, draw);
+        check(items_->template by<&Item::ticket>().from(a.ticket), rows, draw);
         rows = rows_where([&](const Item& row) { return row.number <= b.number; });
         std::sort(rows.begin(), rows.end(), [](const Item& x, const Item& y) {
             return std::tie(x.number, x.name, x.owner) < std::tie(y.number, y.name, y.owner);
         });
-        check([&] { return items_->template by<&Item::number>().between(0, b.number); }, rows, draw);
+        check(items_->template by<&Item::number>().between(0, b.number), rows, draw);
     }
 
     void compare() {
@@ -302,26 +303,26 @@ void check(const typename S::Options& options) {
 
 } // namespace
 
-TEST_CASE("a table in a hash table in memory is equal to a std::map") { check<Store<memtable::Hash<>>, Items>({}); }
-
-TEST_CASE("a table in an LSM tree is equal to a std::map, also after crashes") {
-    check<Store<memtable::Art<>, log::Mapped, table::Lsm<>>>(
-        {.memtable = {.bytes_max = 64_KiB},
-         .log = {.segment_bytes_min = 4_KiB},
-         .table = {.file_bytes_max = 64_KiB, .level_bytes_base = 128_KiB}});
+TEST_CASE("a table in a hash table over a log is equal to a std::map, also after crashes") {
+    check<presets::Bitcask, Items>({});
 }
 
-TEST_CASE("a table without indexes is equal to a std::map") { check<Store<>, Items>({}); }
+TEST_CASE("a table in an LSM tree is equal to a std::map, also after crashes") {
+    check<Tree>({.memtable = {.bytes_max = 64_KiB},
+                 .log = {.segment_bytes_min = 4_KiB},
+                 .table = {.file_bytes_max = 64_KiB, .level_bytes_base = 128_KiB}});
+}
+
+TEST_CASE("a table without indexes is equal to a std::map") { check<ArtInMemory, Items>({}); }
 
 TEST_CASE("a table over hashed shards is equal to a std::map, also after crashes") {
-    check<Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::HashMod>>(
-        {.memtable = {.bytes_max = 64_KiB}, .log = {.segment_bytes_min = 4_KiB}, .partition = {.shards = 3}});
+    check<HashedLogs>({.log = {.segment_bytes_min = 4_KiB}, .partition = {.shards = 3}});
 }
 
 TEST_CASE("a table over ranges is equal to a std::map, also after crashes") {
     const std::string first =
         collections::row_prefix(collections::derive_number({.name = "items"}, "rows"), table_marker);
-    check<Store<memtable::SkipList<>, log::Written, table::None, partition::Range>>(
-        {.log = {.segment_bytes_min = 4_KiB},
-         .partition = {.splits = {first + "a", first + std::string("a\0\1a", 4), first + "aa"}}});
+    check<RangeShards<Tree>>({.memtable = {.bytes_max = 64_KiB},
+                              .log = {.segment_bytes_min = 4_KiB},
+                              .partition = {.splits = {first + "a", first + std::string("a\0\1a", 4), first + "aa"}}});
 }

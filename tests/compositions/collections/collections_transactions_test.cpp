@@ -2,17 +2,19 @@
 // short form: KVILT_CAMPAIGN is the number of runs, or `long`.
 #include <doctest/doctest.h>
 
+#include "../matrix.hpp"
 #include "transactions.hpp"
 
 using namespace transactions;
+using namespace kvilt::test_stores;
 
 namespace {
 
 constexpr std::size_t clients = 4;
 
 // Returns the first violation, or an empty string.
-template <class S, class T>
-std::string play(S& store, std::uint64_t runs) {
+template <class S>
+std::string interleave(S& store, const Begin& begin, std::uint64_t runs) {
     const std::uint64_t first = from_environment("KVILT_SEED", 1);
     std::uint64_t committed = 0;
     std::uint64_t conflicts = 0;
@@ -20,8 +22,8 @@ std::string play(S& store, std::uint64_t runs) {
         erase_all(store);
         if (seed % 50 == 0) store.compact().value(); // so little is written that it does not begin by itself
         Shared shared;
-        std::vector<Client<S, T>> all;
-        for (std::size_t n = 0; n < clients; ++n) all.emplace_back(store, shared, mix(seed, n));
+        std::vector<Client> all;
+        for (std::size_t n = 0; n < clients; ++n) all.emplace_back(begin, shared, mix(seed, n));
         sim::DeterministicRandom random(mix(seed, clients));
         for (int step = 0; step < 60; ++step) all[random.below(clients)].step();
         History history;
@@ -40,30 +42,27 @@ std::string play(S& store, std::uint64_t runs) {
 
 template <class S>
 std::string play(S store, std::uint64_t runs = run_count(300)) {
-    return play<S, Real<S>>(store, runs);
+    return interleave(store, real(store), runs);
 }
 
-template <Anomaly planted>
-std::string play_faulty() {
-    Store<> store;
-    return play<Store<>, Faulty<Store<>, planted>>(store, 300);
+std::string play_faulty(Anomaly planted) {
+    ArtInMemory store;
+    return interleave(store, faulty(store, planted), 300);
 }
 
 } // namespace
 
-TEST_CASE("transactions in memory are serializable") { CHECK(play(Store<>()) == ""); }
+TEST_CASE("transactions in memory are serializable") { CHECK(play(ArtInMemory()) == ""); }
 
 TEST_CASE("transactions in a log that is cleaned are serializable") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    using Cleaned = Store<memtable::SkipList<>, log::Mapped>;
-    CHECK(play(Cleaned::open("store", {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB}},
-                             world.environment())
+    CHECK(play(BufferedLog::open("store", {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB}},
+                                 world.environment())
                    .value()) == "");
 }
 
 TEST_CASE("transactions in an LSM tree are serializable, although it is flushed all the time") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    using Tree = Store<memtable::Art<>, log::Written, table::Lsm<>>;
     CHECK(play(Tree::open(
                    "store",
                    {.memtable = {.entries_max = 5}, .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}},
@@ -72,15 +71,14 @@ TEST_CASE("transactions in an LSM tree are serializable, although it is flushed 
 }
 
 TEST_CASE("transactions over shards are serializable") {
-    using Shards = Store<memtable::Art<>, log::None, table::None, partition::ScatterGather<partition::HashMod>>;
-    CHECK(play(Shards({.partition = {.shards = 3}})) == "");
-    using Ranges = Store<memtable::Art<>, log::None, table::None, partition::Range>;
-    CHECK(play(Ranges({.partition = {.splits = {key<std::uint64_t>(2), key<std::uint64_t>(4)}}})) == "");
+    CHECK(play(SlotsInMemory({.partition = {.nodes = 3}})) == "");
+    CHECK(play(RangeShards<SharedInMemory>(
+              {.partition = {.splits = {key<std::uint64_t>(2), key<std::uint64_t>(4)}}})) == "");
 }
 
 TEST_CASE("transactions with a fault are not serializable") {
-    CHECK(play_faulty<Anomaly::lost_update>().starts_with("lost update: "));
-    CHECK(play_faulty<Anomaly::write_skew>().starts_with("not serializable: "));
-    CHECK(play_faulty<Anomaly::phantom>().starts_with("not serializable: "));
-    CHECK(play_faulty<Anomaly::dirty_read>() != "");
+    CHECK(play_faulty(Anomaly::lost_update).starts_with("lost update: "));
+    CHECK(play_faulty(Anomaly::write_skew).starts_with("not serializable: "));
+    CHECK(play_faulty(Anomaly::phantom).starts_with("not serializable: "));
+    CHECK(play_faulty(Anomaly::dirty_read) != "");
 }

@@ -10,6 +10,7 @@
 #include "../../from_environment.hpp"
 #include "../campaign.hpp"
 #include <atomic>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -24,24 +25,35 @@ using History = std::vector<sim::CommittedTransaction>;
 
 inline constexpr std::uint64_t key_count = 6;
 
+// One interface for the transactions of all stores, so that the clients are compiled once.
+class AnyTransaction {
+public:
+    virtual ~AnyTransaction() = default;
+    virtual std::optional<Version> get(std::uint64_t key) = 0;
+    virtual void put(std::uint64_t key, Version version) = 0;
+    virtual std::map<std::uint64_t, Version> scan(std::uint64_t from, std::uint64_t to) = 0;
+    virtual bool commit() = 0;
+};
+using Begin = std::function<std::unique_ptr<AnyTransaction>()>;
+
 // Transactions as users have them.
 template <class S>
-class Real {
+class Real final : public AnyTransaction {
 public:
     explicit Real(S& store) : transaction_(store) {}
 
-    std::optional<Version> get(std::uint64_t key) {
+    std::optional<Version> get(std::uint64_t key) override {
         return transaction_.template get<Version>(kvilt::key<std::uint64_t>(key)).value();
     }
-    void put(std::uint64_t key, Version version) { transaction_.put(kvilt::key<std::uint64_t>(key), version); }
-    std::map<std::uint64_t, Version> scan(std::uint64_t from, std::uint64_t to) {
+    void put(std::uint64_t key, Version version) override { transaction_.put(kvilt::key<std::uint64_t>(key), version); }
+    std::map<std::uint64_t, Version> scan(std::uint64_t from, std::uint64_t to) override {
         std::map<std::uint64_t, Version> found;
         for (const auto& [key, version] : transaction_.template scan<std::uint64_t, Version>(
                  range(kvilt::key<std::uint64_t>(from), kvilt::key<std::uint64_t>(to))))
             found.emplace(key, version);
         return found;
     }
-    bool commit() { return transaction_.commit({}).value(); }
+    bool commit() override { return transaction_.commit({}).value(); }
 
 private:
     Transaction<S> transaction_;
@@ -50,27 +62,28 @@ private:
 enum class Anomaly { lost_update, write_skew, phantom, dirty_read };
 
 // Transactions with a fault: the checker must find it.
-template <class S, Anomaly planted>
-class Faulty {
+template <class S>
+class Faulty final : public AnyTransaction {
 public:
-    explicit Faulty(S& store) : store_(store), commit_(detail::BackendAccess::backend(store)) {}
+    Faulty(S& store, Anomaly planted)
+        : store_(store), planted_(planted), commit_(detail::BackendAccess::backend(store)) {}
 
-    std::optional<Version> get(std::uint64_t key) {
+    std::optional<Version> get(std::uint64_t key) override {
         if (const auto own = own_.find(key); own != own_.end()) return own->second;
-        if constexpr (planted == Anomaly::phantom) reads_.add(kvilt::key<std::uint64_t>(key));
-        if constexpr (planted == Anomaly::dirty_read)
+        if (planted_ == Anomaly::phantom) reads_.add(kvilt::key<std::uint64_t>(key));
+        if (planted_ == Anomaly::dirty_read)
             return store_.template get<Version>(kvilt::key<std::uint64_t>(key)).value();
         return kvilt::detail::read_value<Version>(commit_.backend(), kvilt::key<std::uint64_t>(key),
                                                   {&commit_.snapshot()})
             .value();
     }
-    void put(std::uint64_t key, Version version) {
+    void put(std::uint64_t key, Version version) override {
         own_[key] = version;
         batch_.put(kvilt::key<std::uint64_t>(key), version);
-        if constexpr (planted == Anomaly::write_skew) reads_.add(kvilt::key<std::uint64_t>(key));
-        if constexpr (planted == Anomaly::dirty_read) store_.put(kvilt::key<std::uint64_t>(key), version).value();
+        if (planted_ == Anomaly::write_skew) reads_.add(kvilt::key<std::uint64_t>(key));
+        if (planted_ == Anomaly::dirty_read) store_.put(kvilt::key<std::uint64_t>(key), version).value();
     }
-    std::map<std::uint64_t, Version> scan(std::uint64_t from, std::uint64_t to) {
+    std::map<std::uint64_t, Version> scan(std::uint64_t from, std::uint64_t to) override {
         std::map<std::uint64_t, Version> found;
         for (std::uint64_t key = from; key < to; ++key) {
             const engine::ReadSet before = reads_;
@@ -81,18 +94,29 @@ public:
         }
         return found;
     }
-    bool commit() {
-        if (planted == Anomaly::dirty_read || batch_.empty()) return true;
+    bool commit() override {
+        if (planted_ == Anomaly::dirty_read || batch_.empty()) return true;
         return commit_.commit(batch_, reads_, {}).value();
     }
 
 private:
     S& store_;
+    Anomaly planted_;
     typename collections::BackendOf<S>::Committer commit_;
     engine::ReadSet reads_{};
     Batch batch_{};
     std::map<std::uint64_t, Version> own_{};
 };
+
+template <class S>
+Begin real(S& store) {
+    return [&store]() { return std::make_unique<Real<S>>(store); };
+}
+
+template <class S>
+Begin faulty(S& store, Anomaly planted) {
+    return [&store, planted] { return std::make_unique<Faulty<S>>(store, planted); };
+}
 
 // How many histories are made and checked.
 inline std::uint64_t run_count(std::uint64_t in_short) {
@@ -106,10 +130,9 @@ struct Shared {
 };
 
 // Runs one transaction after the other, step by step, so that those of other clients come in between.
-template <class S, class T>
 class Client {
 public:
-    Client(S& store, Shared& shared, std::uint64_t seed) : store_(store), shared_(shared), random_(seed) {}
+    Client(const Begin& source, Shared& shared, std::uint64_t seed) : begin_(source), shared_(shared), random_(seed) {}
 
     void step() {
         if (!transaction_) begin();
@@ -130,7 +153,7 @@ private:
         seen_.clear();
         written_.clear();
         steps_left_ = random_.between(1, 4);
-        transaction_ = std::make_unique<T>(store_);
+        transaction_ = begin_();
     }
 
     void act() {
@@ -177,10 +200,10 @@ private:
         transaction_.reset();
     }
 
-    S& store_;
+    const Begin& begin_;
     Shared& shared_;
     sim::DeterministicRandom random_;
-    std::unique_ptr<T> transaction_{};
+    std::unique_ptr<AnyTransaction> transaction_{};
     std::uint64_t steps_left_ = 0;
     std::map<std::uint64_t, Version> seen_{}; // from others
     std::map<std::uint64_t, Version> written_{};

@@ -12,15 +12,15 @@ namespace transactions {
 inline constexpr std::size_t threads_of_a_run = 3;
 
 // Returns the first violation, or an empty string.
-template <class T, class S>
-std::string play(S& store, std::uint64_t runs) {
+template <class S>
+std::string play(S& store, const Begin& begin, std::uint64_t runs) {
     std::uint64_t committed = 0;
     std::uint64_t conflicts = 0;
     for (std::uint64_t seed = 1; seed <= runs; ++seed) {
         erase_all(store);
         Shared shared;
-        std::vector<Client<S, T>> clients;
-        for (std::size_t n = 0; n < threads_of_a_run; ++n) clients.emplace_back(store, shared, mix(seed, n));
+        std::vector<Client> clients;
+        for (std::size_t n = 0; n < threads_of_a_run; ++n) clients.emplace_back(begin, shared, mix(seed, n));
         std::atomic<std::size_t> ready = 0;
         const auto work = [&](std::size_t n) {
             sim::DeterministicRandom random(mix(seed, n + threads_of_a_run));
@@ -48,7 +48,7 @@ std::string play(S& store, std::uint64_t runs) {
 
 template <class S>
 std::string play(S store, std::uint64_t runs = run_count(200)) {
-    return play<Real<S>>(store, runs);
+    return play(store, real(store), runs);
 }
 
 } // namespace transactions

@@ -1,13 +1,14 @@
 // Many threads on a radix tree over a mapped log and tables.
 #include <kvilt/kvilt.hpp>
 
+#include "../../stores.hpp"
 #include "threads.hpp"
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 
 TEST_CASE("many threads see complete batches and never an older value over tables") {
-    threads_test::stress<Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>>(
-        {.memtable = {.bytes_max = 64_KiB},
-         .log = {.segment_bytes_min = 4_KiB},
-         .table = {.file_bytes_max = 64_KiB, .level_bytes_base = 128_KiB}});
+    threads_test::stress<SharedTree>({.memtable = {.bytes_max = 64_KiB},
+                                      .log = {.segment_bytes_min = 4_KiB},
+                                      .table = {.file_bytes_max = 64_KiB, .level_bytes_base = 128_KiB}});
 }

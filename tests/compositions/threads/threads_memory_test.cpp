@@ -1,18 +1,21 @@
 // Many threads on a skip list in memory, whose segments are cleaned.
 #include <kvilt/kvilt.hpp>
 
+#include "../../stores.hpp"
 #include "threads.hpp"
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 
 TEST_CASE("many threads see complete batches and never an older value in memory") {
-    threads_test::stress<Store<memtable::SkipList<threads::Many>>>({.log = {.segment_bytes_min = 4_KiB}});
+    threads_test::stress<SharedInMemory>({.log = {.segment_bytes_min = 4_KiB}});
 }
 
 // Versions that the store keeps for a snapshot are in the same chains as the newest ones. Readers must not take them
 // for the newest.
 TEST_CASE("a get never returns a version that is only kept for a snapshot") {
-    Store<memtable::Hash<threads::Many>> store;
+    const TemporaryDirectory directory;
+    auto store = SharedHashLog::open(directory / "store").value();
     store.put("count", 0U).value();
     std::atomic<bool> done{false};
     std::atomic<std::size_t> back{0};

@@ -1,12 +1,14 @@
 // Many threads on several shards: they see batches over several shards completely.
 #include <kvilt/kvilt.hpp>
 
+#include "../../stores.hpp"
 #include "threads.hpp"
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 
 TEST_CASE("many threads see complete batches over shards and never an older value") {
-    threads_test::stress<Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::HashMod>>(
+    threads_test::stress<HashShards<SharedTree>>(
         {.memtable = {.bytes_max = 64_KiB},
          .log = {.segment_bytes_min = 4_KiB},
          .table = {.file_bytes_max = 64_KiB, .level_bytes_base = 128_KiB, .merge_after_reads = 8},

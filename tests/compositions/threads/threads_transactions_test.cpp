@@ -5,17 +5,15 @@
 #include <doctest/doctest.h>
 
 #include "../collections/transactions_of_threads.hpp"
+#include "../matrix.hpp"
 
+using namespace kvilt::test_stores;
 using namespace transactions;
 
-TEST_CASE("transactions of threads in memory are serializable") {
-    CHECK(play(Store<memtable::Art<threads::Many>>()) == "");
-}
+TEST_CASE("transactions of threads in memory are serializable") { CHECK(play(SharedInMemory()) == ""); }
 
 TEST_CASE("transactions of threads over shards are serializable") {
-    using Shards =
-        Store<memtable::SkipList<threads::Many>, log::None, table::None, partition::ScatterGather<partition::HashMod>>;
-    CHECK(play(Shards({.partition = {.shards = 3}})) == "");
+    CHECK(play(SlotsInMemory({.partition = {.nodes = 3}})) == "");
 }
 
 TEST_CASE("long transactions succeed beside a thread that writes other keys") {
@@ -45,21 +43,20 @@ TEST_CASE("long transactions succeed beside a thread that writes other keys") {
         writer.join();
         CHECK(runs == 20);
     };
-    check(Store<memtable::Art<threads::Many>>());
+    check(SharedInMemory());
     MemoryWorld world({.file_bytes_max = 64_MiB});
     ThreadExecutor threads;
     Environment environment = world.environment();
     environment.executor = &threads;
-    using Tree = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
-    check(Tree::open("store", {.memtable = {.bytes_max = 128_KiB}, .log = {.segment_bytes_min = 16_KiB}}, environment)
+    check(SharedTree::open("store", {.memtable = {.bytes_max = 128_KiB}, .log = {.segment_bytes_min = 16_KiB}},
+                           environment)
               .value());
 }
 
 TEST_CASE("transactions of threads with a fault are not serializable") {
-    using Memory = Store<memtable::Art<threads::Many>>;
-    Memory store;
-    CHECK(play<Faulty<Memory, Anomaly::lost_update>>(store, 1'000) != "");
-    CHECK(play<Faulty<Memory, Anomaly::write_skew>>(store, 1'000) != "");
-    CHECK(play<Faulty<Memory, Anomaly::phantom>>(store, 1'000) != "");
-    CHECK(play<Faulty<Memory, Anomaly::dirty_read>>(store, 1'000) != "");
+    SharedInMemory store;
+    CHECK(play(store, faulty(store, Anomaly::lost_update), 1'000) != "");
+    CHECK(play(store, faulty(store, Anomaly::write_skew), 1'000) != "");
+    CHECK(play(store, faulty(store, Anomaly::phantom), 1'000) != "");
+    CHECK(play(store, faulty(store, Anomaly::dirty_read), 1'000) != "");
 }

@@ -5,10 +5,12 @@
 
 #include <doctest/doctest.h>
 
+#include "../../compositions/matrix.hpp"
 #include "../crash_during.hpp"
 #include <map>
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 
 namespace {
 
@@ -104,14 +106,13 @@ private:
 } // namespace
 
 TEST_CASE("maps in an LSM tree survive crashes whole, and take all their pairs with them") {
-    CHECK(Workload<Store<memtable::Art<>, log::Mapped, table::Lsm<>>>(
+    CHECK(Workload<Tree>(
               {.memtable = {.entries_max = 12}, .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}})
               .run() == "");
 }
 
 TEST_CASE("maps over shards survive crashes whole, and take all their pairs with them") {
-    using Hashed = Store<memtable::Art<>, log::Written, table::None, partition::ScatterGather<partition::HashMod>>;
-    CHECK(
-        Workload<Hashed>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.shards = 3}})
-            .run() == "");
+    CHECK(Workload<RingOfTrees>(
+              {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.nodes = 3}})
+              .run() == "");
 }

@@ -5,9 +5,11 @@
 
 #include <doctest/doctest.h>
 
+#include "../../compositions/matrix.hpp"
 #include "../crash_during.hpp"
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 
 namespace {
 
@@ -83,13 +85,13 @@ private:
 } // namespace
 
 TEST_CASE("in an LSM tree, a crash never separates a row from its entries") {
-    CHECK(Workload<Store<memtable::Art<>, log::Mapped, table::Lsm<>>>(
+    CHECK(Workload<Tree>(
               {.memtable = {.entries_max = 40}, .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}})
               .run() == "");
 }
 
 TEST_CASE("over hashed shards, a crash never separates a row from its entries") {
-    CHECK(Workload<Store<memtable::Art<>, log::Written, table::None, partition::HashMod>>(
+    CHECK(Workload<HashedLogs>(
               {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.shards = 3}})
               .run() == "");
 }

@@ -7,11 +7,13 @@
 
 #include <doctest/doctest.h>
 
+#include "../../compositions/matrix.hpp"
 #include "../../from_environment.hpp"
 #include "../crash_during.hpp"
 #include <map>
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 
 namespace {
 
@@ -106,19 +108,17 @@ private:
 } // namespace
 
 TEST_CASE("a crash leaves whole transactions in an LSM tree") {
-    CHECK(Workload<Store<memtable::Art<>, log::Mapped, table::Lsm<>>>(
+    CHECK(Workload<Tree>(
               {.memtable = {.entries_max = 24}, .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}})
               .run() == "");
 }
 
 TEST_CASE("a crash leaves whole transactions over shards, with those that they depend on") {
-    using Hashed = Store<memtable::Art<>, log::Written, table::None, partition::HashMod>;
-    CHECK(
-        Workload<Hashed>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.shards = 8}})
-            .run() == "");
-    using Trees = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::HashMod>;
-    CHECK(Workload<Trees>({.memtable = {.entries_max = 12},
-                           .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB},
-                           .partition = {.shards = 3}})
+    CHECK(Workload<HashedLogs>(
+              {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.shards = 8}})
+              .run() == "");
+    CHECK(Workload<RingOfTrees>({.memtable = {.entries_max = 12},
+                                 .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB},
+                                 .partition = {.nodes = 3}})
               .run() == "");
 }

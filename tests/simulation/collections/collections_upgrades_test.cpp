@@ -4,16 +4,18 @@
 
 #include <doctest/doctest.h>
 
+#include "../../compositions/matrix.hpp"
 #include "../../from_environment.hpp"
 #include "../../upgrade_stories.hpp"
 
 using namespace kvilt;
+using namespace kvilt::test_stores;
 
 namespace {
 
 class LocalWorld {
 public:
-    using S = Store<memtable::Art<>, log::Written, table::None, partition::HashMod>;
+    using S = HashedLogs;
     static constexpr std::size_t processes = 1;
 
     explicit LocalWorld(std::uint64_t seed)
