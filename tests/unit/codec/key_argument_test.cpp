@@ -5,9 +5,12 @@
 
 #include <doctest/doctest.h>
 
+#include "key_types.hpp"
 #include <string_view>
 
 using namespace kvilt;
+using bank::Descending;
+using bank::Shouted;
 
 namespace {
 
@@ -15,19 +18,6 @@ enum class Kind : std::uint8_t { url, user };
 struct Entry {
     Kind kind = Kind::url;
     std::string text;
-};
-
-// Sorts from the greatest to the least.
-struct Descending {
-    std::uint8_t number = 0;
-};
-
-struct Shouted {
-    std::string text;
-    operator std::string_view() const { return text; }
-};
-struct ShoutedCodec {
-    static void append(std::string& to, const Shouted& one) { to.append(one.text).append("!"); }
 };
 
 template <class T, class Argument>
@@ -43,18 +33,6 @@ std::string bytes_of(const T& key) {
 }
 
 } // namespace
-
-template <>
-struct kvilt::KeyCodec<Shouted> : ShoutedCodec {};
-template <>
-struct kvilt::ValueCodec<Shouted> : ShoutedCodec {};
-
-template <>
-struct kvilt::KeyCodec<Descending> {
-    static constexpr std::string_view schema = "descending";
-    static void append(std::string& to, const Descending& key) { to.push_back(static_cast<char>(~key.number)); }
-    static Result<Descending> decode(Bytes bytes) { return Descending{static_cast<std::uint8_t>(~bytes.at(0))}; }
-};
 
 TEST_CASE("an integer of another type is the key with the same value, if there is one") {
     CHECK(bytes_as<std::uint64_t>(7) == bytes_of(std::uint64_t{7}));

@@ -2,67 +2,14 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/testing/laws/codec.hpp>
 
-#include <boost/hana/adapt_struct.hpp>
 #include <doctest/doctest.h>
 
+#include "key_types.hpp"
 #include "samples.hpp"
 #include <cmath>
 
 using namespace kvilt;
-
-namespace bank {
-
-enum class Currency : std::int16_t { euro = -3, franc = 0, yen = 900 };
-enum Loose { some, other };
-
-struct Position {
-    std::string account;
-    std::uint32_t line = 0;
-    friend bool operator<(const Position& a, const Position& b) {
-        return std::tie(a.account, a.line) < std::tie(b.account, b.line);
-    }
-};
-
-struct Day {
-    int year = 0;
-    std::uint8_t month = 0;
-    friend bool operator<(const Day& a, const Day& b) { return std::tie(a.year, a.month) < std::tie(b.year, b.month); }
-};
-
-// A type with its own codec, which encodes it as text that sorts correctly.
-struct Version {
-    unsigned number = 0;
-    friend auto operator<=>(const Version&, const Version&) = default;
-};
-
-struct Unknown {
-    explicit Unknown(int) {}
-};
-
-} // namespace bank
-
-BOOST_HANA_ADAPT_STRUCT(bank::Day, year, month);
-
-template <>
-struct kvilt::KeyCodec<bank::Version> {
-    static void append(std::string& to, const bank::Version& key) {
-        const std::string digits = std::to_string(key.number);
-        to += 'v';
-        to += static_cast<char>('a' + digits.size());
-        to += digits;
-    }
-    static Result<bank::Version> decode(Bytes bytes) {
-        bank::Version key;
-        for (const char c : bytes.substr(std::min<std::size_t>(2, bytes.size()))) {
-            if (c < '0' || c > '9' || key.number > 99'999'999) return failure(Errc::corruption, "decode version");
-            key.number = 10 * key.number + static_cast<unsigned>(c - '0');
-        }
-        std::string again;
-        append(again, key);
-        if (again != bytes) return failure(Errc::corruption, "decode version");
-        return key;
-    }
-};
+using bank::Backward;
 
 namespace {
 
@@ -76,24 +23,7 @@ void check(std::size_t count = 60) {
     CHECK(laws::check_key_codec(samples::of<T>(count), samples::seed()) == "");
 }
 
-// A type with a wrong codec: it writes the last byte first.
-struct Backward {
-    std::uint16_t number = 0;
-    friend auto operator<=>(const Backward&, const Backward&) = default;
-};
-
 } // namespace
-
-template <>
-struct kvilt::KeyCodec<Backward> {
-    static void append(std::string& to, const Backward& key) { coding::append(to, key.number); }
-    static Result<Backward> decode(Bytes bytes) {
-        coding::Reader from(bytes);
-        const Backward key{from.fixed<std::uint16_t>()};
-        if (from.done()) return key;
-        return failure(Errc::corruption, "decode key");
-    }
-};
 
 TEST_CASE("numbers sort as numbers") {
     MESSAGE("KVILT_SEED=", samples::seed());

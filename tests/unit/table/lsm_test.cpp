@@ -160,8 +160,10 @@ TEST_CASE("with random writes each policy keeps its limits of runs and of write 
         return static_cast<double>(fixture.bytes_written) / static_cast<double>(flushed);
     };
     const double lazy = written_per_byte(std::type_identity<table::Lsm<>>{}, 3 + 3 + 3 + 1);
-    const double leveled = written_per_byte(std::type_identity<table::Lsm<compaction::Leveled>>{}, 3 + 1 + 1 + 1);
-    const double tiered = written_per_byte(std::type_identity<table::Lsm<compaction::Tiered>>{}, 7 + 7 + 7);
+    const double leveled =
+        written_per_byte(std::type_identity<table::Lsm<compaction::Leveled, reads::Cached>>{}, 3 + 1 + 1 + 1);
+    const double tiered =
+        written_per_byte(std::type_identity<table::Lsm<compaction::Tiered, filter::Bloom<10>>>{}, 7 + 7 + 7);
     MESSAGE("bytes written per byte flushed: lazy " << lazy << ", leveled " << leveled << ", tiered " << tiered);
     CHECK(tiered < lazy);
     CHECK(lazy < leveled);

@@ -1,34 +1,32 @@
 // kvilt the tool reads tables without knowing how they were compressed.
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
-#include <kvilt/testing/memory_world.hpp>
-
 #include <doctest/doctest.h>
 
 #include "../../../examples/tool/any_compression.hpp"
+#include "../table/table_fixture.hpp"
 
 using namespace kvilt;
 
 namespace {
 
 template <class Compression>
-using StoreWith = Store<memtable::Art<>, log::None, table::Lsm<Compression, reads::Cached>>;
-
-template <class Compression>
 void check_read() {
+    using Reader = table_file::TableReader<filter::Locator, tool::AnyCompression, reads::Cached>;
     constexpr int count = 1'000;
-    const auto value = [](int n) { return std::string(100, static_cast<char>('a' + n % 26)); };
-    MemoryWorld world;
-    {
-        auto written = StoreWith<Compression>::open("store", {}, world.environment()).value();
-        for (int n = 0; n < count; ++n) written.put("key" + std::to_string(n), value(n)).value();
-        written.flush().value();
-        CHECK(written.stats().table_bytes < count * 100 / 2); // or this test shows nothing
-        written.close().value();
+    test::Records records;
+    for (int n = 0; n < count; ++n)
+        records.push_back({.key = "key" + std::to_string(count + n),
+                           .sequence = 1,
+                           .value = std::string(100, static_cast<char>('a' + n % 26))});
+    test::Fixture fixture;
+    const TableFile file = fixture.build<filter::Locator, Compression>(records);
+    CHECK(file.bytes < count * 100 / 2); // or this test shows nothing
+    const auto reader = test::open_table<Reader>(fixture, file);
+    for (const test::OwnedRecord& record : records) {
+        Reader::Found found;
+        REQUIRE(reader->find(record.key, hash_key(record.key), sequence_max, found).value());
+        REQUIRE(test::same(found.record, record));
     }
-    const auto store = StoreWith<tool::AnyCompression>::open("store", {.read_only = true}, world.environment()).value();
-    for (int n = 0; n < count; ++n) REQUIRE(store.get("key" + std::to_string(n)).value() == value(n));
-    CHECK(store.verify().value() > 0);
+    CHECK(reader->verify().value() > 0);
 }
 
 } // namespace
