@@ -40,6 +40,7 @@ set(joined
     "long_tests=${KVILT_LONG_TESTS}"
     "quick_stores=^unit_golden$"
     "quick_rings=^unit_presets$"
+    "unit_store=^unit_allocations$"
     "unit_parts=^unit_(bench|codec|compose|conflict|core|env|log|partition|table|tool)$"
     "compositions=^(compositions|simulation)_"
     "remote=^remote_")
@@ -90,8 +91,13 @@ function(kvilt_test_executable name)
     if(name MATCHES "^long_tests$|${KVILT_LONG_TESTS}")
         target_compile_options(${name} PRIVATE ${KVILT_LONG_TEST_OPTIONS})
     endif()
-    # The first replaces operator new, as the sanitizers do; the others spend their time in servers.
-    if(NOT name MATCHES "^unit_allocations$|^remote")
+    if("${ARGN}" MATCHES "/unit/allocations/")
+        target_sources(${name} PRIVATE unit/allocations/allocations.cpp)
+    endif()
+    if("${ARGN}" MATCHES "/unit/tool/frozen_files_test")
+        target_sources(${name} PRIVATE ${CMAKE_SOURCE_DIR}/examples/tool/frozen_files.cpp)
+    endif()
+    if(NOT name MATCHES "^remote") # these spend their time in servers
         add_dependencies(behaviour_tests ${name})
     endif()
 endfunction()
@@ -122,13 +128,19 @@ function(kvilt_test_files variable glob)
 endfunction()
 
 # Folders under unit/ whose tests instantiate the same stores share an executable, so that those stores are compiled
-# once. Each row reads <executable>=<folders>. Every other folder has an executable of its own name.
+# once. Each row reads <executable>=<folders or files>, and the last match counts. Every other folder has an
+# executable of its own name.
 set(unit_groups
     "store=backend|backup|database|engine|expiry|feed|front|monitoring|salvage|shards|transfer"
+    "store=codec/alternatives|codec/time|tool/frozen_files"
+    "ring=allocations/ring_hot_path|transfer/dual_store"
     "collections=txn"
     "env=testing/memory_world")
 
 kvilt_test_files(sources unit/*_test.cpp)
+if(CMAKE_CXX_FLAGS MATCHES "-fsanitize") # both would replace operator new
+    list(FILTER sources EXCLUDE REGEX "/unit/allocations/")
+endif()
 set(unit_names)
 foreach(source IN LISTS sources)
     cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/unit OUTPUT_VARIABLE path)
@@ -136,7 +148,7 @@ foreach(source IN LISTS sources)
     foreach(group IN LISTS unit_groups)
         string(REPLACE "=" ";" group "${group}")
         list(GET group 1 folders)
-        if(path MATCHES "^(${folders})/")
+        if(path MATCHES "^(${folders})(/|_test[.]cpp$)")
             list(GET group 0 name)
         endif()
     endforeach()
@@ -197,12 +209,6 @@ list(REMOVE_DUPLICATES executables)
 foreach(executable IN LISTS executables)
     kvilt_test_executable(${executable} ${files_in_${executable}})
 endforeach()
-if(files_unit_tool)
-    target_sources(${executable_of_unit_tool} PRIVATE ${CMAKE_SOURCE_DIR}/examples/tool/frozen_files.cpp)
-endif()
-if(TARGET unit_allocations)
-    target_sources(unit_allocations PRIVATE unit/allocations/allocations.cpp)
-endif()
 
 # The README's test command builds the target `quick_tests` and runs the label `quick`.
 add_custom_target(quick_tests)

@@ -14,6 +14,7 @@
 #include <kvilt/partition/range.hpp>
 #include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/store.hpp>
+#include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/lsm.hpp>
 
 // "Shared" in a name means threads::Many.
@@ -27,6 +28,8 @@ using ArtInMemory = Store<>;
 using HashInMemory = Store<memtable::Hash<>>;
 // Concurrent access without files, and the ordered memtable that is not a radix tree.
 using SharedInMemory = Store<memtable::SkipList<threads::Many>>;
+// Writers sweep expired values.
+using ExpiringInMemory = assemble<conflict::Expiring>;
 
 // ---- A log that is cleaned, and no SSTables.
 
@@ -51,6 +54,8 @@ using SharedTree = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>
 using SharedWrittenTree = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<>>;
 // Only a flush makes writes durable.
 using UnloggedTree = Store<memtable::Art<>, log::None, table::Lsm<>>;
+// A flush sorts the memtable. Also has the log, the compaction and the filter that no other tree here has.
+using HashTree = Store<memtable::Hash<>, log::Buffered, table::Lsm<compaction::Leveled, filter::Bloom<10>>>;
 // Compactions drop expired values, and reads go through the block cache.
 using ExpiringTree = assemble<memtable::Art<>, log::Mapped, table::Lsm<reads::Cached>, conflict::Expiring>;
 // Every capability at once, including the change feed.

@@ -1,10 +1,6 @@
 // Lets each allocation of every call to a store fail, and then goes on with the store. See docs/testing.md.
 #pragma once
 
-#include <kvilt/log/buffered.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/log/written.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/sim/store_harness.hpp>
 
 #include <doctest/doctest.h>
@@ -16,7 +12,7 @@
 #include <string>
 #include <utility>
 
-namespace campaign {
+namespace allocation_campaign {
 
 using namespace kvilt;
 
@@ -261,15 +257,4 @@ void run_with_failing_allocations() {
     CHECK(failed > 100);
 }
 
-// Runs stores with this memtable and this partition: over each log with tables, and over one log without.
-template <class MemTable, class Partition>
-void run_all_with_failing_allocations() {
-    run_with_failing_allocations<Store<MemTable, log::Mapped, table::None, Partition>>();
-    run_with_failing_allocations<Store<MemTable, log::Mapped, table::Lsm<>, Partition>>();
-    run_with_failing_allocations<Store<MemTable, log::Written, table::Lsm<>, Partition>>();
-    run_with_failing_allocations<Store<MemTable, log::Buffered, table::Lsm<>, Partition>>();
-    if constexpr (!Partition::provides.has(Capability::sharded)) // batches over several shards need a log
-        run_with_failing_allocations<Store<MemTable, log::None, table::Lsm<>, Partition>>();
-}
-
-} // namespace campaign
+} // namespace allocation_campaign

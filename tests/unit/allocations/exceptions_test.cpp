@@ -1,11 +1,9 @@
 // An exception during a flush or compaction must cost neither data nor the store.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "allocations.hpp"
 #include <new>
 
@@ -13,7 +11,7 @@ using namespace kvilt;
 
 namespace {
 
-using Lsm = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+using Lsm = test_stores::Tree;
 
 constexpr Lsm::Options small{
     .memtable = {.bytes_max = 128_KiB}, .log = {.segment_bytes_min = 4096}, .table = {.file_bytes_max = 512_KiB}};

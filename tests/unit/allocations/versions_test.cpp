@@ -1,10 +1,9 @@
 // A snapshot must stay valid when there is no memory to keep an old value for it.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "allocations.hpp"
 #include <new>
 #include <string>
@@ -18,7 +17,7 @@ TEST_CASE("after any failed allocation in a write, an open snapshot still sees t
     for (std::size_t nth = 1; nth <= 30; ++nth) {
         CAPTURE(nth);
         MemoryWorld world({.file_bytes_max = 4_MiB});
-        using Ring = Store<memtable::Art<>, log::Mapped>;
+        using Ring = test_stores::ArtLog;
         auto store = Ring::open("ring", {.log = {.segment_bytes_min = 4096}}, world.environment()).value();
         for (int key = 0; key < keys; ++key) store.put(name(key), "former").value();
         const auto snapshot = store.snapshot();

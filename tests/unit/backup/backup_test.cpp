@@ -1,16 +1,11 @@
 // Backups: each restores what the store had, shares what has not changed, and survives crashes and damage.
 #include <kvilt/backup.hpp>
 #include <kvilt/expiry.hpp>
-#include <kvilt/log/buffered.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/memtable/hash.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
 #include <map>
 #include <string>
@@ -21,11 +16,10 @@ using namespace kvilt;
 
 namespace {
 
-using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using TreeWithoutLog = Store<memtable::Art<>, log::None, table::Lsm<>>;
-using HashLog = Store<memtable::Hash<>, log::Buffered>;
-using Shards =
-    Store<memtable::Art<>, log::Mapped, table::None, partition::HashMod, replication::None, conflict::Expiring>;
+using test_stores::Tree;
+using TreeWithoutLog = test_stores::UnloggedTree;
+using test_stores::BufferedLog;
+using Shards = test_stores::MergedShards<test_stores::SharedExpiringLog>;
 
 using Content = std::map<int, std::string>;
 constexpr int keys = 400;
@@ -84,8 +78,8 @@ std::vector<std::string> paths_in(MemoryWorld& world, const std::string& directo
 
 } // namespace
 
-TEST_CASE_TEMPLATE("each of the last ten backups restores what the store had then", S, Tree, TreeWithoutLog, HashLog,
-                   Shards) {
+TEST_CASE_TEMPLATE("each of the last ten backups restores what the store had then", S, Tree, TreeWithoutLog,
+                   BufferedLog, Shards) {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     S store = S::open("store", {}, world.environment()).value();
     Backups backups("backups", world.environment());
@@ -124,8 +118,8 @@ TEST_CASE("a backup writes only what has changed since the last one, and that is
 
 TEST_CASE("without tables, a backup writes only the log segments that have changed") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    const HashLog::Options small{.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB}};
-    HashLog store = HashLog::open("store", small, world.environment()).value();
+    const BufferedLog::Options small{.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB}};
+    BufferedLog store = BufferedLog::open("store", small, world.environment()).value();
     Backups backups("backups", world.environment());
     for (int key = 0; key < keys; ++key) store.put(std::to_string(key), std::string(100, 'x')).value();
     std::optional snapshot(store.snapshot()); // so that newer versions have links to the older ones
@@ -133,12 +127,12 @@ TEST_CASE("without tables, a backup writes only the log segments that have chang
     const Backup first = backups.add(store).value();
     snapshot.reset();
     store.close().value();
-    store = HashLog::open("store", small, world.environment()).value(); // at other addresses
+    store = BufferedLog::open("store", small, world.environment()).value(); // at other addresses
     store.put("1", "y").value();
     CHECK(backups.add(store).value().written_bytes < first.bytes / 8);
 }
 
-TEST_CASE_TEMPLATE("a backup has one moment of the store, whatever is written while it is made", S, Tree, HashLog) {
+TEST_CASE_TEMPLATE("a backup has one moment of the store, whatever is written while it is made", S, Tree, BufferedLog) {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     const typename S::Options options{.memtable = {.bytes_max = 64_KiB}, .log = {.segment_bytes_min = 4_KiB}};
     S store = S::open("store", options, world.environment()).value();

@@ -7,7 +7,6 @@
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/monitoring.hpp>
-#include <kvilt/ring.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -15,6 +14,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../error_of.hpp"
 #include <cstdlib>
 #include <filesystem>
@@ -30,8 +30,7 @@ using namespace kvilt;
 
 namespace {
 
-using Shards = assemble<memtable::Art<threads::Many>, log::WithHistory<log::Mapped>, table::Lsm<>,
-                        partition::ScatterGather<partition::HashMod>, conflict::Expiring>;
+using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
 using Ordered = BasicDatabase<Capability::ordered_keys, Capability::ordered_placement, Capability::transactions>;
 
 struct Order {
@@ -294,7 +293,7 @@ TEST_SUITE("database") {
     }
 
     TEST_CASE("the hook of a monitored store may use the handle, but not close it") {
-        using Watched = Monitored<Store<memtable::Art<>, log::Mapped, table::Lsm<>>, std::function<void(const Event&)>>;
+        using Watched = Monitored<test_stores::SharedWrittenTree, std::function<void(const Event&)>>;
         MemoryWorld world;
         std::optional<BasicDatabase<Capability::durable>> db;
         std::optional<Result<void>> closed;
@@ -309,20 +308,9 @@ TEST_SUITE("database") {
         CHECK(db->close());
     }
 
-    TEST_CASE("caches and rings have handles too") {
+    TEST_CASE("a cache has a handle too") {
         BasicDatabase<Capability::evicting, Capability::conditional_writes> cache = Store<memtable::Cache<>>();
         CHECK(cache.put_if_absent("a", "1").value());
         CHECK(cache.get("a").value() == "1");
-
-        MemoryWorld world;
-        using Ring = assemble<partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>, log::Mapped>;
-        BasicDatabase<Capability::durable> ring =
-            Ring::open("ring", {.partition = {.nodes = 3}}, world.environment()).value();
-        ring.put("a", "1", {.sync = true}).value();
-        CHECK(ring.get("a").value() == "1");
-        ring.erase("a").value();
-        CHECK_FALSE(ring.get("a").value());
-        CHECK(ring.flush());
-        CHECK(ring.checkpoint("copy").error() == Errc::invalid_argument);
     }
 }

@@ -1,22 +1,18 @@
 // The log cleaner of stores without tables: what it may remove, and what it must copy.
 #include <kvilt/detail/engine/engine.hpp>
-#include <kvilt/log/buffered.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/log/written.hpp>
 #include <kvilt/memtable/cache.hpp>
-#include <kvilt/memtable/hash.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
 #include "../../from_environment.hpp"
+#include "../../stores.hpp"
 
 using namespace kvilt;
 
 namespace {
 
-using Ring = Store<memtable::Art<>, log::Mapped>;
+using Ring = test_stores::ArtLog;
 
 constexpr Ring::Options small_segments{.log = {.segment_bytes_min = 4096}};
 
@@ -29,10 +25,10 @@ void churn(S& store, int records) {
 }
 
 // The number of syncs for 1,000 puts to a store with 150 KB of live data.
-template <class Log>
-double syncs_per_thousand_puts(typename Store<memtable::Art<>, Log>::Options options = {}) {
+template <class S>
+double syncs_per_thousand_puts(typename S::Options options = {}) {
     MemoryWorld world;
-    auto store = Store<memtable::Art<>, Log>::open("store", options, world.environment()).value();
+    auto store = S::open("store", options, world.environment()).value();
     const auto overwrite = [&](int puts) {
         for (int i = 0; i < puts; ++i) store.put(name(i % 500), std::string(300, 'v')).value();
         return static_cast<double>(world.calls(CallKind::sync) + world.calls(CallKind::sync_directory));
@@ -56,11 +52,11 @@ const void* address_of_value(const S& store, const std::string& key) {
 } // namespace
 
 TEST_CASE("a small store on disk rarely waits for the device, and even less with larger segments") {
-    CHECK(syncs_per_thousand_puts<log::Mapped>() < 2);
-    CHECK(syncs_per_thousand_puts<log::Written>() < 2);
-    CHECK(syncs_per_thousand_puts<log::Buffered>() < 2);
-    CHECK(syncs_per_thousand_puts<log::Mapped>({.log = {.segment_bytes_min = 16_KiB}}) > 3);
-    CHECK(syncs_per_thousand_puts<log::Mapped>({.log = {.segment_bytes_min = 256_KiB}}) < 1);
+    CHECK(syncs_per_thousand_puts<test_stores::ArtLog>() < 2);
+    CHECK(syncs_per_thousand_puts<test_stores::HashLog>() < 2);
+    CHECK(syncs_per_thousand_puts<test_stores::BufferedLog>() < 2);
+    CHECK(syncs_per_thousand_puts<test_stores::ArtLog>({.log = {.segment_bytes_min = 16_KiB}}) > 3);
+    CHECK(syncs_per_thousand_puts<test_stores::ArtLog>({.log = {.segment_bytes_min = 256_KiB}}) < 1);
 }
 
 TEST_CASE("a large value is not copied while small values in the same log are cleaned") {
@@ -136,7 +132,7 @@ TEST_CASE("an erased key stays erased if the cleaner copied its old value behind
 }
 
 TEST_CASE("a version that no reader can see is unlinked when its successor is written") {
-    using EnginePolicies = engine::EnginePolicies<memtable::Hash<>, log::Mapped, table::None, conflict::Overwrite>;
+    using EnginePolicies = engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
     MemoryWorld world;
     const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
     const auto put = [&](Bytes value) {
@@ -196,7 +192,7 @@ TEST_CASE("a cache stays within its budget and keeps entries that are used") {
 }
 
 TEST_CASE("an erased key leaves the index at once, unless a snapshot sees it, and never returns") {
-    using EnginePolicies = engine::EnginePolicies<memtable::Hash<>, log::Mapped, table::None, conflict::Overwrite>;
+    using EnginePolicies = engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
     MemoryWorld world;
     const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
     const auto head_of = [&](Bytes key) { return engine->state().active->index.find(key); };

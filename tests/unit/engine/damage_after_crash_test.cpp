@@ -1,16 +1,10 @@
 // A process dies, and then one bit in its files flips. The store must open with all synced data, or name the damaged
 // file.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/log/written.hpp>
-#include <kvilt/memtable/art.hpp>
-#include <kvilt/memtable/hash.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include <string>
 #include <vector>
 
@@ -76,11 +70,11 @@ struct CrashedStore {
     }
 };
 
-using MappedTree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using WrittenTree = Store<memtable::Art<>, log::Written, table::Lsm<>>;
-using MappedLog = Store<memtable::Art<>, log::Mapped>;
-using WrittenLog = Store<memtable::Hash<>, log::Written>;
-using Shards = Store<memtable::Art<>, log::Mapped, table::None, partition::HashMod>;
+using MappedTree = test_stores::Tree;
+using WrittenTree = test_stores::SharedWrittenTree;
+using MappedLog = test_stores::ArtLog;
+using WrittenLog = test_stores::HashLog;
+using Shards = test_stores::HashShards<test_stores::ArtLog>;
 
 } // namespace
 

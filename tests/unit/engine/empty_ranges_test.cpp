@@ -2,18 +2,14 @@
 // result.
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
 #include <kvilt/expiry.hpp>
-#include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/memtable/art.hpp>
-#include <kvilt/memtable/skip_list.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
 #include "../../from_environment.hpp"
+#include "../../stores.hpp"
 #include <atomic>
 #include <map>
 #include <random>
@@ -25,7 +21,7 @@ using namespace kvilt;
 
 namespace {
 
-using Expiring = assemble<conflict::Expiring, memtable::Art<>, log::Mapped, table::Lsm<reads::Cached>>;
+using Expiring = test_stores::ExpiringTree;
 using Model = std::map<std::string, std::string>;
 
 std::string key_of(std::uint64_t number) { return std::to_string(1'000'000 + number); }
@@ -95,25 +91,23 @@ void play(S& store, std::uint64_t seed) {
 TEST_CASE("scans are correct after any erases and puts around them") {
     const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device{}());
     SUBCASE("in a memtable") {
-        Store<memtable::SkipList<>> store;
+        test_stores::SharedInMemory store;
         play(store, seed);
     }
     SUBCASE("in tables") {
         MemoryWorld world({.file_bytes_max = 64_MiB});
-        auto store = Store<memtable::Art<>, log::Mapped, table::Lsm<>>::open("store", {}, world.environment()).value();
+        auto store = test_stores::Tree::open("store", {}, world.environment()).value();
         play(store, seed);
     }
     SUBCASE("in tables that are read through the block cache") {
         MemoryWorld world({.file_bytes_max = 64_MiB});
-        auto store = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<reads::Cached>>::open(
-                         "store", {}, world.environment())
-                         .value();
+        auto store = Expiring::open("store", {}, world.environment()).value();
         play(store, seed);
     }
 }
 
 TEST_CASE("cursors over a memtable follow the laws, and skip the rows of maps") {
-    Store<memtable::SkipList<>> store;
+    test_stores::SharedInMemory store;
     auto map = Map<std::string, std::string>::open(store, "hidden").value();
     map.put("row", "").value();
     CHECK(laws::check_scans(store, {.seed = from_environment("KVILT_SEED", 1)}) == "");
@@ -138,8 +132,7 @@ TEST_CASE("a scan that skips erased keys finds keys that other threads have put 
     const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device{}());
     INFO("KVILT_SEED=", seed);
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    auto store =
-        Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>::open("store", {}, world.environment()).value();
+    auto store = test_stores::SharedTree::open("store", {}, world.environment()).value();
     for (std::uint64_t key = 0; key < keys; ++key) store.put(key_of(key), "old").value();
     store.flush().value();
     for (std::uint64_t key = 0; key < keys; ++key) store.erase(key_of(key)).value();
@@ -169,7 +162,7 @@ TEST_CASE("a scan that skips erased keys finds keys that other threads have put 
 
 TEST_CASE("a scan of the store's own keys that passes erased ones hides no rows of maps") {
     MemoryWorld world;
-    auto store = Store<memtable::Art<>, log::Mapped, table::Lsm<>>::open("store", {}, world.environment()).value();
+    auto store = test_stores::Tree::open("store", {}, world.environment()).value();
     auto map = Map<int, int>::open(store, "map").value();
     map.put(7, 49).value();
     const std::string behind_all_rows = "\xff\xff";
@@ -193,8 +186,6 @@ TEST_CASE("a scan that passes expired keys does not hide them from an older snap
 
 namespace {
 
-using Cached = Store<memtable::Art<>, log::Mapped, table::Lsm<reads::Cached>>;
-
 // The number of table blocks that `act` reads.
 template <class S, class Act>
 std::uint64_t blocks_read(const S& store, Act act) {
@@ -208,7 +199,7 @@ std::uint64_t blocks_read(const S& store, Act act) {
 
 TEST_CASE("after many erases in random order, the first scan reads the erased keys and later scans skip them") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    auto store = Cached::open("store", {}, world.environment()).value();
+    auto store = Expiring::open("store", {}, world.environment()).value();
     for (std::uint64_t key = 0; key < 20'000; ++key) store.put(key_of(key), std::string(100, 'v')).value();
     store.flush().value();
     for (std::uint64_t n = 0; n < 20'000; ++n) {
@@ -232,7 +223,7 @@ TEST_CASE("after many erases in random order, the first scan reads the erased ke
 
 TEST_CASE("after many erases in key order, even the first scan skips the erased keys") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    auto store = Cached::open("store", {}, world.environment()).value();
+    auto store = Expiring::open("store", {}, world.environment()).value();
     constexpr std::uint64_t keys = 20'000;
     for (std::uint64_t key = 0; key < keys; ++key) store.put(key_of(key), std::string(100, 'v')).value();
     store.flush().value();
@@ -248,7 +239,7 @@ TEST_CASE("after many erases in key order, even the first scan skips the erased 
 
 TEST_CASE("taking the first entry of a queue has constant cost, however many were taken before") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
-    auto store = Cached::open("store", {}, world.environment()).value();
+    auto store = Expiring::open("store", {}, world.environment()).value();
     std::uint64_t end = 0, taken = 0;
     for (; end < 20'000; ++end) store.put(key_of(end), std::string(100, 'v')).value();
     store.flush().value();

@@ -1,16 +1,13 @@
 // Erasing a range of keys: what readers see, in every state of the tombstone.
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/memtable/art.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../seed.hpp"
 #include <map>
 #include <optional>
@@ -21,8 +18,8 @@ using namespace kvilt;
 
 namespace {
 
-using Lsm = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using Log = Store<memtable::Art<>, log::Mapped>;
+using Lsm = test_stores::Tree;
+using Log = test_stores::ArtLog;
 using Model = std::map<std::string, std::string>;
 
 constexpr const char* directory = "store";
@@ -228,7 +225,7 @@ TEST_CASE("the space of an erased range returns without compact(), and its files
 }
 
 TEST_CASE("the space of an erased range returns, although a memtable with its keys was still to be flushed") {
-    using Threaded = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+    using Threaded = test_stores::SharedTree;
     MemoryWorld world;
     auto store = Threaded::open(directory, {.memtable = {.bytes_max = 64_KiB}}, world.environment()).value();
     const std::string value(500, 'v');

@@ -1,11 +1,7 @@
 // Stores in a process with a file size limit, and with signals that interrupt system calls.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/log/written.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
-
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
 #include <optional>
 #include <sys/resource.h>
@@ -61,8 +57,7 @@ TEST_CASE("reserving space succeeds although signals interrupt each system call"
 }
 
 TEST_CASE_TEMPLATE("a file size limit causes an error that names it, and does not kill the process", S,
-                   Store<memtable::Art<>, log::Mapped>, Store<memtable::Art<>, log::Written>,
-                   Store<memtable::Art<>, log::None, table::Lsm<>>, Store<memtable::Art<>, log::Mapped, table::Lsm<>>) {
+                   test_stores::ArtLog, test_stores::HashLog, test_stores::UnloggedTree, test_stores::Tree) {
     const TemporaryDirectory directory;
     typename S::Options options;
     options.memory_bytes_max = 24_MiB;

@@ -1,15 +1,10 @@
 // On a full device, keys can be erased, and that makes room for others.
 #include <kvilt/env/thread_executor.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/log/written.hpp>
-#include <kvilt/memtable/art.hpp>
-#include <kvilt/memtable/hash.hpp>
-#include <kvilt/partition/range.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include <optional>
 #include <string>
 
@@ -17,8 +12,8 @@ using namespace kvilt;
 
 namespace {
 
-using OneLog = Store<memtable::Hash<>, log::Written>;
-using Shards = Store<memtable::Art<threads::Many>, log::Mapped, table::None, partition::Range>;
+using OneLog = test_stores::HashLog;
+using Shards = test_stores::RangeShards<test_stores::SharedExpiringLog>;
 
 const std::string value(1000, 'x');
 

@@ -2,21 +2,19 @@
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/env/thread_executor.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/partition/range.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
+
+#include "../../stores.hpp"
 
 using namespace kvilt;
 
 namespace {
 
-using Ring = Store<memtable::Art<>, log::Mapped>;
-using Shards = Store<memtable::Art<>, log::None, table::None, partition::Range>;
-using ShardsOnDisk = Store<memtable::Art<>, log::Mapped, table::None, partition::Range>;
+using Ring = test_stores::ArtLog;
+using Shards = test_stores::RangeShards<test_stores::ArtInMemory>;
+using ShardsOnDisk = test_stores::RangeShards<test_stores::ArtLog>;
 
 } // namespace
 
@@ -114,9 +112,7 @@ TEST_CASE_TEMPLATE("after a flush almost no log is left, even if many segments w
 
 TEST_CASE("a closed store has no empty log files") {
     MemoryWorld world;
-    auto store = Store<memtable::Art<>, log::Mapped, table::Lsm<>>::open("store", {.memtable = {.bytes_max = 1_MiB}},
-                                                                         world.environment())
-                     .value();
+    auto store = test_stores::Tree::open("store", {.memtable = {.bytes_max = 1_MiB}}, world.environment()).value();
     fill_with(store, 4'000'000);
     const std::size_t busy = bytes_of_logs(world.environment());
     store.close().value();

@@ -1,56 +1,11 @@
 // open() can wait until another process or object has closed the store.
-#include <kvilt/conflict/last_write_wins.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/ring.hpp>
-#include <kvilt/replication/quorum.hpp>
-#include <kvilt/ring.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/testing/memory_world.hpp>
-
 #include <doctest/doctest.h>
 
-using namespace kvilt;
+#include "../../stores.hpp"
+#include "lock_wait.hpp"
 
-namespace {
+using namespace kvilt::test_stores;
 
-// A clock that calls `act` in a sleep, when the time is `due`.
-class CallbackClock final : public Clock {
-public:
-    CallbackClock(Clock& clock, Duration due, std::function<void()> act)
-        : clock_(clock), due_(due), act_(std::move(act)) {}
-
-    std::chrono::microseconds monotonic_time() const override { return clock_.monotonic_time(); }
-    WallTime wall_time() const override { return clock_.wall_time(); }
-    void sleep_for(Duration duration) override {
-        clock_.sleep_for(duration);
-        if (clock_.monotonic_time() >= due_) act_();
-    }
-
-private:
-    Clock& clock_;
-    Duration due_;
-    std::function<void()> act_;
-};
-
-} // namespace
-
-TEST_CASE_TEMPLATE("open waits for the lock for at most lock_timeout", S, Store<memtable::Art<>, log::Mapped>,
-                   Store<memtable::Art<>, log::Mapped, table::None, partition::HashMod>,
-                   Store<memtable::Art<>, log::Mapped, table::None, partition::Ring<16>, replication::Quorum<3, 2, 2>,
-                         conflict::LastWriteWins<>>) {
-    MemoryWorld world;
-    std::optional<S> first = S::open("store", {}, world.environment()).value();
-    CallbackClock clock(world.clock(), world.clock().monotonic_time() + 30ms, [&] { first.reset(); });
-    Environment environment = world.environment();
-    environment.clock = &clock;
-
-    const auto begin = clock.monotonic_time();
-    CHECK(S::open("store", {}, environment).error() == Errc::locked);
-    CHECK(S::open("store", {.lock_timeout = -1s}, environment).error() == Errc::locked);
-    CHECK(clock.monotonic_time() == begin);
-    CHECK(S::open("store", {.lock_timeout = 20'500us}, environment).error() == Errc::locked);
-    CHECK(clock.monotonic_time() == begin + 20'500us);
-    CHECK(S::open("store", {.lock_timeout = std::chrono::hours::max()}, environment));
-    CHECK(clock.monotonic_time() < begin + 35ms);
+TEST_CASE_TEMPLATE("open waits for the lock for at most lock_timeout", S, ArtLog, HashShards<ArtLog>) {
+    lock_wait::check_timeout<S>();
 }

@@ -1,13 +1,10 @@
 // Background maintenance concurrent with writers: a writer must never wait longer than necessary.
 #include <kvilt/env/thread_executor.hpp>
-#include <kvilt/log/written.hpp>
-#include <kvilt/memtable/hash.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
@@ -23,7 +20,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using Many = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<>>;
+using Many = test_stores::SharedWrittenTree;
 
 constexpr Many::Options small{.memtable = {.bytes_max = 128_KiB}, .log = {.segment_bytes_min = 4096}};
 
@@ -117,7 +114,7 @@ TEST_CASE("a writer never removes a file, because that can take milliseconds") {
     world.on_call({});
 }
 
-using Cleaned = Store<memtable::Hash<threads::Many>, log::Written>;
+using Cleaned = test_stores::SharedHashLog;
 
 TEST_CASE_TEMPLATE("a worker without work does not wait for a writer", S, Many, Cleaned) {
     ThreadedWorld world;

@@ -1,14 +1,9 @@
 // A store stays in the directory in which it was opened, even if the directory is renamed.
 #include <kvilt/codec/key_codec.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/log/written.hpp>
-#include <kvilt/memtable/hash.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
 #include <filesystem>
 
@@ -20,10 +15,10 @@ REGISTER_EXCEPTION_TRANSLATOR(const std::bad_expected_access<Error>& refused) {
 
 namespace {
 
-using OfLog = Store<memtable::Hash<>, log::Written>;
-using OfTables = Store<memtable::Art<>, log::None, table::Lsm<>>;
-using OfBoth = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
-using OfShards = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::HashMod>;
+using OfLog = test_stores::HashLog;
+using OfTables = test_stores::UnloggedTree;
+using OfBoth = test_stores::SharedTree;
+using OfShards = test_stores::HashShards<test_stores::Tree>;
 
 // Creates a temporary directory and makes it the working directory.
 class WorkingDirectory {

@@ -1,11 +1,7 @@
 // What a store with mapped tables reads from the device when its data are not in memory.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/memtable/art.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
-
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
 #include <chrono>
 #include <fcntl.h>
@@ -19,7 +15,7 @@ using namespace kvilt;
 
 namespace {
 
-using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+using test_stores::Tree;
 
 // The only table file of a store. Can be removed from the page cache.
 class TableFileOnDisk {

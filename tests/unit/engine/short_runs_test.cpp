@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "../../from_environment.hpp"
+#include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
 #include <filesystem>
 #include <fstream>
@@ -17,10 +18,10 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using Unlogged = Store<memtable::Art<>, log::None, table::Lsm<>>;
-using Cleaned = Store<memtable::Art<>, log::Buffered>;
-using CleanedWithTtl = assemble<conflict::Expiring, memtable::Art<>, log::Mapped>;
+using test_stores::Tree;
+using Unlogged = test_stores::UnloggedTree;
+using Cleaned = test_stores::BufferedLog;
+using CleanedWithTtl = test_stores::SharedExpiringLog;
 using Followed = assemble<memtable::Art<>, log::WithHistory<log::Written>, table::Lsm<>>;
 
 struct Footprint {

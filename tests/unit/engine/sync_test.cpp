@@ -1,18 +1,15 @@
 // What a power loss can take away, for each sync level.
-#include <kvilt/log/buffered.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
+
+#include "../../stores.hpp"
 
 using namespace kvilt;
 
 namespace {
 
-using Many = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+using Many = test_stores::SharedTree;
 
 template <class S>
 std::optional<std::string> after_power_loss(const MemoryWorld& world, const std::string& key,
@@ -63,7 +60,7 @@ TEST_CASE("with Sync::interval a write is safe after the interval") {
 }
 
 TEST_CASE("a buffered log loses its buffer when the process dies, but no synced write") {
-    using Buffered = Store<memtable::Art<>, log::Buffered, table::Lsm<>>;
+    using Buffered = test_stores::HashTree;
     MemoryWorld world;
     auto store = Buffered::open("store", {}, world.environment()).value();
     store.put("synced", "x", {.sync = true}).value();
@@ -75,7 +72,7 @@ TEST_CASE("a buffered log loses its buffer when the process dies, but no synced 
 }
 
 TEST_CASE("a synced write on one shard also syncs earlier writes on the other shards") {
-    using Shards = Store<memtable::Art<>, log::Mapped, table::None, partition::HashMod>;
+    using Shards = test_stores::HashShards<test_stores::ArtLog>;
     MemoryWorld world;
     auto store = Shards::open("store", {}, world.environment()).value();
     for (int i = 0; i < 20; ++i) store.put("key" + std::to_string(i), "x").value();

@@ -1,11 +1,9 @@
 // verify() concurrent with writers: files that it still has to read must not change.
-#include <kvilt/log/written.hpp>
-#include <kvilt/memtable/hash.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include <string>
 
 using namespace kvilt;
@@ -13,8 +11,7 @@ using namespace kvilt;
 TEST_CASE("segments that are freed during verify() are not reused before it has read them") {
     MemoryWorld world;
     auto store =
-        Store<memtable::Hash<>, log::Written>::open("store", {.log = {.segment_bytes_min = 4_KiB}}, world.environment())
-            .value();
+        test_stores::HashLog::open("store", {.log = {.segment_bytes_min = 4_KiB}}, world.environment()).value();
     const std::string value(1000, 'v');
     const auto overwrite = [&](std::size_t writes) {
         for (std::size_t n = 0; n < writes; ++n) store.put("key " + std::to_string(n % 100), value).value();

@@ -6,6 +6,7 @@
 #include <doctest/doctest.h>
 
 #include "../../from_environment.hpp"
+#include "../../stores.hpp"
 #include <map>
 #include <memory>
 #include <vector>
@@ -121,7 +122,7 @@ private:
 const int steps = static_cast<int>(shortened(20'000));
 
 using InMemory = engine::EnginePolicies<memtable::Art<>, log::None, table::None, conflict::Overwrite>;
-using OnDisk = engine::EnginePolicies<memtable::Hash<>, log::Mapped, table::None, conflict::Overwrite>;
+using OnDisk = engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
 
 template <class Engine>
 std::size_t chain_length(Engine& engine, Bytes key) {
@@ -144,12 +145,12 @@ TEST_CASE("snapshots and scans see the state at their beginning, whatever is wri
     const std::uint64_t seed = first_seed();
     MESSAGE("KVILT_SEED=", seed);
     RandomHistory(Store<>(), seed).run(steps);
-    RandomHistory(Store<memtable::SkipList<>>(), seed + 1).run(steps);
-    RandomHistory(Store<memtable::Art<threads::Many>>(), seed + 2).run(steps);
+    RandomHistory(test_stores::SharedInMemory(), seed + 1).run(steps);
     MemoryWorld world;
-    using Ring = Store<memtable::Art<>, log::Mapped>;
+    RandomHistory(test_stores::SharedTree::open("shared", {}, world.environment()).value(), seed + 2).run(steps);
+    using Ring = test_stores::ArtLog;
     RandomHistory(Ring::open("ring", {}, world.environment()).value(), seed + 3).run(steps);
-    using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+    using Tree = test_stores::Tree;
     const Tree::Options small{.memtable = {.bytes_max = 64_KiB}, .log = {.segment_bytes_min = 4096}};
     RandomHistory(Tree::open("tree", small, world.environment()).value(), seed + 4).run(steps);
 }
@@ -191,7 +192,7 @@ TEST_CASE("an open snapshot keeps one old version of each key") {
 TEST_CASE("an idle open scan keeps one old version of each key, in memory and on disk") {
     constexpr int keys = 2000;
     MemoryWorld world;
-    auto store = Store<memtable::Art<>, log::Mapped>::open("store", {}, world.environment()).value();
+    auto store = test_stores::ArtLog::open("store", {}, world.environment()).value();
     for (int key = 0; key < keys; ++key) store.put(std::to_string(key), std::string(1000, 'o')).value();
     const Stats before = store.stats();
     auto scan = store.scan(all());

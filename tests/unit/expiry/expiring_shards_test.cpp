@@ -8,6 +8,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include <algorithm>
 #include <thread>
 
@@ -16,10 +17,9 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using Hashed = partition::ScatterGather<partition::HashMod>;
-using InMemory = assemble<Hashed, conflict::Expiring>;
-using Tree = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, Hashed, conflict::Expiring>;
-using PlainTree = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, Hashed>;
+using InMemory = test_stores::MergedShards<test_stores::ExpiringInMemory>;
+using Tree = test_stores::HashShards<test_stores::ExpiringTree>;
+using PlainTree = test_stores::HashShards<test_stores::Tree>;
 
 // Moves on by a millisecond whenever somebody looks at it.
 class HastyClock final : public Clock {
@@ -153,7 +153,7 @@ TEST_CASE("shards are readable without the policy until there is a deadline, in 
 
 TEST_CASE("the space of expired values returns to shards that nobody calls") {
     MemoryWorld world;
-    using Workers = assemble<memtable::Hash<threads::Many>, log::Mapped, partition::HashMod, conflict::Expiring>;
+    using Workers = test_stores::MergedShards<test_stores::SharedExpiringLog>;
     auto store =
         Workers::open("store", {.log = {.segment_bytes_min = 4_KiB}, .partition = {.shards = 3}}, world.environment())
             .value();
@@ -184,8 +184,7 @@ TEST_CASE("without a maintenance thread, batches for one shard also sweep the ot
 
 TEST_CASE("expired values make room for batches in full shards") {
     ManualClock clock;
-    assemble<memtable::Hash<>, partition::HashMod, conflict::Expiring> store(
-        {.partition = {.shards = 2}, .conflict = {.clock = &clock}, .memory_bytes_max = 4_MiB});
+    InMemory store({.partition = {.shards = 2}, .conflict = {.clock = &clock}, .memory_bytes_max = 4_MiB});
     const auto fill = [&](const std::string& keys) {
         for (std::size_t n = 0;; n += 4) {
             Batch batch;
@@ -202,7 +201,7 @@ TEST_CASE("expired values make room for batches in full shards") {
 
 TEST_CASE("several threads may write the first deadline, while others take snapshots") {
     MemoryWorld world;
-    using Workers = assemble<memtable::Art<threads::Many>, log::Mapped, Hashed, conflict::Expiring>;
+    using Workers = test_stores::MergedShards<test_stores::SharedExpiringLog>;
     auto store = Workers::open("store", {.partition = {.shards = 3}}, world.environment()).value();
     std::vector<std::thread> threads;
     for (int thread = 0; thread < 3; ++thread)

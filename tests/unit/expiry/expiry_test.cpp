@@ -1,5 +1,6 @@
 // Values with deadlines: their options, their space, and the format of a store that has one.
 #include <kvilt/core/commit.hpp>
+#include <kvilt/default_store.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
@@ -9,6 +10,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
 #include <chrono>
 #include <filesystem>
@@ -20,12 +22,9 @@ using namespace std::chrono_literals;
 
 namespace {
 
-template <class... Policies>
-using Expires = assemble<conflict::Expiring, Policies...>;
-
-using Tree = Expires<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using PlainTree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using Log = Expires<memtable::Art<>, log::Mapped>;
+using InMemory = test_stores::ExpiringInMemory;
+using Tree = test_stores::ExpiringTree;
+using PlainTree = test_stores::Tree;
 
 constexpr std::size_t pairs = 20'000;
 constexpr std::size_t value_bytes = 100;
@@ -62,7 +61,7 @@ std::size_t count(const S& store) {
 
 TEST_CASE("a deadline is counted from now on, or is a time") {
     ManualClock clock;
-    Expires<> store({.conflict = {.clock = &clock}});
+    InMemory store({.conflict = {.clock = &clock}});
     const auto now = clock.wall_time();
     store.put("in", "", {.expires_in = 2s}).value();
     store.put("at", "", {.expires_at = now + 3s}).value();
@@ -85,7 +84,7 @@ TEST_CASE("a deadline is counted from now on, or is a time") {
 
 TEST_CASE("a put replaces the deadline, and changes of a value keep it") {
     ManualClock clock;
-    Expires<> store({.conflict = {.clock = &clock}});
+    InMemory store({.conflict = {.clock = &clock}});
     store.put("a", "1", {.expires_in = 1min}).value();
     CHECK(store.compare_and_set("a", "1", "2").value());
     CHECK(store.ttl("a").value() == 1min);
@@ -100,7 +99,7 @@ TEST_CASE("a put replaces the deadline, and changes of a value keep it") {
 
 TEST_CASE("pairs of a map expire") {
     ManualClock clock;
-    Expires<> store({.conflict = {.clock = &clock}});
+    InMemory store({.conflict = {.clock = &clock}});
     auto visits = Map<std::string, int>::open(store, "visits").value();
     visits.put("ann", 1, {.expires_in = 1min}).value();
     CHECK(visits.update("ann", [](int& count) { ++count; }).value());
@@ -122,7 +121,7 @@ TEST_CASE("pairs of a map expire") {
 
 TEST_CASE("a transaction writes deadlines, and keeps those of values that it changes") {
     ManualClock clock;
-    Expires<> store({.conflict = {.clock = &clock}});
+    InMemory store({.conflict = {.clock = &clock}});
     auto visits = Map<std::string, int>::open(store, "visits").value();
     visits.put("ann", 1, {.expires_in = 1min}).value();
     store.put("old", "", {.expires_in = 1min}).value();
@@ -151,7 +150,7 @@ TEST_CASE("a transaction writes deadlines, and keeps those of values that it cha
 
 TEST_CASE("a transaction runs again if a value that it has read expires before the commit") {
     ManualClock clock;
-    Expires<> store({.conflict = {.clock = &clock}});
+    InMemory store({.conflict = {.clock = &clock}});
     for (const bool scans : {false, true}) {
         store.put("lock", "mine", {.expires_in = 1min}).value();
         int runs = 0;
@@ -198,7 +197,7 @@ TEST_CASE("tables with indexes work beside values that expire") {
         int age = 0;
     };
     ManualClock clock;
-    Expires<> store({.conflict = {.clock = &clock}});
+    InMemory store({.conflict = {.clock = &clock}});
     auto rows = Table<Row, PrimaryKey<&Row::name>, Index<&Row::age>>::open(store, "rows").value();
     rows.put({"ann", 30}).value();
     CHECK(rows.update("ann", [](Row& row) { ++row.age; }).value());
@@ -217,7 +216,7 @@ TEST_CASE("tables with indexes work beside values that expire") {
 }
 
 TEST_CASE("a batch with deadlines is refused by another store") {
-    Expires<> store;
+    InMemory store;
     Store<> other;
     Batch batch;
     batch.in(store).put("a", "b", {.expires_in = 1min}).value();
@@ -251,22 +250,22 @@ TEST_CASE("a store is readable without the policy until it has a deadline") {
 
 TEST_CASE("a store whose file CLOCK was removed keeps its time again") {
     MemoryWorld world;
-    Log::open("store", {}, world.environment()).value().put("session", "1", {.expires_in = 1h}).value();
+    Tree::open("store", {}, world.environment()).value().put("session", "1", {.expires_in = 1h}).value();
     world.files().remove("store/CLOCK").value();
     const WallTime before = world.clock().wall_time();
     {
-        const auto store = Log::open("store", {}, world.environment()).value();
+        const auto store = Tree::open("store", {}, world.environment()).value();
         CHECK(store.get("session").value() == "1");
         world.clock().advance(1h);
         CHECK(!store.get("session").value());
     }
     world.clock().set_wall_time(before);
-    CHECK(!Log::open("store", {}, world.environment()).value().get("session").value());
+    CHECK(!Tree::open("store", {}, world.environment()).value().get("session").value());
 }
 
 TEST_CASE("after a kill the time goes on, also if a clock was set forwards and back; after a power loss it is ahead") {
     MemoryWorld world;
-    auto store = Log::open("store", {}, world.environment()).value();
+    auto store = Tree::open("store", {}, world.environment()).value();
     store.put("lock", "mine", {.expires_in = 1h, .sync = true}).value();
     const WallTime before = world.clock().wall_time();
     world.clock().set_wall_time(before + 5s);
@@ -275,7 +274,7 @@ TEST_CASE("after a kill the time goes on, also if a clock was set forwards and b
     const auto ttl = [&](MemoryWorld& next) {
         next.clock().set_wall_time(before);
         next.clock().advance(2s);
-        return Log::open("store", {}, next.environment()).value().ttl("lock").value().value();
+        return Tree::open("store", {}, next.environment()).value().ttl("lock").value().value();
     };
     CHECK(ttl(*killed) <= 1h - 7s);
     CHECK(ttl(*killed) >= 1h - 9s - 4ms); // each call lets two seconds pass
@@ -290,7 +289,7 @@ TEST_CASE("after a kill the time goes on, also if a clock was set forwards and b
 
 TEST_CASE("the time of a store that is ahead meets that of the system again") {
     MemoryWorld world;
-    auto store = Log::open("store", {}, world.environment()).value();
+    auto store = Tree::open("store", {}, world.environment()).value();
     store.put("session", "1", {.expires_in = 1h}).value();
     world.clock().set_wall_time(world.clock().wall_time() - 10s);
     const auto left = [&] {
@@ -309,6 +308,7 @@ TEST_CASE("the time of a store that is ahead meets that of the system again") {
 }
 
 TEST_CASE("in a checkpoint, a value expires whose deadline was the first one and came meanwhile") {
+    using Log = assemble<memtable::Art<>, log::Mapped, conflict::Expiring>;
     MemoryWorld world;
     auto store = Log::open("store", {}, world.environment()).value();
     bool written = false;
@@ -326,7 +326,7 @@ TEST_CASE("in a checkpoint, a value expires whose deadline was the first one and
 
 TEST_CASE("the space of expired values returns to a tree that nobody calls") {
     MemoryWorld world;
-    using Workers = Expires<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+    using Workers = DefaultStore;
     auto store = Workers::open("store", {.memtable = {.bytes_max = 256_KiB}, .table = {.file_bytes_max = 256_KiB}},
                                world.environment())
                      .value();
@@ -343,7 +343,7 @@ TEST_CASE("the space of expired values returns to a tree that nobody calls") {
 
 TEST_CASE("the space of expired values returns to a log that nobody calls") {
     MemoryWorld world;
-    using Workers = Expires<memtable::Hash<threads::Many>, log::Mapped>;
+    using Workers = test_stores::SharedExpiringLog;
     auto store = Workers::open("store", {.log = {.segment_bytes_min = 4_KiB}}, world.environment()).value();
     fill_and_wait(store, world);
     const Stats before = store.stats();
@@ -357,7 +357,7 @@ TEST_CASE("the space of expired values returns to a log that nobody calls") {
 
 TEST_CASE("without a worker, writers return the space of expired values") {
     ManualClock clock;
-    Expires<memtable::Hash<>> store({.conflict = {.clock = &clock}});
+    InMemory store({.conflict = {.clock = &clock}});
     for (std::size_t n = 0; n < pairs; ++n)
         store.put(std::to_string(n), std::string(value_bytes, 'v'), {.expires_in = 1h}).value();
     const Stats before = store.stats();
@@ -370,7 +370,7 @@ TEST_CASE("without a worker, writers return the space of expired values") {
 
 TEST_CASE("expired values make room in a full store") {
     ManualClock clock;
-    Expires<memtable::Hash<>> store({.conflict = {.clock = &clock}, .memory_bytes_max = 4_MiB});
+    InMemory store({.conflict = {.clock = &clock}, .memory_bytes_max = 4_MiB});
     const auto fill = [&](const std::string& keys) {
         std::size_t n = 0;
         while (store.put(keys + std::to_string(n), std::string(value_bytes, 'v'), {.expires_in = 1h})) ++n;
@@ -404,7 +404,7 @@ TEST_CASE("threads write and read values that expire beside maintenance") {
     ThreadExecutor executor;
     Environment environment = world.environment();
     environment.executor = &executor;
-    using Workers = Expires<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+    using Workers = DefaultStore;
     auto store = Workers::open(directory, {.memtable = {.bytes_max = 64_KiB}}, environment).value();
     std::vector<std::thread> threads;
     for (int thread = 0; thread < 4; ++thread)
@@ -446,7 +446,7 @@ TEST_CASE("a TTL or an expiry time of any unit saturates instead of overflowing"
     CHECK(Timeout(seconds::max()) == 100 * 365 * 24h);
 
     ManualClock clock;
-    Expires<> store({.conflict = {.clock = &clock}});
+    InMemory store({.conflict = {.clock = &clock}});
     const sys_days far = year(2500) / 1 / 1;
     store.put("far", "v", {.expires_at = far}).value();
     CHECK(store.ttl("far").value() == far - clock.wall_time());
@@ -464,12 +464,12 @@ TEST_CASE("a copy that was made with hard links keeps its own clock") {
         ManualClock clock{WallTime(from_us(wall_us))};
         Environment environment = Environment::system();
         environment.clock = &clock;
-        Log store = Log::open(root / name, {}, environment).value();
+        Tree store = Tree::open(root / name, {}, environment).value();
         const bool present = store.get("key").value().has_value();
         store.close().value();
         return present;
     };
-    Log::open(root / "original").value().put("key", "value", {.expires_in = 720h}).value();
+    Tree::open(root / "original").value().put("key", "value", {.expires_in = 720h}).value();
     fs::copy(root / "original", root / "copy", fs::copy_options::recursive | fs::copy_options::create_hard_links);
     const std::uint64_t now_us = to_us(Environment::system().clock->wall_time());
     CHECK_FALSE(has_key_at("original", now_us + std::uint64_t{365} * 86'400'000'000));

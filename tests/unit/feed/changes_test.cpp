@@ -10,6 +10,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include <thread>
 
 using namespace kvilt;
@@ -17,11 +18,10 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using Shards = assemble<memtable::Art<threads::Many>, log::WithHistory<log::Mapped>, table::Lsm<>,
-                        partition::ScatterGather<partition::HashMod>, conflict::Expiring>;
+using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
 using Cleaned = assemble<memtable::Art<>, log::WithHistory<log::Written>>;
 using Tree = assemble<memtable::Art<>, log::WithHistory<log::Written>, table::Lsm<>>;
-using CleanedWithout = assemble<memtable::Art<>, log::Written>;
+using CleanedWithout = test_stores::ArtLog;
 
 struct Order {
     std::string user;

@@ -2,10 +2,11 @@
 #include <kvilt/dual_store.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/monitoring.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/scatter_gather.hpp>
+
+#include <doctest/doctest.h>
 
 #include "../../conformance/conformance.hpp"
+#include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
 
 using namespace kvilt;
@@ -14,9 +15,8 @@ using conformance::Suite;
 
 namespace {
 
-using Engine = assemble<memtable::Art<threads::Many>, log::Mapped, conflict::Expiring>;
-using Shards = Monitored<assemble<memtable::Art<threads::Many>, log::Mapped,
-                                  partition::ScatterGather<partition::HashMod>, conflict::Expiring>>;
+using Engine = test_stores::SharedExpiringLog;
+using Shards = Monitored<test_stores::MergedShards<Engine>>;
 
 // Returns a function that opens a new store each time.
 template <class S>

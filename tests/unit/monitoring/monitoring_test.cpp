@@ -1,18 +1,15 @@
 // What a store with a monitor measures and reports: see <kvilt/monitoring.hpp>.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/env/thread_executor.hpp>
-#include <kvilt/log/written.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/memtable/hash.hpp>
 #include <kvilt/monitoring.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include <algorithm>
 #include <atomic>
 #include <cstdlib>
@@ -30,11 +27,10 @@ using namespace kvilt;
 namespace {
 
 using Hook = std::function<void(const Event&)>;
-using Tree = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<>>;
+using Tree = test_stores::SharedWrittenTree;
 using WatchedTree = Monitored<Tree, Hook>;
-using WatchedShards =
-    Monitored<Store<memtable::Hash<threads::Many>, log::Written, table::None, partition::HashMod>, Hook>;
-using WatchedLog = Monitored<Store<memtable::Hash<>, log::Written>, Hook>;
+using WatchedShards = Monitored<test_stores::HashShards<test_stores::SharedHashLog>, Hook>;
+using WatchedLog = Monitored<test_stores::HashLog, Hook>;
 
 const std::string value(1000, 'v');
 

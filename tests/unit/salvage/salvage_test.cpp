@@ -3,18 +3,14 @@
 #include <kvilt/backup.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/expiry.hpp>
-#include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/memtable/hash.hpp>
-#include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/salvage.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../seed.hpp"
 #include <chrono>
 #include <map>
@@ -24,10 +20,10 @@ using namespace kvilt;
 
 namespace {
 
-using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using Bitcask = Store<memtable::Hash<>, log::Mapped>;
-using Shards =
-    Store<memtable::Art<>, log::Mapped, table::None, partition::HashMod, replication::None, conflict::Expiring>;
+using test_stores::Tree;
+using MappedLog = test_stores::ArtLog;
+using Bitcask = test_stores::HashLog;
+using Shards = test_stores::MergedShards<test_stores::SharedExpiringLog>;
 using Content = std::map<std::string, std::string>;
 using Keys = std::set<std::string>;
 
@@ -236,7 +232,7 @@ TEST_CASE("compaction verifies a block that was read before, and reads then repo
     check_error(store.get(key(67)), Errc::corruption);
 }
 
-TEST_CASE_TEMPLATE("nothing copies a damaged record out of a mapped WAL", S, Tree, Bitcask) {
+TEST_CASE_TEMPLATE("nothing copies a damaged record out of a mapped WAL", S, Tree, MappedLog) {
     MemoryWorld world(small_files);
     S store = open<S>(world).value();
     fill(store);
@@ -300,7 +296,7 @@ TEST_CASE("a checkpoint verifies the SSTables that it cannot link") {
 }
 
 TEST_CASE_TEMPLATE("a store that cannot reclaim space because of damage refuses writes and says why", S, Tree,
-                   Bitcask) {
+                   MappedLog) {
     MemoryWorld world(small_files);
     auto options = small<S>();
     if constexpr (S::template has<Capability::tables>) options.memtable.bytes_max = 64_KiB;
@@ -458,7 +454,7 @@ TEST_CASE("salvage keeps TTLs, and reports a commit over shards of which a part 
 }
 
 TEST_CASE("salvage refuses to write TTLs into a store whose type has none") {
-    using WithoutTtl = Store<memtable::Art<>, log::Mapped, table::None, partition::HashMod>;
+    using WithoutTtl = test_stores::HashShards<test_stores::ArtLog>;
     MemoryWorld world(small_files);
     Shards store = open<Shards>(world).value();
     store.put("session", "open", {.expires_in = std::chrono::hours(1)}).value();

@@ -1,16 +1,15 @@
 // Syncs of sharded stores, when one shard fails.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/partition/range.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
+
+#include "../../stores.hpp"
 
 using namespace kvilt;
 
 namespace {
 
-using Shards = Store<memtable::Art<>, log::Mapped, table::None, partition::Range>;
+using Shards = test_stores::RangeShards<test_stores::ArtLog>;
 
 Shards::Options options() { return {.log = {.sync = Sync::every_write}, .partition = {.splits = {"m"}}}; }
 

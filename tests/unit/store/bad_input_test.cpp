@@ -1,21 +1,16 @@
 // Every kind of bad input gets its own error, which says what is wrong and how to correct it, and changes nothing.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/log/written.hpp>
-#include <kvilt/memtable/hash.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include <algorithm>
 
 using namespace kvilt;
 
 namespace {
 
-using Ledger = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+using Ledger = test_stores::Tree;
 
 struct StoreFixture {
     MemoryWorld world;
@@ -85,11 +80,11 @@ TEST_CASE("the directory of another composition is refused with the difference a
     StoreFixture fixture;
     fixture.fill();
     const auto before = fixture.files();
-    const auto bitcask = Store<memtable::Art<>, log::Mapped>::open("store", {}, fixture.environment);
+    const auto bitcask = test_stores::ArtLog::open("store", {}, fixture.environment);
     REQUIRE(!bitcask);
     CHECK(bitcask.error() == Errc::incompatible);
     CHECK(message_contains(bitcask.error(), "table is \"lsm/1\" on disk and \"none\" in this program"));
-    using Sharded = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::HashMod>;
+    using Sharded = test_stores::HashShards<test_stores::Tree>;
     const auto sharded = Sharded::open("store", {}, fixture.environment);
     REQUIRE(!sharded);
     CHECK(sharded.error() == Errc::incompatible);
@@ -101,16 +96,21 @@ TEST_CASE("the directory of another composition is refused with the difference a
 TEST_CASE("policies with the same file format can be exchanged") {
     StoreFixture fixture;
     fixture.fill();
-    auto store = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<compaction::Leveled>>::open(
-                     "store", {}, fixture.environment)
-                     .value();
-    CHECK(store.get("last").value() == "in the log");
-    CHECK(store.get("key199").value() == std::string(100, 'v'));
+    const auto check = [](const auto& store) {
+        CHECK(store.get("last").value() == "in the log");
+        CHECK(store.get("key199").value() == std::string(100, 'v'));
+    };
+    SUBCASE("threads and log") {
+        check(test_stores::SharedWrittenTree::open("store", {}, fixture.environment).value());
+    }
+    SUBCASE("memtable, log, compaction and filter") {
+        check(test_stores::HashTree::open("store", {}, fixture.environment).value());
+    }
 }
 
 TEST_CASE("a sharded store cannot be opened with another number of shards") {
     MemoryWorld world;
-    using Sharded = Store<memtable::Art<>, log::Mapped, table::None, partition::HashMod>;
+    using Sharded = test_stores::HashShards<test_stores::ArtLog>;
     {
         Sharded::open("s", {.partition = {.shards = 2}}, world.environment()).value().put("a", "b").value();
     }

@@ -1,12 +1,7 @@
 // A forked child has copies of its parent's stores, and must not damage them.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/log/written.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
-
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
 #include <csignal>
 #include <sys/wait.h>
@@ -15,10 +10,10 @@ using namespace kvilt;
 
 namespace {
 
-using One = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using Many = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
-using OfLog = Store<memtable::Art<>, log::Written>;
-using OfShards = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::HashMod>;
+using One = test_stores::Tree;
+using Many = test_stores::SharedTree;
+using OfLog = test_stores::HashLog;
+using OfShards = test_stores::MergedShards<test_stores::SharedFeedTree>;
 
 // Runs act() in a child process. It returns whether everything was correct.
 template <class Act>

@@ -11,6 +11,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../error_of.hpp"
 #include <memory>
 #include <optional>
@@ -21,8 +22,7 @@ using namespace kvilt;
 
 namespace {
 
-using Shards = assemble<memtable::Art<threads::Many>, log::WithHistory<log::Mapped>, table::Lsm<>,
-                        partition::ScatterGather<partition::HashMod>, conflict::Expiring>;
+using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
 
 struct Order {
     std::string user;

@@ -1,10 +1,7 @@
 // Reads from destructors that run at the end of a thread or of the program.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
-
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
 #include <sys/wait.h>
 #include <thread>
@@ -13,7 +10,7 @@ using namespace kvilt;
 
 namespace {
 
-using Shared = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+using Shared = test_stores::SharedTree;
 
 // Calls `act` when its thread ends.
 struct AtThreadEnd {

@@ -1,12 +1,10 @@
 // What kvilt the tool reads while a program writes: each commit completely, and none without those before it.
 #include <kvilt/codec/value_codec.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 
 #include <doctest/doctest.h>
 
 #include "../../../examples/tool/frozen_files.hpp"
+#include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
 #include <atomic>
 #include <chrono>
@@ -16,8 +14,8 @@ using namespace kvilt;
 
 namespace {
 
-using Tree = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
-using Log = Store<memtable::Art<threads::Many>, log::Mapped>;
+using Tree = test_stores::SharedTree;
+using Log = test_stores::SharedExpiringLog;
 constexpr int keys = 500;
 
 std::string key_of(int number) { return std::to_string(1000 + number % keys); }

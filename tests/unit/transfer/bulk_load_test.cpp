@@ -1,13 +1,8 @@
 // A bulk load: all of its pairs appear at one moment or none does, whatever happens meanwhile.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/env/thread_executor.hpp>
-#include <kvilt/log/mapped.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/scatter_gather.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/testing/sim/crash_tester.hpp>
 #include <kvilt/testing/sim/random.hpp>
@@ -16,6 +11,7 @@
 #include <doctest/doctest.h>
 
 #include "../../from_environment.hpp"
+#include "../../stores.hpp"
 #include <algorithm>
 #include <atomic>
 #include <map>
@@ -26,8 +22,8 @@ using namespace kvilt;
 
 namespace {
 
-using One = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
-using Many = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+using One = test_stores::Tree;
+using Many = test_stores::SharedTree;
 using Content = std::map<std::string, std::string>;
 
 template <class S>
@@ -362,8 +358,7 @@ TEST_CASE("on a full device a bulk load fails, and leaves no files") {
 
 TEST_CASE("rows of maps and tables are loaded, and each shard gets its own") {
     using Readings = Table<Reading, ReadingKey>;
-    using Shards =
-        Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::ScatterGather<partition::HashMod>>;
+    using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
     MemoryWorld world;
     ThreadExecutor threads;
     Environment environment = world.environment();

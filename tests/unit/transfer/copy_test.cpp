@@ -8,6 +8,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../seed.hpp"
 #include <atomic>
 #include <map>
@@ -18,8 +19,8 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using Old = assemble<memtable::Art<threads::Many>, log::WithHistory<log::Written>, table::Lsm<>, conflict::Expiring>;
-using New = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, partition::HashMod, conflict::Expiring>;
+using Old = test_stores::SharedFeedTree;
+using New = test_stores::HashShards<test_stores::ExpiringTree>;
 
 struct Order {
     std::string user;

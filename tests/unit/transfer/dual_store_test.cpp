@@ -12,6 +12,7 @@
 #include <doctest/doctest.h>
 
 #include "../error_of.hpp"
+#include "../ring/ring.hpp"
 #include "../seed.hpp"
 #include <atomic>
 #include <functional>
@@ -130,8 +131,11 @@ struct Distant {
 
 using Remote = assemble<Distant>;
 using Sorted = assemble<memtable::Art<threads::Many>, conflict::Expiring>;
-using Ring =
-    assemble<memtable::Art<threads::Many>, partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
+using Ring = ring::Careful;
+
+Ring open_ring(MemoryWorld& world, const char* directory = "ring") {
+    return Ring::open(directory, {.partition = {.nodes = 3}}, world.environment()).value();
+}
 
 struct Order {
     std::string user;
@@ -205,7 +209,8 @@ TEST_CASE("a store that threads write to is moved without a change feed, althoug
     Remote remote = Remote::open().value();
     Remote other = Remote::open().value();
     Sorted sorted;
-    Ring ring{{.partition = {.nodes = 3}}};
+    MemoryWorld world;
+    Ring ring = open_ring(world);
     move_busy_store(ring, remote);
     move_busy_store(remote, sorted);
     move_busy_store(sorted, other);
@@ -236,7 +241,8 @@ TEST_CASE("writes of a key that overlap in any way leave both stores equal, also
 }
 
 TEST_CASE("maps, tables and deadlines move with the pairs, also to a ring and from one") {
-    Ring ring{{.partition = {.nodes = 3}}};
+    MemoryWorld world;
+    Ring ring = open_ring(world);
     Remote remote = Remote::open().value();
     Sorted sorted;
     {
@@ -269,12 +275,12 @@ TEST_CASE("maps, tables and deadlines move with the pairs, also to a ring and fr
     auto orders = Orders::open(sorted, "orders").value();
     CHECK(!orders.get("bob", 8).value());
 
-    Ring other{{.partition = {.nodes = 3}}};
+    Ring other = open_ring(world, "other");
     CHECK(copy(sorted, other).error() == Errc::incompatible); // this ring has no TTLs
     Sorted tables;
     Orders::open(tables, "orders").value().put({"eve", 9, 5}).value();
     Map<int, std::string>::open(tables, "names").value().put(1, "one").value();
-    Ring third{{.partition = {.nodes = 3}}};
+    Ring third = open_ring(world, "third");
     copy(tables, third).value();
     CHECK(Map<int, std::string>::open(third, "names").value().get(1).value() == "one");
     CHECK(Orders::open(third, "orders").value().get("eve", 9).value()->cents == 5);
@@ -332,7 +338,8 @@ TEST_CASE("a key that an exception has kept from the new store is not forgotten"
 }
 
 TEST_CASE("handles of a ring, a remote store and a DualStore survive a move, and fail once a store is gone") {
-    auto first = std::make_unique<Ring>(Ring::Options{.partition = {.nodes = 3}});
+    MemoryWorld world;
+    auto first = std::make_unique<Ring>(open_ring(world));
     auto remote = Remote::open().value();
     auto both = write_to_both(*first, remote).value();
     auto ring = std::make_unique<Ring>(std::move(*first));
@@ -366,7 +373,8 @@ TEST_CASE("handles of a ring, a remote store and a DualStore survive a move, and
 }
 
 TEST_CASE("close() is refused while a DualStore copies, and in view() of a remote store") {
-    Ring ring(Ring::Options{.partition = {.nodes = 3}});
+    MemoryWorld world;
+    Ring ring = open_ring(world);
     auto remote = Remote::open().value();
     auto both = write_to_both(ring, remote).value();
     both.put("k", "v").value();

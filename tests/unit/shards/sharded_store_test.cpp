@@ -1,19 +1,14 @@
 // Compares stores whose shards share nodes with a std::map: reads, merged scans, directories.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/range.hpp>
 #include <kvilt/partition/redis_slots.hpp>
 #include <kvilt/partition/ring.hpp>
-#include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/partition/slots.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 #include <kvilt/table/reads_cached.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../seed.hpp"
 #include <map>
 
@@ -24,7 +19,9 @@ using Pairs = std::map<std::string, std::string>;
 using PairList = std::vector<std::pair<std::string, std::string>>;
 
 template <class Partition>
-using InMemory = Store<memtable::Art<>, log::None, table::None, Partition>;
+using InMemory = typename test_stores::Partitioned<test_stores::ArtInMemory, Partition>::type;
+template <class Partition>
+using OnDisk = typename test_stores::Partitioned<test_stores::ExpiringTree, Partition>::type;
 
 class RandomNumbers {
 public:
@@ -90,10 +87,20 @@ void scans_agree(const Source& source, const Pairs& pairs, RandomNumbers& draw) 
     }
 }
 
-template <class Partition>
-void matches_a_map(const typename Partition::Options& partition, std::size_t engines) {
+template <class S>
+S open(MemoryWorld& world, const typename S::Options& options) {
+    if constexpr (S::template has<Capability::durable>)
+        return S::open("store", options, world.environment()).value();
+    else
+        return S::open(options).value();
+}
+
+template <class S>
+void matches_a_map(const typename S::Composition::Partition::Options& partition, std::size_t engines) {
+    using Partition = typename S::Composition::Partition;
     CAPTURE(Partition::name);
-    InMemory<Partition> store{{.partition = partition}};
+    MemoryWorld world;
+    S store = open<S>(world, {.log = {.segment_bytes_min = 4_KiB}, .partition = partition});
     REQUIRE(store.stats().shards == engines);
     RandomNumbers draw(seed());
     Pairs pairs;
@@ -116,46 +123,47 @@ void matches_a_map(const typename Partition::Options& partition, std::size_t eng
 
 using Ring = partition::Ring<>;
 using Merged = partition::ScatterGather<Ring>;
-template <class Partition>
-using OnDisk = Store<memtable::Art<>, log::Mapped, table::Lsm<reads::Cached>, Partition>;
+using MergedSlots = partition::ScatterGather<partition::Slots<>>;
 
 } // namespace
 
 TEST_CASE("stores whose shards share nodes behave like a map") {
     MESSAGE("KVILT_SEED=", seed());
-    matches_a_map<Ring>({}, 3);
-    matches_a_map<partition::Ring<16>>({.nodes = {{.capacity = 2}, {}, {.capacity = 0.5}}}, 3);
-    matches_a_map<partition::Slots<>>({.nodes = 5}, 5);
-    matches_a_map<partition::HashMod>({.shards = 7, .nodes = 2}, 2);
-    matches_a_map<partition::HashMod>({.shards = 2, .nodes = 3}, 3);
+    matches_a_map<OnDisk<Ring>>({}, 3);
+    matches_a_map<OnDisk<Ring>>({.nodes = {{.capacity = 2}, {}, {.capacity = 0.5}}}, 3);
+    matches_a_map<OnDisk<MergedSlots>>({.nodes = 5}, 5);
+    matches_a_map<OnDisk<partition::HashMod>>({.shards = 7, .nodes = 2}, 2);
+    matches_a_map<OnDisk<partition::HashMod>>({.shards = 2, .nodes = 3}, 3);
 }
 
 TEST_CASE("scans over ranges are in order in both directions, also if nodes own several ranges") {
     const std::vector<std::string> splits{"aa", "b", "c2", "d"};
-    matches_a_map<partition::Range>({.splits = splits}, 5);
-    matches_a_map<partition::Range>({.splits = splits, .nodes = 2}, 2);
-    matches_a_map<partition::Range>({.splits = splits, .nodes = {{.capacity = 3}, {}, {}}}, 3);
-    matches_a_map<partition::Range>({.splits = {"b"}, .nodes = 4}, 4);
+    matches_a_map<InMemory<partition::Range>>({.splits = splits}, 5);
+    matches_a_map<InMemory<partition::Range>>({.splits = splits, .nodes = 2}, 2);
+    matches_a_map<InMemory<partition::Range>>({.splits = splits, .nodes = {{.capacity = 3}, {}, {}}}, 3);
+    matches_a_map<InMemory<partition::Range>>({.splits = {"b"}, .nodes = 4}, 4);
 }
 
 TEST_CASE("scans over hashed shards are merged in order, in both directions and also in snapshots") {
-    matches_a_map<Merged>({}, 3);
-    matches_a_map<Merged>({.nodes = 1}, 1);
-    matches_a_map<Merged>({.nodes = 64}, 64); // most nodes have few keys or none
-    matches_a_map<partition::ScatterGather<partition::Slots<>>>({.nodes = 2}, 2);
-    matches_a_map<partition::ScatterGather<partition::RedisSlots>>({.nodes = 7}, 7);
-    matches_a_map<partition::ScatterGather<partition::HashMod>>({}, 4);
+    matches_a_map<OnDisk<Merged>>({}, 3);
+    matches_a_map<OnDisk<Merged>>({.nodes = 1}, 1);
+    matches_a_map<OnDisk<Merged>>({.nodes = 64}, 64); // most nodes have few keys or none
+    matches_a_map<OnDisk<MergedSlots>>({.nodes = 2}, 2);
+    matches_a_map<InMemory<partition::ScatterGather<partition::RedisSlots>>>({.nodes = 7}, 7);
+    matches_a_map<test_stores::MergedShards<test_stores::ExpiringInMemory>>({}, 4);
 }
 
 TEST_CASE("cursors over shards follow the laws") {
-    InMemory<Merged> merged;
+    MemoryWorld world;
+    auto merged = open<OnDisk<Merged>>(world, {});
     CHECK(laws::check_scans(merged, {.seed = seed()}) == "");
     InMemory<partition::Range> concatenated({.partition = {.splits = {"A", "B", "C", "x", "\xf0"}}});
     CHECK(laws::check_scans(concatenated, {.seed = seed()}) == "");
 }
 
 TEST_CASE("a merged scan stays at its end") {
-    InMemory<Merged> store;
+    MemoryWorld world;
+    auto store = open<OnDisk<Merged>>(world, {});
     store.put("a", "1").value();
     store.put("b", "2").value();
     auto walk = store.scan(all());
@@ -216,7 +224,7 @@ TEST_CASE("a store over a ring can be opened with merged scans, but not with oth
     CHECK(refused.error() == Errc::incompatible);
     CHECK(refused.error().message().find("\"ring/128/nodes/3\" on disk and \"ring/128/nodes/4\"") != std::string::npos);
     CHECK_FALSE(OnDisk<partition::Ring<64>>::open("store", {}, world.environment()));
-    CHECK_FALSE(OnDisk<partition::Slots<>>::open("store", {}, world.environment()));
+    CHECK_FALSE(OnDisk<MergedSlots>::open("store", {}, world.environment()));
 }
 
 TEST_CASE("nodes use the directories that the options name") {
@@ -273,7 +281,7 @@ TEST_CASE("a copy of a sharded store does not use the external shards of its ori
 
 TEST_CASE("opening a store refuses a list of nodes that does not fit its replicas") {
     MemoryWorld world;
-    using One = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+    using One = test_stores::Tree;
     const auto refused = One::open("one", {.partition = {.nodes = 2}}, world.environment());
     REQUIRE_FALSE(refused);
     CHECK(refused.error().message().find("leave .nodes out") != std::string::npos);

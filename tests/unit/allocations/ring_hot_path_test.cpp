@@ -1,0 +1,16 @@
+// Puts and gets of small entries must not allocate in a ring either.
+#include <doctest/doctest.h>
+
+#include "../env/temporary_directory.hpp"
+#include "../ring/ring.hpp"
+#include "hot_path.hpp"
+
+using namespace kvilt;
+
+TEST_CASE("on three nodes in one process, a put and a view do not allocate, a get only what it returns") {
+    const TemporaryDirectory directory;
+    auto store =
+        ring::Strict::open(directory / "ring", {.log = {.segment_bytes_min = 1_MiB}, .partition = {.nodes = 3}})
+            .value();
+    hot_path::count(store);
+}

@@ -1,0 +1,35 @@
+// A ring behaves like a local store in its directory lock, its check of threads::One, and behind a BasicDatabase.
+#include <kvilt/database.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../engine/lock_wait.hpp"
+#include "../engine/one_thread.hpp"
+#include "ring.hpp"
+
+using namespace kvilt;
+using ring::Strict;
+
+TEST_CASE("opening a ring waits for the lock for at most lock_timeout") { lock_wait::check_timeout<Strict>(); }
+
+#ifndef NDEBUG
+TEST_CASE("a second thread in a ring stops the program") {
+    using one_thread::is_stopped_during_a_read;
+    CHECK(is_stopped_during_a_read<Strict>([](Strict& store) { (void)store.get("z"); }));
+    CHECK(is_stopped_during_a_read<Strict>([](Strict& store) { (void)store.put("z", "3"); }));
+}
+#endif
+
+TEST_CASE("callbacks may call a ring, and threads may take turns") { one_thread::check_turns<Strict>(); }
+
+TEST_CASE("a ring has a type-erased handle too") {
+    MemoryWorld world;
+    BasicDatabase<Capability::durable> db =
+        Strict::open("ring", {.partition = {.nodes = 3}}, world.environment()).value();
+    db.put("a", "1", {.sync = true}).value();
+    CHECK(db.get("a").value() == "1");
+    db.erase("a").value();
+    CHECK_FALSE(db.get("a").value());
+    CHECK(db.flush());
+    CHECK(db.checkpoint("copy").error() == Errc::invalid_argument);
+}
