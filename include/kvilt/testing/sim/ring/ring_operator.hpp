@@ -116,7 +116,7 @@ private:
     }
 
     void fence(Node& node) {
-        using Fence = cluster::FenceOperation<typename Ring::Coordinator>;
+        using Fence = cluster::FenceOperation<typename Ring::CoordinatorBase>;
         node.launch(std::make_unique<Fence>(node.member().coordinator(), state_.lost_besides(node)), timeouts(),
                     [this, &node](Fence* fence) {
                         if (!succeeded(node, fence)) return;
