@@ -7,7 +7,7 @@ namespace kvilt::cluster {
 
 template <class Ring>
 struct ClusterOptions {
-    engine::EngineOptions<typename Ring::P> engine{};
+    engine::OptionsOf<typename Ring::P> engine{};
     typename Ring::Partition::Options partition{};
     typename Ring::Replication::Options replication{};
     typename Ring::Conflict::Options conflict{};

@@ -112,9 +112,9 @@ private:
     }
 
     void open(std::uint32_t node, bool fresh) {
-        engine::EngineOptions<EnginePolicies> options{.log = {.sync = Sync::every_write}, .create = fresh};
+        engine::OptionsOf<EnginePolicies> options{.log = {.sync = Sync::every_write}, .create = fresh};
         const Environment environment = worlds_[node]->environment();
-        auto engine = engine::Engine<EnginePolicies>::open(options, "node", environment).value();
+        auto engine = engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
         const cluster::RingContext<Ring> context{placement_, *this, environment};
         members_[node] = Member::open(NodeId{node}, std::move(engine), context).value();
     }

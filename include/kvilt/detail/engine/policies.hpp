@@ -13,12 +13,20 @@
 #include <concepts>
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 namespace kvilt::engine {
 
-template <MemTablePolicy MemTable_, LogPolicy Log_, TablePolicy Table_, ConflictPolicy Conflict_>
+// The conflict policy of a replica as its engine sees it: records have stamps, which the engine stores but never reads.
+struct OpaqueStamps {
+    static constexpr Capabilities provides{};
+    static constexpr std::size_t stamp_bytes = 1; // only compared with 0
+};
+
+template <MemTablePolicy MemTable_, LogPolicy Log_, TablePolicy Table_, class Conflict_>
+    requires(ConflictPolicy<Conflict_> || std::same_as<Conflict_, OpaqueStamps>)
 struct EnginePolicies {
     using MemTable = MemTable_;
     using LogKind = Log_;
@@ -27,6 +35,9 @@ struct EnginePolicies {
     using Threads = typename MemTable::Threads;
     using Index = typename MemTable::Index;
     using Log = typename LogKind::template Log<Threads>;
+    // The policies of the engine of a ring node. Rings that differ only in their conflict policy share its code.
+    using Storage = std::conditional_t<Conflict::stamp_bytes == 0, EnginePolicies,
+                                       EnginePolicies<MemTable, LogKind, Table, OpaqueStamps>>;
 
     static constexpr bool ordered = MemTable::provides.has(Capability::ordered_keys);
     static constexpr bool evicting = MemTable::provides.has(Capability::evicting);
@@ -83,6 +94,15 @@ struct EngineOptions {
     // For ring nodes with SSTables and a WAL: see Writer::prepare_in_reserve(). Null: the engine keeps no reserve.
     std::shared_ptr<const ReserveUsers> reserve_users{};
 };
+
+template <class P>
+class Engine;
+
+// The engine of a ring node with policies P, and its options.
+template <class P>
+using EngineOf = Engine<typename P::Storage>;
+template <class P>
+using OptionsOf = EngineOptions<typename P::Storage>;
 
 inline constexpr std::size_t memory_bytes_least = 1_MiB;
 

@@ -39,14 +39,16 @@ struct MonitoredBackendOf {
 
 // The options of each engine of a store with composition C.
 template <class C, class EnginePolicies>
-engine::EngineOptions<EnginePolicies> engine_options(const typename C::Options& options) {
-    engine::EngineOptions<EnginePolicies> chosen{.memtable = options.memtable,
-                                                 .log = options.log,
-                                                 .table = options.table,
-                                                 .memory_bytes_max = options.memory_bytes_max,
-                                                 .read_only = options.read_only,
-                                                 .create = options.create,
-                                                 .lock_wait_us = to_us(options.lock_timeout)};
+auto engine_options(const typename C::Options& options) {
+    using Options = std::conditional_t<C::Replication::kind == ReplicationKind::none,
+                                       engine::EngineOptions<EnginePolicies>, engine::OptionsOf<EnginePolicies>>;
+    Options chosen{.memtable = options.memtable,
+                   .log = options.log,
+                   .table = options.table,
+                   .memory_bytes_max = options.memory_bytes_max,
+                   .read_only = options.read_only,
+                   .create = options.create,
+                   .lock_wait_us = to_us(options.lock_timeout)};
     if constexpr (EnginePolicies::on_disk) {
         const auto add = [&](std::string_view slot, std::string_view format) {
             if (!format.empty()) chosen.formats.emplace_back(slot, format);

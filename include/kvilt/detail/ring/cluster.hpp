@@ -63,7 +63,7 @@ public:
     using P = typename Ring::P;
     using Policies = P;
     using C = typename Ring::Conflict;
-    using Engine = engine::Engine<P>;
+    using Engine = engine::EngineOf<P>;
     using Coordinator = typename Ring::Coordinator;
     using Node = Member<Ring>;
     using Options = ClusterOptions<Ring>;

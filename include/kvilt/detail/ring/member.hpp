@@ -76,7 +76,7 @@ template <class Ring>
 class Member final : public AnyMember {
 public:
     using P = typename Ring::P;
-    using Engine = engine::Engine<P>;
+    using Engine = engine::EngineOf<P>;
     using Coordinator = typename Ring::Coordinator;
     using ReceiveShards = typename Ring::template Choose<typename Ring::RepairFollowers, typename Ring::Repair>;
 

@@ -24,7 +24,7 @@ public:
 
 private:
     std::optional<typename InFlightCalls<typename P::Threads>::CallGuard> guard_{};
-    std::optional<engine::PrefetchLookup<P>> way_{};
+    std::optional<engine::PrefetchLookup<typename P::Storage>> way_{};
 };
 
 // `replicas` has at most `max` elements. Only warms the caches.

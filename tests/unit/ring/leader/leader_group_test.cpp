@@ -20,7 +20,7 @@ namespace {
 
 using Order = LeaderOrder<conflict::Overwrite>;
 using P = engine::EnginePolicies<memtable::Art<threads::Many>, log::Written, table::None, Order>;
-using Engine = engine::Engine<P>;
+using Engine = engine::EngineOf<P>;
 
 // One replica of a group with one shard.
 class TestReplica {
@@ -73,7 +73,7 @@ public:
 
 private:
     void open(bool fresh) {
-        engine::EngineOptions<P> options;
+        engine::OptionsOf<P> options;
         options.create = fresh;
         options.log.segment_bytes_min = 4096;
         engine_ = Engine::open(std::move(options), "node", world_->environment()).value();

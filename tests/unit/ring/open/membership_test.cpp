@@ -219,9 +219,9 @@ TEST_CASE("a ring of version 0.1.0 is accepted, and its nodes are recorded") {
     using EnginePolicies =
         engine::EnginePolicies<memtable::Art<>, log::Mapped, table::Lsm<>, conflict::LastWriteWins<>>;
     for (const char* directory : {"ring/node-0", "disk-1", "disk-2", "disk-3"}) { // version 0.1.0 recorded nothing
-        engine::EngineOptions<EnginePolicies> chosen;
+        engine::OptionsOf<EnginePolicies> chosen;
         chosen.formats = engine::Manifest::read(world.environment(), directory).value().state().formats;
-        auto engine = engine::Engine<EnginePolicies>::open(chosen, directory, world.environment()).value();
+        auto engine = engine::EngineOf<EnginePolicies>::open(chosen, directory, world.environment()).value();
         engine->write(cluster::StoredKey::own("ring"), std::nullopt, Always(), {}).value();
         engine->close().value();
     }

@@ -27,9 +27,9 @@ class SingleNode {
 public:
     SingleNode() { begin(true); }
     void begin(bool fresh) {
-        engine::EngineOptions<EnginePolicies> options{.memory_bytes_max = 1_MiB, .create = fresh};
+        engine::OptionsOf<EnginePolicies> options{.memory_bytes_max = 1_MiB, .create = fresh};
         const Environment environment = world_.environment();
-        auto engine = engine::Engine<EnginePolicies>::open(options, "node", environment).value();
+        auto engine = engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
         const cluster::RingContext<Ring> context{placement_, network_, environment};
         member = Member::open(NodeId{0}, std::move(engine), context).value();
     }

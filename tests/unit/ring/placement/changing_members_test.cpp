@@ -120,9 +120,9 @@ private:
     // A process that starts knows only what is on its disk.
     void open(Node& node, bool fresh) {
         node.placement = first_placement();
-        const engine::EngineOptions<EnginePolicies> options{.log = {.sync = Sync::every_write}, .create = fresh};
+        const engine::OptionsOf<EnginePolicies> options{.log = {.sync = Sync::every_write}, .create = fresh};
         const Environment environment = node.world->environment();
-        auto engine = engine::Engine<EnginePolicies>::open(options, "node", environment).value();
+        auto engine = engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
         const cluster::RingContext<Ring> context{*node.placement, *this, environment, {}, {}, nullptr, &clock_};
         node.member = Member::open(id_of(node), std::move(engine), context).value();
     }

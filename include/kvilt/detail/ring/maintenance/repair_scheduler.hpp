@@ -375,7 +375,7 @@ private:
     ShardId purge_from_ = ~ShardId{0}; // all shards from here on are purged next
     std::uint32_t checked_ = 0;        // the node whose files are checked
     std::uint64_t checked_run_ = 0;
-    std::optional<engine::Scrubber<P>> check_{};
+    std::optional<engine::Scrubber<typename P::Storage>> check_{};
     std::unique_ptr<Worker> worker_{}; // the last member: it uses the others
 };
 

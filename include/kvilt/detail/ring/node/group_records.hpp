@@ -39,7 +39,7 @@ public:
     }
 
     // A crash may undo it until the engine is synced.
-    Result<void> write(engine::Engine<P>& engine) const {
+    Result<void> write(engine::EngineOf<P>& engine) const {
         EngineBatch records;
         for (const auto& [name, text] : changed_) records.put_metadata(StoredKey::own(name), text);
         return records.count() == 0 ? Result<void>() : write_batch(engine, records);

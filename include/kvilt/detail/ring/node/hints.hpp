@@ -38,7 +38,7 @@ public:
     template <class T>
     using Atomic = typename P::Threads::template Atomic<T>;
 
-    Hints(engine::Engine<P>& engine, NodeMetadata<P>& metadata, std::size_t bytes_max)
+    Hints(engine::EngineOf<P>& engine, NodeMetadata<P>& metadata, std::size_t bytes_max)
         : engine_(engine), updater_(engine), metadata_(metadata), bytes_max_(bytes_max) {}
 
     // Counts the hints that are stored already.
@@ -218,7 +218,7 @@ private:
 
     Result<void> walk(Range range, VisitCell visit) const {
         auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
-        for (typename engine::Scan<P>::Verified verified; scan.next();) {
+        for (typename engine::Scan<typename P::Storage>::Verified verified; scan.next();) {
             KVILT_TRY(scan.verify_current(verified)); // the receiver gives the hint a new checksum
             if (!visit(scan.key(), unpack(scan.cell()).cell)) return {};
         }
@@ -234,8 +234,8 @@ private:
         count_.fetch_sub(1);
     }
 
-    engine::Engine<P>& engine_;
-    engine::Updater<P> updater_;
+    engine::EngineOf<P>& engine_;
+    engine::Updater<typename P::Storage> updater_;
     NodeMetadata<P>& metadata_;
     std::size_t bytes_max_;
     bool has_long_stamps_ = false;

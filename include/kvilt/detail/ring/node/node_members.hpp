@@ -17,7 +17,7 @@ namespace kvilt::cluster {
 
 // The table that a node has recorded, if there is one. Errc::corruption if it is malformed.
 template <class P>
-Result<std::optional<MemberTable>> read_member_table(const NodeMetadata<P>& metadata) {
+Result<std::optional<MemberTable>> read_member_table(const BasicNodeMetadata<P>& metadata) {
     KVILT_TRY_ASSIGN(text, metadata.read_text("members"));
     if (text.empty()) return std::optional<MemberTable>();
     auto table = MemberTable::read(text);

@@ -30,9 +30,9 @@ namespace kvilt::cluster {
 //                 record, and the node must not answer
 // Thread-safe under threads::Many. All records are in one log, so each number survives whenever a later record does.
 template <class P>
-class NodeMetadata {
+class BasicNodeMetadata {
 public:
-    explicit NodeMetadata(engine::Engine<P>& engine) : engine_(engine) {}
+    explicit BasicNodeMetadata(engine::Engine<P>& engine) : engine_(engine) {}
 
     // Begins a run, which gets a new incarnation unless the last run was closed orderly. Call make_durable() before
     // anybody gets a stamp with it. `random` gives the number where nothing is on disk, and the first number on a new
@@ -235,5 +235,9 @@ private:
     typename P::Threads::template Atomic<std::uint64_t> time_{0};
     [[no_unique_address]] typename P::Threads::Mutex mutex_{};
 };
+
+// The metadata does not depend on the conflict policy.
+template <class P>
+using NodeMetadata = BasicNodeMetadata<typename P::Storage>;
 
 } // namespace kvilt::cluster

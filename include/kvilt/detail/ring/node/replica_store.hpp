@@ -30,7 +30,7 @@ public:
     using C = typename P::Conflict;
     using Tree = DigestTree<typename P::Threads>;
 
-    ReplicaStore(engine::Engine<P>& engine, NodeMetadata<P>& metadata, std::size_t shards)
+    ReplicaStore(engine::EngineOf<P>& engine, NodeMetadata<P>& metadata, std::size_t shards)
         : engine_(engine), updater_(engine), metadata_(metadata), shards_(shards), tree_(shards),
           newest_(metadata.time()) {}
 
@@ -221,7 +221,7 @@ public:
     [[gnu::always_inline]] StoredKey stored(ShardId shard, Bytes key) const {
         return StoredKey::data(shards_.number(shard), key);
     }
-    engine::Engine<P>& engine() noexcept { return engine_; }
+    engine::EngineOf<P>& engine() noexcept { return engine_; }
     Tree& tree() noexcept { return tree_; }
     const Tree& tree() const noexcept { return tree_; }
 
@@ -251,7 +251,8 @@ private:
         if (range.empty()) return {};
         auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
         const auto direction = reverse ? kvilt::detail::Direction::backward : kvilt::detail::Direction::forward;
-        for ([[maybe_unused]] typename engine::Scan<P>::Verified verified; kvilt::detail::step(scan, direction);) {
+        for ([[maybe_unused]] typename engine::Scan<typename P::Storage>::Verified verified;
+             kvilt::detail::step(scan, direction);) {
             if constexpr (purpose == WalkFor::copy) KVILT_TRY(scan.verify_current(verified));
             if (!visit(StoredKey::key_of_data(scan.key()), scan.cell())) return {};
         }
@@ -290,8 +291,8 @@ private:
         if (engine_.healthy()) unsynced_.end(slot);
     }
 
-    engine::Engine<P>& engine_;
-    engine::Updater<P> updater_;
+    engine::EngineOf<P>& engine_;
+    engine::Updater<typename P::Storage> updater_;
     NodeMetadata<P>& metadata_;
     StoredShards shards_;
     std::size_t splits_ = 0; // in shards_

@@ -23,7 +23,7 @@ namespace kvilt::cluster {
 template <class P>
 class NodeEngines {
 public:
-    using Engine = engine::Engine<P>;
+    using Engine = engine::EngineOf<P>;
 
     const Environment& environment() const noexcept { return environment_; }
 
@@ -66,7 +66,7 @@ public:
 
     // `fresh`: creates an engine, where there must be none.
     Result<std::unique_ptr<Engine>> open_engine(NodeId node, bool fresh) const {
-        engine::EngineOptions<P> options = options_;
+        engine::OptionsOf<P> options = options_;
         options.create = fresh;
         if constexpr (P::tables && P::durable)
             if (options.log.spare_bytes_max != 0) options.reserve_users = reserve_users_;
@@ -148,13 +148,13 @@ public:
 
 protected:
     // For rings in memory.
-    explicit NodeEngines(const engine::EngineOptions<P>& options)
+    explicit NodeEngines(const engine::OptionsOf<P>& options)
         requires(!P::on_disk)
         : options_(options), environment_(Environment::system()) {
         environment_.executor = nullptr; // nodes in memory wait for no device: see in_parallel()
     }
 
-    NodeEngines(const engine::EngineOptions<P>& options, const std::string& directory, const Environment& environment)
+    NodeEngines(const engine::OptionsOf<P>& options, const std::string& directory, const Environment& environment)
         requires P::on_disk
         : options_(options), environment_(environment) {
         disk_.environment = environment;
@@ -253,7 +253,7 @@ protected:
         return {};
     }
 
-    engine::EngineOptions<P> options_;
+    engine::OptionsOf<P> options_;
     Environment environment_;
     [[no_unique_address]] engine::StoreDirectoryOf<P> disk_{};
     NodeDirectories directories_{};

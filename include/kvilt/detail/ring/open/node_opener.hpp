@@ -24,7 +24,7 @@ namespace kvilt::cluster {
 // factor. If the user names no nodes, `partition` and the formats in `options` get those
 // that the ring was made with: the default depends on the number of replicas.
 template <class Ring>
-Result<bool> open_ring_directory(engine::StoreDirectory& disk, engine::EngineOptions<typename Ring::P>& options,
+Result<bool> open_ring_directory(engine::StoreDirectory& disk, engine::OptionsOf<typename Ring::P>& options,
                                  typename Ring::Partition::Options& partition) {
     Result<bool> known = engine::open_store_directory(disk, options);
     if constexpr (copies_can_change<Ring>) {
@@ -62,10 +62,10 @@ typename Ring::Placement first_placement(const NodeList& nodes, std::size_t copi
 // is written when all nodes exist. So a node that is missing later is down, and is never replaced by an empty one. If
 // the store's directory itself is lost, nodes in other directories show that the ring is not new.
 template <class Ring>
-class NodeOpener : public NodeEngines<typename Ring::P> {
+class NodeOpener : public NodeEngines<typename Ring::P::Storage> {
 public:
     using P = typename Ring::P;
-    using Base = NodeEngines<P>;
+    using Base = NodeEngines<typename P::Storage>;
     using Placement = typename Ring::Placement;
 
     // `where` is empty for rings in memory, and otherwise the store's directory and its Environment.

@@ -22,7 +22,7 @@ namespace kvilt::sim {
 // The options that a ring is opened with.
 template <class Ring>
 struct RingSetting {
-    engine::EngineOptions<typename Ring::P> engine{};
+    engine::OptionsOf<typename Ring::P> engine{};
     typename Ring::Partition::Options partition{};
     typename Ring::Replication::Options replication{};
     typename Ring::Conflict::Options conflict{};
@@ -43,7 +43,7 @@ class RingNode final : public RingEndpoint {
 public:
     using P = typename Ring::P;
     using Member = cluster::Member<Ring>;
-    using Engine = engine::Engine<P>;
+    using Engine = engine::EngineOf<P>;
 
     struct Context {
         const RingSetting<Ring>& setting;
@@ -249,7 +249,7 @@ private:
     }
 
     Result<void> open(bool fresh) {
-        engine::EngineOptions<P> options = context_.setting.engine;
+        engine::OptionsOf<P> options = context_.setting.engine;
         options.create = fresh;
         if (context_.reads_during_sync.reads_percent != 0)
             world_->on_call([this](const kvilt::Call& call) {
