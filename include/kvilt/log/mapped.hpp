@@ -2,6 +2,7 @@
 // docs/policies/log.md
 #pragma once
 
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
 
 namespace kvilt::log {
@@ -82,5 +83,10 @@ struct Mapped {
     template <ThreadsTag Threads>
     using Log = detail::SegmentLog<Threads, detail::MappedMemory>;
 };
+
+KVILT_PRECOMPILED(detail::SegmentLog<threads::One, detail::MappedMemory>);
+KVILT_PRECOMPILED(detail::SegmentLog<threads::Many, detail::MappedMemory>);
+KVILT_PRECOMPILED(detail::SegmentFilePool<threads::One, detail::MappedMemory>);
+KVILT_PRECOMPILED(detail::SegmentFilePool<threads::Many, detail::MappedMemory>);
 
 } // namespace kvilt::log

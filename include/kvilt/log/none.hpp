@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/pages.hpp>
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/log/segment_table.hpp>
 
 #include <cassert>
@@ -201,5 +202,8 @@ private:
     SegmentNumber next_ = 1;
     typename Threads::template Atomic<std::uint64_t> end_{0};
 };
+
+KVILT_PRECOMPILED(None::Log<threads::One>);
+KVILT_PRECOMPILED(None::Log<threads::Many>);
 
 } // namespace kvilt::log

@@ -2,6 +2,7 @@
 // docs/policies/log.md
 #pragma once
 
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/log/anonymous_memory.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
 
@@ -40,5 +41,10 @@ struct Written {
     template <ThreadsTag Threads>
     using Log = detail::SegmentLog<Threads, detail::WrittenMemory>;
 };
+
+KVILT_PRECOMPILED(detail::SegmentLog<threads::One, detail::WrittenMemory>);
+KVILT_PRECOMPILED(detail::SegmentLog<threads::Many, detail::WrittenMemory>);
+KVILT_PRECOMPILED(detail::SegmentFilePool<threads::One, detail::WrittenMemory>);
+KVILT_PRECOMPILED(detail::SegmentFilePool<threads::Many, detail::WrittenMemory>);
 
 } // namespace kvilt::log

@@ -1,5 +1,7 @@
-// Part of kvilt::compiled: errors, batches, statistics and lifetimes.
+// Part of kvilt::compiled: errors, batches, range tombstones, read sets, statistics and lifetimes.
 #include <kvilt/core/batch.ipp>
 #include <kvilt/core/error.ipp>
 #include <kvilt/core/stats.ipp>
+#include <kvilt/core/storage/range_tombstones.ipp>
+#include <kvilt/detail/engine/read/read_set.ipp>
 #include <kvilt/detail/env/lifetime.ipp>

@@ -2,6 +2,7 @@
 // docs/policies/table.md
 #pragma once
 
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/table/tables.hpp>
 #include <kvilt/env/posix.hpp> // where a store opens by default
 #include <kvilt/table/filter_locator.hpp>
@@ -87,4 +88,31 @@ struct LsmParts {
 template <class... Parts>
 using Lsm = typename detail::LsmParts<Parts...>::type;
 
+namespace detail {
+template <ThreadsTag Threads>
+using DefaultDirectory = TableDirectory<filter::Locator, compression::None, reads::Mapped, Threads>;
+template <ThreadsTag Threads>
+using DefaultReader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped, Threads>;
+} // namespace detail
+
+// The parts of Lsm<>.
+KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::One, Retention>);
+KVILT_PRECOMPILED(
+    Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::Many, Retention>);
+KVILT_PRECOMPILED(CompactionJob<detail::DefaultDirectory<threads::One>>);
+KVILT_PRECOMPILED(CompactionJob<detail::DefaultDirectory<threads::Many>>);
+KVILT_PRECOMPILED(RunWriter<detail::DefaultDirectory<threads::One>>);
+KVILT_PRECOMPILED(RunWriter<detail::DefaultDirectory<threads::Many>>);
+KVILT_PRECOMPILED(OlderRuns<detail::DefaultReader<threads::One>>);
+KVILT_PRECOMPILED(OlderRuns<detail::DefaultReader<threads::Many>>);
+KVILT_PRECOMPILED(Version<detail::DefaultReader<threads::One>>);
+KVILT_PRECOMPILED(Version<detail::DefaultReader<threads::Many>>);
+KVILT_PRECOMPILED(RunCursor<detail::DefaultReader<threads::One>>);
+KVILT_PRECOMPILED(RunCursor<detail::DefaultReader<threads::Many>>);
+
 } // namespace kvilt::table
+
+KVILT_PRECOMPILED(kvilt::table_file::TableReader<kvilt::filter::Locator, kvilt::compression::None, kvilt::reads::Mapped,
+                                                 kvilt::threads::One>);
+KVILT_PRECOMPILED(kvilt::table_file::TableReader<kvilt::filter::Locator, kvilt::compression::None, kvilt::reads::Mapped,
+                                                 kvilt::threads::Many>);

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/thread_number.hpp>
 
 #include <algorithm>
@@ -246,7 +247,7 @@ public:
 
     // Reserves room for `count` calls of retire(), so that they do not throw, unless other threads use up the room
     // first.
-    void reserve(std::size_t count) {
+    [[gnu::noinline]] void reserve(std::size_t count) {
         const std::lock_guard lock(mutex_);
         const std::size_t wanted = retired_.size() + count;
         if (wanted > retired_.capacity()) retired_.reserve(std::max(wanted, 2 * retired_.capacity()));
@@ -313,5 +314,8 @@ private:
     std::vector<ReclaimEpoch> long_pins_;
     std::vector<Retired> retired_;
 };
+
+KVILT_PRECOMPILED(Epochs<threads::One>);
+KVILT_PRECOMPILED(Epochs<threads::Many>);
 
 } // namespace kvilt

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/storage/record.hpp>
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/search.hpp>
 
 #include <memory>
@@ -36,19 +37,10 @@ struct RangeTombstone {
 class RangeTombstones {
 public:
     // `elements` have ascending sequences; there is at least one.
-    explicit RangeTombstones(std::vector<RangeTombstone> elements) : elements_(std::move(elements)) {
-        for (std::size_t at = 0; at < elements_.size(); ++at) add(at);
-    }
+    KVILT_DECL explicit RangeTombstones(std::vector<RangeTombstone> elements);
     // An older set and one more. Nobody reads below `first_reader`, neither now nor later. So of the tombstones up to
     // there a piece needs only the newest, and many ranges that contain each other have few pieces.
-    RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader)
-        : pieces_(older.pieces_) {
-        elements_.reserve(older.elements_.size() + 1);
-        elements_ = older.elements_;
-        elements_.push_back(std::move(newest));
-        simplify(first_reader);
-        add(elements_.size() - 1);
-    }
+    KVILT_DECL RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader);
 
     const std::vector<RangeTombstone>& elements() const noexcept { return elements_; }
     Sequence newest() const noexcept { return elements_.back().sequence; }
@@ -74,39 +66,14 @@ private:
         return first_index(pieces_.size(), [&](std::size_t n) { return pieces_[n].from > key; });
     }
 
-    void add(std::size_t element) {
-        const RangeTombstone& one = elements_[element];
-        divide_at(one.from);
-        if (!one.to.empty()) divide_at(one.to);
-        for (std::size_t at = pieces_up_to(one.from) - 1; at < pieces_.size() && one.ends_above(pieces_[at].from); ++at)
-            pieces_[at].sequences.push_back(one.sequence);
-    }
+    KVILT_DECL void add(std::size_t element);
 
-    // Here and below only push_back() and pop_back(): every program with a store compiles this.
-    void divide_at(const std::string& key) {
-        const std::size_t at = pieces_up_to(key);
-        if (at != 0 && pieces_[at - 1].from == key) return;
-        pieces_.push_back({key, at == 0 ? std::vector<Sequence>() : pieces_[at - 1].sequences});
-        for (std::size_t last = pieces_.size() - 1; last > at; --last) std::swap(pieces_[last], pieces_[last - 1]);
-    }
+    KVILT_DECL void divide_at(const std::string& key);
 
-    void simplify(Sequence first_reader) {
-        std::size_t kept = 0;
-        for (Piece& piece : pieces_) {
-            drop_first(piece.sequences, first_reader);
-            if (kept == 0 || piece.sequences != pieces_[kept - 1].sequences) std::swap(pieces_[kept++], piece);
-        }
-        while (pieces_.size() > kept) pieces_.pop_back();
-    }
+    KVILT_DECL void simplify(Sequence first_reader);
 
     // Keeps the last one up to `first_reader` and those above.
-    static void drop_first(std::vector<Sequence>& sequences, Sequence first_reader) noexcept {
-        const std::size_t later =
-            first_index(sequences.size(), [&](std::size_t n) { return sequences[n] > first_reader; });
-        if (later < 2) return;
-        for (std::size_t n = later - 1; n < sequences.size(); ++n) sequences[n - (later - 1)] = sequences[n];
-        for (std::size_t n = 1; n < later; ++n) sequences.pop_back();
-    }
+    KVILT_DECL static void drop_first(std::vector<Sequence>& sequences, Sequence first_reader) noexcept;
 
     std::vector<RangeTombstone> elements_{};
     std::vector<Piece> pieces_{}; // ascending
@@ -116,10 +83,10 @@ private:
 using RangeTombstonesPtr = std::shared_ptr<const RangeTombstones>;
 
 // The set of these elements; null if there are none.
-inline RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements) {
-    RangeTombstonesPtr set;
-    if (!elements.empty()) set.reset(new RangeTombstones(std::move(elements)));
-    return set;
-}
+KVILT_DECL RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements);
 
 } // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/core/storage/range_tombstones.ipp>
+#endif

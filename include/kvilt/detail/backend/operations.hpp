@@ -5,6 +5,8 @@
 #include <kvilt/backend/backend.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 
+#include <optional>
+#include <string>
 #include <utility>
 
 namespace kvilt::detail {
@@ -42,6 +44,45 @@ template <class B, class Use>
     return backend.read(key, at, UseValue<std::remove_reference_t<Use>>{use});
 }
 
+// The next three serve many callers, so that the read path of a backend is not compiled again for each one's callback.
+
+// Copies the newest value to `value` if the key is present.
+template <class B>
+[[gnu::always_inline]] inline Result<void> copy_value(const B& backend, Bytes key, std::optional<std::string>& value) {
+    KVILT_TRY(backend.read(key, {}, [&](const Record& record) { value = record.cell.value; }));
+    return {};
+}
+
+struct StoredValue {
+    std::string value{};
+    Deadline deadline = no_deadline;
+};
+
+// Copies the value and its deadline to `stored` if the key is present, and returns whether it is.
+template <class B>
+[[gnu::always_inline]] inline Result<bool> read_stored(const B& backend, Bytes key, ReadAtOf<B> at,
+                                                       StoredValue& stored) {
+    return backend.read(key, at, [&](const Record& record) {
+        stored.value = record.cell.value;
+        if constexpr (Provides<B, Capability::deadlines>) stored.deadline = DeadlineStamp::read(record.cell);
+    });
+}
+
+// Compares the newest value of a key with an expected one.
+struct Comparison {
+    const std::optional<Bytes>& expected; // empty: the key must be absent
+    bool equal = !expected;
+    Deadline deadline = no_deadline; // of the value that was found
+
+    template <class B>
+    [[gnu::always_inline]] Result<bool> read(const B& backend, Bytes key) {
+        return backend.read(key, {}, [this](const Record& record) {
+            equal = expected && *expected == record.cell.value;
+            if constexpr (Provides<B, Capability::deadlines>) deadline = DeadlineStamp::read(record.cell);
+        });
+    }
+};
+
 // These two call use(n, const Record&) for each keys[n] that is present, in order.
 template <class B, class Use>
 Result<void> read_one_by_one(const B& backend, std::span<const Bytes> keys, ReadAtOf<B> at, Use& use) {
@@ -61,13 +102,10 @@ Result<void> read_many(const B& backend, std::span<const Bytes> keys, ReadAtOf<B
 template <class B>
 Result<bool> all_equal(const B& backend, const AllEqual& condition) {
     for (const ExpectedValue& one : condition.values) {
-        bool same = !one.value;
-        Deadline deadline = no_deadline;
-        KVILT_TRY(backend.read(one.key, {}, [&](const Record& record) {
-            same = one.value && *one.value == record.cell.value;
-            if constexpr (Provides<B, Capability::deadlines>) deadline = DeadlineStamp::read(record.cell);
-        }));
-        if (!same || (&one == &condition.values.front() && deadline != condition.first_deadline)) return false;
+        Comparison found{one.value};
+        KVILT_TRY(found.read(backend, one.key));
+        if (!found.equal || (&one == &condition.values.front() && found.deadline != condition.first_deadline))
+            return false;
     }
     return true;
 }

@@ -42,7 +42,7 @@ template <class Backend>
 Result<std::optional<std::string>> read_replaced(const Backend& backend, const Collection& collection,
                                                  const Definition& current, Bytes key) {
     std::optional<std::string> stored;
-    KVILT_TRY(detail::view_value(backend, key, {}, [&](Bytes bytes) { stored = bytes; }));
+    KVILT_TRY(detail::copy_value(backend, key, stored));
     if (!stored || collection.is_plain(*stored)) return stored;
     KVILT_TRY(collection.recognize(*stored));
     KVILT_TRY(current.fence.check());

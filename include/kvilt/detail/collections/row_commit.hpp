@@ -30,19 +30,16 @@ public:
 
     // Returns whether the row is present. Its value is then stored().
     Result<bool> read() {
-        present_ = backend_.read(key_, {}, [this](const Record& record) {
-            stored_ = record.cell.value;
-            if constexpr (expires) deadline_ = DeadlineStamp::read(record.cell);
-        });
+        present_ = detail::read_stored(backend_, key_, {}, stored_);
         return present_;
     }
-    const std::string& stored() const noexcept { return stored_; }
+    const std::string& stored() const noexcept { return stored_.value; }
 
     // Chooses the deadline of all that is put afterwards: that of `options`, or else the present one if it `stays`.
     template <class Options>
     Result<void> choose_deadline([[maybe_unused]] const Options& options, [[maybe_unused]] bool stays) {
         if constexpr (expires) {
-            next_deadline_ = stays ? deadline_ : no_deadline;
+            next_deadline_ = stays ? stored_.deadline : no_deadline;
             if constexpr (TtlOptions<Options>)
                 if (options.has_deadline()) {
                     KVILT_TRY_ASSIGN(chosen, backend_.deadline_of(options));
@@ -52,7 +49,7 @@ public:
         return {};
     }
     // Whether entries that stay must be written too.
-    bool moves_deadline() const noexcept { return expires && next_deadline_ != deadline_; }
+    bool moves_deadline() const noexcept { return expires && next_deadline_ != stored_.deadline; }
 
     void put(Bytes key, Bytes value) {
         const DeadlineStamp stamp(next_deadline_);
@@ -69,9 +66,9 @@ public:
         if (before != after && !before.key.empty()) KVILT_TRY(erase_entry(index, before));
         if (after.key.empty()) return {};
         if (index.unique) {
-            std::string row;
-            KVILT_TRY_ASSIGN(taken, detail::view_value(backend_, after.key, {}, [&](Bytes value) { row = value; }));
-            if (taken && row != after.value) return unique_violation(table, index, row);
+            detail::StoredValue row;
+            KVILT_TRY_ASSIGN(taken, detail::read_stored(backend_, after.key, {}, row));
+            if (taken && row.value != after.value) return unique_violation(table, index, row.value);
             // Another thread may take or free the place before the commit.
             expect(after.key, taken ? std::optional<Bytes>(after.value) : std::nullopt);
             if (taken && !moves_deadline()) return {};
@@ -82,18 +79,17 @@ public:
 
     // Returns whether it wrote: not if the row has changed, or another expected value.
     Result<bool> commit(const WriteOptions& options) {
-        expected_.insert(expected_.begin(), {key_, *present_ ? std::optional<Bytes>(stored_) : std::nullopt});
-        return backend_.commit(batch_, AllEqual{expected_, deadline_}, options);
+        expected_.insert(expected_.begin(), {key_, *present_ ? std::optional<Bytes>(stored_.value) : std::nullopt});
+        return backend_.commit(batch_, AllEqual{expected_, stored_.deadline}, options);
     }
 
 private:
     // While a unique index is being built, the row may have no entry yet, and its place may belong to a duplicate.
     Result<void> erase_entry(const CatalogueIndex& index, const IndexEntry& entry) {
         if (index.unique && index.state == IndexState::building) {
-            bool is_own = false;
-            KVILT_TRY_ASSIGN(
-                taken, detail::view_value(backend_, entry.key, {}, [&](Bytes row) { is_own = row == entry.value; }));
-            if (taken && !is_own) return {};
+            detail::StoredValue row;
+            KVILT_TRY_ASSIGN(taken, detail::read_stored(backend_, entry.key, {}, row));
+            if (taken && row.value != entry.value) return {};
             expect(entry.key, taken ? std::optional<Bytes>(entry.value) : std::nullopt);
         }
         erase(entry.key);
@@ -103,8 +99,7 @@ private:
     Backend& backend_;
     Bytes key_;
     Result<bool> present_ = false;
-    std::string stored_{};
-    Deadline deadline_ = no_deadline;
+    detail::StoredValue stored_{};
     Deadline next_deadline_ = no_deadline;
     Batch batch_{};
     std::vector<ExpectedValue> expected_{}; // beside the row

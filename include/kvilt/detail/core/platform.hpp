@@ -25,3 +25,14 @@
 #else
 #define KVILT_DECL inline
 #endif
+
+// Lists an instantiation of a class template that most programs need. Unoptimized files with KVILT_SEPARATE_COMPILATION
+// link its members from kvilt/src/templates.cpp. Optimized files compile their own, so that inlining stays the same.
+// g++ still instantiates every member that it could inline, so large cold members are marked [[gnu::noinline]].
+#if defined(KVILT_INSTANTIATE_TEMPLATES)
+#define KVILT_PRECOMPILED(...) template class __VA_ARGS__
+#elif defined(KVILT_SEPARATE_COMPILATION) && !defined(__OPTIMIZE__)
+#define KVILT_PRECOMPILED(...) extern template class __VA_ARGS__
+#else
+#define KVILT_PRECOMPILED(...) static_assert(true)
+#endif

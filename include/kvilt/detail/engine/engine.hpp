@@ -119,12 +119,10 @@ public:
         const auto compare = [&]() -> Result<bool> {
             if (!(fences.holds() && ...)) [[unlikely]]
                 return detail::Fence::stale();
-            equal = !condition.value;
-            current = no_deadline;
-            KVILT_TRY(read(key, {}, [&](const Record& record) {
-                equal = condition.value && *condition.value == record.cell.value;
-                if constexpr (expires) current = DeadlineStamp::read(record.cell);
-            }));
+            detail::Comparison found{condition.value};
+            KVILT_TRY(found.read(*this, key));
+            equal = found.equal;
+            if constexpr (expires) current = found.deadline;
             return equal;
         };
         const auto append_desired = [&] {

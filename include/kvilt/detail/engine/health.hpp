@@ -4,6 +4,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/platform.hpp>
 
 #include <mutex>
 #include <new>
@@ -97,5 +98,8 @@ private:
     Result<void> failure_{};
     Result<void> damage_{};
 };
+
+KVILT_PRECOMPILED(Health<threads::One>);
+KVILT_PRECOMPILED(Health<threads::Many>);
 
 } // namespace kvilt::engine

@@ -89,6 +89,8 @@ struct ManifestState {
 
     KVILT_DECL void encode(EditEncoder& to) const;
 
+    KVILT_DECL std::size_t most_runs_in_a_level() const;
+
 private:
     KVILT_DECL void remove_range_tombstone(Sequence its_sequence);
 

@@ -202,4 +202,21 @@ KVILT_DECL void ManifestState::forget_oldest_freed() {
     log.freed.erase(log.freed.begin(), kept);
 }
 
+KVILT_DECL std::size_t ManifestState::most_runs_in_a_level() const {
+    std::vector<const TableFile*> runs; // one file of each
+    std::size_t most = 0;
+    for (const TableFile& file : tables) {
+        std::size_t others = 0;
+        bool known = false;
+        for (const TableFile* run : runs) {
+            others += run->level == file.level;
+            known = known || (run->level == file.level && run->run == file.run);
+        }
+        if (known) continue;
+        runs.push_back(&file);
+        most = std::max(most, others + 1);
+    }
+    return most;
+}
+
 } // namespace kvilt::engine

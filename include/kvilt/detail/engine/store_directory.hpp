@@ -43,31 +43,22 @@ KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Format
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
                                                                  std::uint64_t wait_us);
 
+// The part of EngineOptions that concerns the directory.
+struct DirectoryOptions {
+    const Formats& formats;
+    bool create;
+    bool read_only;
+    std::uint64_t lock_wait_us;
+};
+
 // Locks the directory, which it creates if `options.create` allows, and reads the manifest. Returns false if there is
 // no store yet; the caller may create one.
+KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const DirectoryOptions& options);
+
 template <class Options>
 Result<bool> open_store_directory(StoreDirectory& disk, const Options& options) {
-    FileSystem& files = *disk.environment.files;
-    disk.directory = files.absolute(disk.directory);
-    const bool creates = options.create && !options.read_only;
-    KVILT_TRY_ASSIGN(there, files.exists(disk.directory));
-    if (!there && !creates)
-        return failure(Errc::not_found, "open store",
-                       disk.directory +
-                           " does not exist; a store is created only with {.create = true, .read_only = false}");
-    if (!there) KVILT_TRY(files.create_directory(disk.directory));
-    KVILT_TRY_ASSIGN(held, files.open_directory(disk.directory));
-    disk.files = std::move(held);
-    disk.environment.files = disk.files.get();
-    KVILT_TRY_ASSIGN(
-        lock, lock_directory(disk, options.read_only ? LockMode::shared : LockMode::exclusive, options.lock_wait_us));
-    disk.lock = std::move(lock);
-    auto manifest = Manifest::read(disk.environment, disk.directory);
-    if (!manifest && manifest.error() == Errc::not_found && creates) return false;
-    if (!manifest) return std::unexpected(std::move(manifest).error());
-    disk.manifest = std::move(*manifest);
-    KVILT_TRY(compare_formats(disk, options.formats));
-    return true;
+    return open_store_directory(
+        disk, DirectoryOptions{options.formats, options.create, options.read_only, options.lock_wait_us});
 }
 
 } // namespace kvilt::engine

@@ -55,4 +55,28 @@ KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDire
     }
 }
 
+KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const DirectoryOptions& options) {
+    FileSystem& files = *disk.environment.files;
+    disk.directory = files.absolute(disk.directory);
+    const bool creates = options.create && !options.read_only;
+    KVILT_TRY_ASSIGN(there, files.exists(disk.directory));
+    if (!there && !creates)
+        return failure(Errc::not_found, "open store",
+                       disk.directory +
+                           " does not exist; a store is created only with {.create = true, .read_only = false}");
+    if (!there) KVILT_TRY(files.create_directory(disk.directory));
+    KVILT_TRY_ASSIGN(held, files.open_directory(disk.directory));
+    disk.files = std::move(held);
+    disk.environment.files = disk.files.get();
+    KVILT_TRY_ASSIGN(
+        lock, lock_directory(disk, options.read_only ? LockMode::shared : LockMode::exclusive, options.lock_wait_us));
+    disk.lock = std::move(lock);
+    auto manifest = Manifest::read(disk.environment, disk.directory);
+    if (!manifest && manifest.error() == Errc::not_found && creates) return false;
+    if (!manifest) return std::unexpected(std::move(manifest).error());
+    disk.manifest = std::move(*manifest);
+    KVILT_TRY(compare_formats(disk, options.formats));
+    return true;
+}
+
 } // namespace kvilt::engine

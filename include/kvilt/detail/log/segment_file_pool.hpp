@@ -144,7 +144,7 @@ public:
 
     // Removes the files that wait for it, and returns how many. This is separate because it takes milliseconds: the
     // system frees each page. Any thread may call it; best is one that nobody waits for.
-    std::size_t remove_freed() {
+    [[gnu::noinline]] std::size_t remove_freed() {
         std::vector<SegmentPtr> freed;
         {
             const std::lock_guard lock(mutex_);

@@ -16,14 +16,15 @@ namespace kvilt::log::detail {
 template <ThreadsTag Threads, class Memory>
 class SegmentLog {
 public:
-    static Result<std::unique_ptr<SegmentLog>> open(const LogContext& context, const Options& options) {
+    [[gnu::noinline]] static Result<std::unique_ptr<SegmentLog>> open(const LogContext& context,
+                                                                      const Options& options) {
         KVILT_TRY(options.validate(Memory::policy));
         if (context.environment.files == nullptr)
             return failure(Errc::invalid_option, "open log", "the environment has no file system");
         return std::unique_ptr<SegmentLog>(new SegmentLog(context, options));
     }
 
-    Result<LogScan> scan(const LogState& state) {
+    [[gnu::noinline]] Result<LogScan> scan(const LogState& state) {
         KVILT_TRY_ASSIGN(scan, store_.load(state, segments_, next_));
         apply_scan(scan);
         return scan;
@@ -45,7 +46,7 @@ public:
         return {};
     }
 
-    Result<std::vector<SealedSegment>> finish_recovery(const LogScan& scan) {
+    [[gnu::noinline]] Result<std::vector<SealedSegment>> finish_recovery(const LogScan& scan) {
         if (context().read_only) return read_only("settle log");
         apply_scan(scan);
         std::vector<SealedSegment> sealed;
@@ -67,7 +68,7 @@ public:
 
     // Only the segment with the highest number ever used can continue: recovery expects the numbers of unlisted
     // segments to be consecutive.
-    LogPosition reopen_last() {
+    [[gnu::noinline]] LogPosition reopen_last() {
         Segment* const last = find(next_ - 1);
         if (last == nullptr || !last->reopen(*context().environment.files)) return {};
         const std::lock_guard lock(mutex_);
@@ -110,7 +111,7 @@ public:
         return position;
     }
 
-    Result<void> rotate(std::size_t body_bytes) {
+    [[gnu::noinline]] Result<void> rotate(std::size_t body_bytes) {
         if (context().read_only) return read_only("rotate log");
         if (body_bytes > body_bytes_max)
             return failure(Errc::invalid_argument, "rotate log", "a batch is at most 2 GiB");
@@ -139,7 +140,7 @@ public:
         return {};
     }
 
-    void prepare_ahead(bool may_grow) {
+    [[gnu::noinline]] void prepare_ahead(bool may_grow) {
         std::shared_ptr<Segment> segment;
         LogPosition end{};
         {
@@ -153,7 +154,7 @@ public:
         if (may_grow && nearly_full(end.offset, segment->capacity)) store_.prepare_spare(end.number);
     }
 
-    Result<void> end_segment() {
+    [[gnu::noinline]] Result<void> end_segment() {
         if (active_ == nullptr) return {};
         KVILT_TRY(flush_active());
         close_active();
@@ -162,7 +163,7 @@ public:
 
     // Only one sync runs at a time. The kernel reports lost pages to one caller only, and the next sync succeeds. A
     // thread that has waited here finds the file marked as failed.
-    Result<void> sync(SegmentNumber from = 0, SegmentNumber to = ~SegmentNumber{0}) {
+    [[gnu::noinline]] Result<void> sync(SegmentNumber from = 0, SegmentNumber to = ~SegmentNumber{0}) {
         const std::lock_guard syncing(syncing_);
         const SegmentNumber last = std::min(to, end().number); // later ones were begun after the call
         for (std::size_t bytes = 0;;) {
@@ -188,7 +189,7 @@ public:
         }
     }
 
-    void mark_synced() {
+    [[gnu::noinline]] void mark_synced() {
         std::shared_ptr<Segment> last;
         {
             const std::lock_guard lock(mutex_);
@@ -208,7 +209,7 @@ public:
         synced_.store(std::min(synced(), from).packed(), std::memory_order_release);
     }
 
-    Result<void> rewrite_to_new_file() {
+    [[gnu::noinline]] Result<void> rewrite_to_new_file() {
         FileSystem& files = *context().environment.files;
         for (;;) {
             const SegmentRange one = next_unsynced(0);
@@ -222,7 +223,7 @@ public:
         }
     }
 
-    Result<void> seal() {
+    [[gnu::noinline]] Result<void> seal() {
         KVILT_TRY(sync());
         if (active_ == nullptr || end() == reopened_at_) return {}; // a run without writes leaves the log as it was
         if (!active_->written) return active_->written;
@@ -285,7 +286,7 @@ public:
         return record;
     }
 
-    void free(SegmentNumber number) {
+    [[gnu::noinline]] void free(SegmentNumber number) {
         std::shared_ptr<Segment> gone;
         {
             const std::lock_guard lock(mutex_);
@@ -296,7 +297,7 @@ public:
         }
         store_.recycle(std::move(gone));
     }
-    void limit_spare_bytes(std::size_t bytes) { store_.drop_spares(bytes); }
+    [[gnu::noinline]] void limit_spare_bytes(std::size_t bytes) { store_.drop_spares(bytes); }
     void remove_freed() { store_.remove_freed(); }
 
     std::size_t memory_bytes() const noexcept { return disk_bytes(); }
@@ -308,7 +309,7 @@ public:
     }
 
     // Checks the bytes in the files, and the copy in memory if there is one. Nothing may be freed meanwhile.
-    Result<std::uint64_t> verify() const {
+    [[gnu::noinline]] Result<std::uint64_t> verify() const {
         std::uint64_t bytes = 0;
         for (const Segment* segment = find_from(0); segment != nullptr; segment = find_from(segment->number + 1)) {
             KVILT_TRY_ASSIGN(stored, segment->stored(*context().environment.files));
@@ -327,7 +328,7 @@ public:
         return segment == nullptr ? Bytes() : segment->span().substr(0, segment->end.load(std::memory_order_acquire));
     }
 
-    Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = ~std::size_t{0}) const {
+    [[gnu::noinline]] Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = ~std::size_t{0}) const {
         const Segment* segment = find(from.number);
         if (segment == nullptr) return from.offset;
         const Bytes bytes(segment->span().data(), segment->end.load(std::memory_order_acquire));
@@ -412,7 +413,7 @@ protected: // for WithHistory
     }
 
     // Keeps the segments in `scan`, with their ends; other segments become leftovers. `scan` may have been truncated.
-    void apply_scan(const LogScan& scan) {
+    [[gnu::noinline]] void apply_scan(const LogScan& scan) {
         std::vector<SegmentNumber> cut;
         auto wanted = scan.segments.begin();
         for (const auto& segment : segments_) {

@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/node_pool.hpp>
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/memtable/art_cursor.hpp>
 
 #include <cassert>
@@ -313,5 +314,10 @@ private:
     ArtPathCache<Threads> path_cache_{}; // used by the writer only
     typename Threads::template Atomic<std::size_t> count_{0};
 };
+
+KVILT_PRECOMPILED(ArtIndex<threads::One>);
+KVILT_PRECOMPILED(ArtIndex<threads::Many>);
+KVILT_PRECOMPILED(ArtCursor<threads::One>);
+KVILT_PRECOMPILED(ArtCursor<threads::Many>);
 
 } // namespace kvilt::memtable::detail

@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/node_pool.hpp>
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/detail/env/posix_random.hpp>
 #include <kvilt/detail/memtable/hash_bucket.hpp>
@@ -320,5 +321,8 @@ private:
     typename Threads::template Atomic<std::size_t> directory_bytes_{sizeof(BucketRef)};
     typename Threads::template Atomic<std::size_t> count_{0};
 };
+
+KVILT_PRECOMPILED(HashIndex<threads::One, false>);
+KVILT_PRECOMPILED(HashIndex<threads::Many, false>);
 
 } // namespace kvilt::memtable::detail

@@ -23,8 +23,9 @@ public:
 
     using Snapshots = typename TableDirectory::Retention::Snapshots;
 
-    CompactionJob(TableDirectory& directory, const Version<Reader>& version, const CompactionPlan& plan,
-                  std::uint64_t file_bytes_max, const Snapshots& snapshots, const RangeTombstonesPtr& erased = nullptr)
+    [[gnu::noinline]] CompactionJob(TableDirectory& directory, const Version<Reader>& version,
+                                    const CompactionPlan& plan, std::uint64_t file_bytes_max,
+                                    const Snapshots& snapshots, const RangeTombstonesPtr& erased = nullptr)
         : directory_(&directory), level_(plan.level), run_(plan.run ? *plan.run : directory.allocate_number()),
           file_bytes_max_(file_bytes_max),
           writer_(directory, level_, run_, file_bytes_max, snapshots, {version, level_, plan.inputs}, erased) {
@@ -33,7 +34,7 @@ public:
 
     // Reads and writes about `bytes_budget` bytes; a sync at the end of each file comes on top. Returns true when the
     // outputs are complete and durable. After an error the job can only be destroyed, which removes the outputs.
-    Result<bool> step(std::size_t bytes_budget) {
+    [[gnu::noinline]] Result<bool> step(std::size_t bytes_budget) {
         if (failed_) return failure(Errc::closed, "compact tables", "this job has failed before: plan a new one");
         if (done_) return true;
         auto result = work(bytes_budget);

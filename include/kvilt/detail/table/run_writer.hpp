@@ -94,7 +94,7 @@ public:
     }
 
     // Completes the current file, if there is one, and syncs it. The caller syncs the directory.
-    Result<void> finish_file() {
+    [[gnu::noinline]] Result<void> finish_file() {
         if (!builder_) return {};
         finished_.reserve(finished_.size() + 1); // reserve now, so that a finished file cannot get lost
         const bool syncs = sync_files_ == SyncFiles::when_finished;

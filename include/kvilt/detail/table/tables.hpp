@@ -34,8 +34,8 @@ public:
     static constexpr bool stable_records = Reader::stable_records;
     using Job = CompactionJob<Directory>;
 
-    static Result<std::unique_ptr<Tables>> open(const TableContext& context, const Options& options,
-                                                std::vector<TableFile> live) {
+    [[gnu::noinline]] static Result<std::unique_ptr<Tables>> open(const TableContext& context, const Options& options,
+                                                                  std::vector<TableFile> live) {
         KVILT_TRY(check_options(options));
         std::unique_ptr<Tables> tables(new Tables(context, options));
         KVILT_TRY(tables->directory_.find_leftovers(live));
@@ -55,7 +55,7 @@ public:
     Tables& operator=(const Tables&) = delete;
     ~Tables() { delete current_; }
 
-    Result<void> check_leftovers(Sequence known) const { return directory_.check_leftovers(known); }
+    [[gnu::noinline]] Result<void> check_leftovers(Sequence known) const { return directory_.check_leftovers(known); }
     void remove_leftovers() { directory_.remove_leftovers(); }
 
     const Version* current() const noexcept { return current_; }
@@ -68,7 +68,7 @@ public:
         Files unchecked;
         std::vector<std::uint64_t> newly_listed; // files that the edit adds to the manifest for the first time
     };
-    Prepared prepare(const TableEdit& edit) {
+    [[gnu::noinline]] Prepared prepare(const TableEdit& edit) {
         Prepared prepared{.version = nullptr, .removed_files = {}, .unchecked = unchecked_, .newly_listed = {}};
         Files files = current_->open_files();
         for (const std::uint64_t number : edit.removed) move_file(number, files, prepared.removed_files);
@@ -88,7 +88,7 @@ public:
         prepared.version = std::make_unique<const Version>(std::move(files), shape_);
         return prepared;
     }
-    const Version* install(Prepared prepared) noexcept {
+    [[gnu::noinline]] const Version* install(Prepared prepared) noexcept {
         for (const auto& file : prepared.removed_files) file.reader->mark_obsolete();
         for (const std::uint64_t number : prepared.newly_listed) directory_.name(number);
         current_ = prepared.version.release();
@@ -128,8 +128,8 @@ public:
         return job.edit();
     }
 
-    std::unique_ptr<Job> plan(const Version& version, const Snapshots& snapshots, bool everything,
-                              const RangeTombstonesPtr& erased = nullptr) {
+    [[gnu::noinline]] std::unique_ptr<Job> plan(const Version& version, const Snapshots& snapshots, bool everything,
+                                                const RangeTombstonesPtr& erased = nullptr) {
         const CompactionPicker picker = version.picker(shape_);
         if (everything && fully_compacted(version, snapshots, erased)) return nullptr;
         auto plan = everything ? picker.pick_everything() : picker.pick();
@@ -143,8 +143,8 @@ public:
         return job;
     }
 
-    std::unique_ptr<Job> plan_small_files(const Version& version, const Snapshots& snapshots,
-                                          const RangeTombstonesPtr& erased = nullptr) {
+    [[gnu::noinline]] std::unique_ptr<Job> plan_small_files(const Version& version, const Snapshots& snapshots,
+                                                            const RangeTombstonesPtr& erased = nullptr) {
         const auto plan = version.picker(shape_).pick_small_files(options_.file_bytes_max / 4);
         if (!plan) return nullptr;
         last_full_compaction_ = {};
@@ -152,8 +152,9 @@ public:
     }
 
     std::uint64_t merge_after_reads() const noexcept { return options_.merge_after_reads; }
-    std::unique_ptr<Job> plan_for_reads(const Version& version, const Snapshots& snapshots, std::uint64_t reads,
-                                        const RangeTombstonesPtr& erased = nullptr) {
+    [[gnu::noinline]] std::unique_ptr<Job> plan_for_reads(const Version& version, const Snapshots& snapshots,
+                                                          std::uint64_t reads,
+                                                          const RangeTombstonesPtr& erased = nullptr) {
         if (version.runs() < 2) return nullptr;
         const auto plan = version.picker(shape_).pick_for_reads(reads);
         if (!plan) return nullptr;
@@ -167,7 +168,7 @@ public:
 
     std::uint64_t debt_bytes(const Version& version) const noexcept { return version.debt_bytes(); }
 
-    ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
+    [[gnu::noinline]] ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
         return table::find_erased(version, erased);
     }
     std::uint64_t hidden_bytes(const Version& version, const RangeTombstone& tombstone) const {
@@ -177,7 +178,7 @@ public:
         return bytes;
     }
 
-    Result<bool> check_ahead(std::size_t bytes) {
+    [[gnu::noinline]] Result<bool> check_ahead(std::size_t bytes) {
         if constexpr (checks_ahead) {
             if (unchecked_.empty()) return false;
             auto more = unchecked_.back().reader->check_ahead(next_unchecked_block_, bytes);
@@ -190,7 +191,7 @@ public:
         return !unchecked_.empty();
     }
 
-    Result<std::uint64_t> verify(const Version& version) const {
+    [[gnu::noinline]] Result<std::uint64_t> verify(const Version& version) const {
         std::uint64_t bytes = 0;
         for (const auto& file : version.open_files()) {
             KVILT_TRY_ASSIGN(checked, file.reader->verify());

@@ -81,13 +81,10 @@ public:
                        const Fences&... fences) {
         KVILT_TRY(require(fences...));
         KVILT_TRY_ASSIGN(deadline, deadline_in(options));
-        bool same = !condition.value;
-        KVILT_TRY(read(key, {}, [&](const Record& record) {
-            same = condition.value && *condition.value == record.cell.value;
-            if (expires && !deadline) deadline = DeadlineStamp::read(record.cell);
-        }));
-        if (same) writes_.write(key, desired, deadline.value_or(no_deadline));
-        return same;
+        Comparison found{condition.value};
+        KVILT_TRY(found.read(*this, key));
+        if (found.equal) writes_.write(key, desired, deadline.value_or(found.deadline));
+        return found.equal;
     }
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions&) {

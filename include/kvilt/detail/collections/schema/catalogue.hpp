@@ -124,8 +124,7 @@ private:
             return merged;
         } else {
             Value value;
-            KVILT_TRY(
-                detail::view_value(*static_cast<BackendOf<S>*>(backend), key, {}, [&](Bytes bytes) { value = bytes; }));
+            KVILT_TRY(detail::copy_value(*static_cast<BackendOf<S>*>(backend), key, value));
             return value;
         }
     }

@@ -13,23 +13,6 @@
 
 namespace kvilt::engine {
 
-inline std::size_t most_runs_in_a_level(const std::vector<TableFile>& files) {
-    std::vector<const TableFile*> runs; // one file of each
-    std::size_t most = 0;
-    for (const TableFile& file : files) {
-        std::size_t others = 0;
-        bool known = false;
-        for (const TableFile* run : runs) {
-            others += run->level == file.level;
-            known = known || (run->level == file.level && run->run == file.run);
-        }
-        if (known) continue;
-        runs.push_back(&file);
-        most = std::max(most, others + 1);
-    }
-    return most;
-}
-
 // The caller holds the maintainer lock but not the writer lock. A failed call changes nothing and may be repeated. Only
 // a failed manifest edit and damaged input make the store read-only.
 template <class P>
@@ -204,7 +187,7 @@ private:
     using Tables = typename TablesOf<P>::type;
 
     bool compaction_overdue() const {
-        return most_runs_in_a_level(state_.disk.manifest->state().tables) > 12; // where LevelDB stops writes
+        return state_.disk.manifest->state().most_runs_in_a_level() > 12; // where LevelDB stops writes
     }
 
     // An unreadable sector stops compaction just as a bad checksum does, but its error may also be transient. So it

@@ -28,6 +28,14 @@ struct MaintainerOf<P> {
     using type = Maintainer<P>;
 };
 
+// One type for the tasks of all engines, because std::function is instantiated for each type that it holds.
+struct BoundTask {
+    void operator()() const { run(context); }
+
+    void (*run)(void*);
+    void* context;
+};
+
 // Back-pressure depends only on present sizes. The further the tables are from their target shape, the more compaction
 // each appended byte pays for (threads::One), or the longer writers sleep (threads::Many).
 template <class P>
@@ -43,16 +51,10 @@ public:
     void start() {
         catch_up();
         if constexpr (has_worker) {
-            worker_ = state_.disk.environment.executor->start([this] {
-                work();
-                report_events();
-            });
+            worker_ = start_worker<&MaintenanceScheduler::work>();
             if constexpr (P::durable)
                 if (state_.options.log.sync == Sync::interval) {
-                    timer_ = state_.disk.environment.executor->start([this] {
-                        sync_now();
-                        report_events();
-                    });
+                    timer_ = start_worker<&MaintenanceScheduler::sync_now>();
                     timer_->tick_every(state_.options.log.sync_interval);
                 }
         }
@@ -326,6 +328,16 @@ private:
             last_error_.reset();
         else
             last_error_ = result.error();
+    }
+
+    template <auto task>
+    std::unique_ptr<Worker> start_worker() {
+        const auto run = [](void* context) {
+            auto& self = *static_cast<MaintenanceScheduler*>(context);
+            (self.*task)();
+            self.report_events();
+        };
+        return state_.disk.environment.executor->start(BoundTask{run, this});
     }
 
     // For background threads, which hold no lock then.

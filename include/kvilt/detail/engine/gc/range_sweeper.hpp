@@ -16,6 +16,12 @@
 
 namespace kvilt::engine {
 
+// A range tombstone that hides nothing in the index any more.
+struct SweptTombstone {
+    Sequence sequence;
+    SegmentNumber until; // the newest segment when the last hidden record left the index
+};
+
 // Other stores need none.
 template <class P>
 class RangeSweeper {
@@ -63,21 +69,16 @@ public:
         if (const RangeTombstonesPtr* const erased = state_.range_tombstones())
             for (const RangeTombstone& one : (*erased)->elements())
                 if (one.sequence == tombstone.sequence()) return true;
-        const auto cleaned = [&](const Swept& one) {
+        const auto cleaned = [&](const SweptTombstone& one) {
             return one.sequence == tombstone.sequence() && one.until < segment;
         };
         erase_where(swept_, cleaned);
-        for (const Swept& one : swept_)
+        for (const SweptTombstone& one : swept_)
             if (one.sequence == tombstone.sequence()) return true;
         return false;
     }
 
 private:
-    struct Swept {
-        Sequence sequence;
-        SegmentNumber until; // the newest segment when the last hidden record left the index
-    };
-
     const RangeTombstone& oldest() const noexcept { return (*state_.range_tombstones())->elements().front(); }
 
     bool due() const {
@@ -137,8 +138,8 @@ private:
     std::string next_{}; // where to go on
     bool begun_ = false;
     bool blocked_ = false;
-    Sequence blocked_until_ = 0; // snapshots up to here may need old versions in the range
-    std::vector<Swept> swept_{}; // their tombstones may still be in the log
+    Sequence blocked_until_ = 0;          // snapshots up to here may need old versions in the range
+    std::vector<SweptTombstone> swept_{}; // their tombstones may still be in the log
 };
 
 } // namespace kvilt::engine

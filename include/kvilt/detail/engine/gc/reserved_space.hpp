@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/engine/policies.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
 
@@ -78,7 +79,7 @@ private:
         log.remove_freed();
     }
 
-    Result<void> resize(std::size_t bytes, const StoreDirectory& disk) {
+    [[gnu::noinline]] Result<void> resize(std::size_t bytes, const StoreDirectory& disk) {
         FileSystem& files = *disk.environment.files;
         KVILT_TRY_ASSIGN(exists, files.exists(path(disk)));
         KVILT_TRY_ASSIGN(file, files.open(path(disk), exists ? OpenMode::write : OpenMode::create));
@@ -90,5 +91,8 @@ private:
 
     typename Threads::template Atomic<std::size_t> bytes_{0};
 };
+
+KVILT_PRECOMPILED(ReservedSpace<threads::One>);
+KVILT_PRECOMPILED(ReservedSpace<threads::Many>);
 
 } // namespace kvilt::engine

@@ -4,6 +4,7 @@
 
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
 
 #include <algorithm>
@@ -76,7 +77,7 @@ public:
 
     // A reader at `now`, which has the newest sequence, has found no key from `from` up to but not including `to`. The
     // caller holds the writer lock.
-    void extend(const std::string& from, const std::string& to, const Moment& now) {
+    [[gnu::noinline]] void extend(const std::string& from, const std::string& to, const Moment& now) {
         const std::lock_guard lock(mutex_);
         const Place first = first_ending_above(from);
         Place behind = first;
@@ -196,9 +197,9 @@ private:
         return range != ranges_.end() && range->first <= key ? range : ranges_.end();
     }
 
-    void insert(std::string from, End end) { ranges_.emplace(std::move(from), std::move(end)); }
+    [[gnu::noinline]] void insert(std::string from, End end) { ranges_.emplace(std::move(from), std::move(end)); }
 
-    void split(Place range, Bytes key) {
+    [[gnu::noinline]] void split(Place range, Bytes key) {
         std::string next = after(key);
         if (next < range->second.to) insert(std::move(next), range->second);
         if (range->first == key)
@@ -223,7 +224,7 @@ private:
     }
 
     // Ranges that exist already stay as they are: they may serve older readers.
-    void add(std::string from, const std::string& to, const Moment& since) {
+    [[gnu::noinline]] void add(std::string from, const std::string& to, const Moment& since) {
         if (ranges_.size() >= ranges_max) ranges_.clear();
         for (auto next = first_ending_above(from); from < to; ++next) {
             const bool last = next == ranges_.end() || next->first >= to;
@@ -244,5 +245,8 @@ private:
     std::optional<std::string> last_erased_{};
     std::size_t erased_ = 0; // only the writer uses it
 };
+
+KVILT_PRECOMPILED(EmptyRanges<threads::One>);
+KVILT_PRECOMPILED(EmptyRanges<threads::Many>);
 
 } // namespace kvilt::engine

@@ -4,6 +4,7 @@
 
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/platform.hpp>
 
 #include <algorithm>
 #include <array>
@@ -68,5 +69,8 @@ private:
     mutable typename Threads::Mutex mutex_;
     std::vector<const Slots*> all_;
 };
+
+KVILT_PRECOMPILED(HazardPointers<threads::One>);
+KVILT_PRECOMPILED(HazardPointers<threads::Many>);
 
 } // namespace kvilt::engine

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/range_tombstones.hpp>
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <algorithm>
@@ -45,10 +46,7 @@ public:
         return {&ranges, ranges.size() - 1};
     }
 
-    void sort() {
-        sort_keys();
-        for (auto& [place, ranges] : ranges_) unite(ranges);
-    }
+    KVILT_DECL void sort();
 
     bool contains(Bytes key) const {
         if (std::binary_search(keys_.begin(), keys_.end(), key)) return true;
@@ -68,35 +66,12 @@ public:
 private:
     static constexpr std::size_t unsorted_min = 4'096;
 
-    [[gnu::noinline]] void sort_keys() {
-        std::sort(keys_.begin(), keys_.end());
-        keys_.erase(std::unique(keys_.begin(), keys_.end()), keys_.end());
-        sorted_ = keys_.size();
-    }
+    KVILT_DECL void sort_keys();
 
-    [[gnu::noinline]] bool overlaps(const LogRecord& range_tombstone) const {
-        const RangeTombstone erased(range_tombstone);
-        const auto key = std::lower_bound(keys_.begin(), keys_.end(), erased.from);
-        if (key != keys_.end() && erased.ends_above(*key)) return true;
-        for (const auto& [place, ranges] : ranges_)
-            for (const Range& range : ranges)
-                if ((!range.to || erased.from < *range.to) && erased.ends_above(range.from)) return true;
-        return false;
-    }
+    KVILT_DECL bool overlaps(const LogRecord& range_tombstone) const;
 
     // Sorts the ranges, and makes one of those that overlap or touch.
-    static void unite(std::vector<Range>& ranges) {
-        std::erase_if(ranges, [](const Range& range) { return range.empty(); });
-        std::sort(ranges.begin(), ranges.end(), [](const Range& a, const Range& b) { return a.from < b.from; });
-        std::vector<Range> united;
-        for (Range& range : ranges) {
-            if (united.empty() || (united.back().to && *united.back().to < range.from))
-                united.push_back(std::move(range));
-            else if (united.back().to && (!range.to || *range.to > *united.back().to))
-                united.back().to = std::move(range.to);
-        }
-        ranges = std::move(united);
-    }
+    KVILT_DECL static void unite(std::vector<Range>& ranges);
 
     static bool lies_in(const std::vector<Range>& ranges, Bytes key) {
         const auto after = std::upper_bound(ranges.begin(), ranges.end(), key,
@@ -110,3 +85,7 @@ private:
 };
 
 } // namespace kvilt::engine
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/engine/read/read_set.ipp>
+#endif

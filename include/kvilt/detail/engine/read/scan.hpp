@@ -52,13 +52,16 @@ public:
 
     // Finds out how far erased and expired keys reach from one end of `range`. Stops at the first key that is present,
     // or after `keys_max` absent ones. Later scans skip what it has passed. TTLs are checked against `time`, which a
-    // registered snapshot must hold, or else against the current time. `lock` says how to take the writer lock for a
-    // moment. Returns false if a writer held it.
-    template <class... Lock>
+    // registered snapshot must hold, or else against the current time. It takes the writer lock for a moment.
+    // Returns false if a writer holds it, unless it `may_wait`.
     static bool find_empty_range(State<P>& state, Range range, bool reverse, std::size_t keys_max,
-                                 [[maybe_unused]] std::optional<Deadline> time = std::nullopt, Lock... lock) {
+                                 [[maybe_unused]] std::optional<Deadline> time = std::nullopt, bool may_wait = true) {
         typename Ranges::Watch watch(state.empty_ranges, range, reverse);
-        if (!std::unique_lock(state.writer, lock...)) return false;
+        if (may_wait)
+            state.writer.lock();
+        else if (!state.writer.try_lock())
+            return false;
+        state.writer.unlock();
         Scan ahead(state, std::move(range), std::nullopt);
         if constexpr (P::expires) ahead.at_.now = time.value_or(ahead.at_.now);
         ahead.bound_ = reverse ? *ahead.range_.to : ahead.range_.from;
@@ -216,7 +219,7 @@ private:
         for (const auto* memtable = view_->active; memtable != nullptr; memtable = view_->older(memtable)) {
             if (memtable->index.count() == 0) continue;
             if constexpr (P::tables)
-                sources.emplace_back(MemTableCursor<P>(*memtable, at_));
+                sources.emplace_back(MemTableCursor<typename P::Index>(memtable->index, at_));
             else
                 sources.emplace_back(*state_, at_);
         }
@@ -412,8 +415,7 @@ private:
     bool find_empty_range() {
         KVILT_TRY_BLOCK {
             Range range = reverse_ ? Range{range_.from, bound_} : Range{bound_, range_.to};
-            return find_empty_range(*state_, std::move(range), reverse_, ~std::size_t{0}, moment().time,
-                                    std::try_to_lock);
+            return find_empty_range(*state_, std::move(range), reverse_, ~std::size_t{0}, moment().time, false);
         }
         KVILT_CATCH(const std::bad_alloc&) { // then this scan walks over the keys
             return true;

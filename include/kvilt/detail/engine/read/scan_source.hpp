@@ -73,10 +73,10 @@ private:
 };
 
 // A memtable as it was at one sequence, with one record for each key; a Source for Merge.
-template <class P>
+template <class Index>
 class MemTableCursor {
 public:
-    MemTableCursor(const MemTableInstance<P>& memtable, Sequence at) : cursor_(memtable.index), at_(at) {}
+    MemTableCursor(const Index& index, Sequence at) : cursor_(index), at_(at) {}
 
     void seek(Bytes key) {
         cursor_.seek(key);
@@ -117,10 +117,43 @@ private:
         }
     }
 
-    typename P::Index::Cursor cursor_;
+    typename Index::Cursor cursor_;
     Sequence at_;
     Record record_{};
     bool valid_ = false;
+};
+
+// A Source for Merge in a store with tables.
+template <class Index, class RunCursor>
+class MemTableOrRun {
+public:
+    explicit MemTableOrRun(MemTableCursor<Index> cursor) : memtable_(std::move(cursor)) {}
+    template <class Tables, class Version>
+    MemTableOrRun(const Tables& tables, const Version& version, std::size_t run) : run_(tables, version, run) {}
+
+    void seek(Bytes key) { memtable_ ? memtable_->seek(key) : run_.seek(key); }
+    // seek() in three steps: see table/concept.hpp.
+    void seek_index(Bytes key) {
+        if (!memtable_) run_.seek_index(key);
+    }
+    void seek_block(Bytes key) { memtable_ ? memtable_->seek(key) : run_.seek_block(key); }
+    void seek_entry(Bytes key) {
+        if (!memtable_) run_.seek_entry(key);
+    }
+    void seek_first() { memtable_ ? memtable_->seek_first() : run_.seek_first(); }
+    void next() { memtable_ ? memtable_->next() : run_.next(); }
+    void seek_before(Bytes key) { memtable_ ? memtable_->seek_before(key) : run_.seek_before(key); }
+    void seek_last() { memtable_ ? memtable_->seek_last() : run_.seek_last(); }
+    void previous() { memtable_ ? memtable_->previous() : run_.previous(); }
+    const Record* peek_next(bool forwards) { return memtable_ ? nullptr : run_.peek_next(forwards); }
+
+    bool valid() const { return memtable_ ? memtable_->valid() : run_.valid(); }
+    const Record& record() const { return memtable_ ? memtable_->record() : run_.record(); }
+    Result<void> status() const { return memtable_ ? memtable_->status() : run_.status(); }
+
+private:
+    std::optional<MemTableCursor<Index>> memtable_{}; // empty for a run
+    RunCursor run_{};
 };
 
 template <class P>
@@ -128,42 +161,10 @@ struct ScanSourceOf {
     using type = ReseekingCursor<P>;
 };
 
-// A memtable or a run.
 template <class P>
     requires P::tables
 struct ScanSourceOf<P> {
-    using RunCursor = typename TablesOf<P>::type::Cursor;
-
-    class type {
-    public:
-        explicit type(MemTableCursor<P> cursor) : memtable_(std::move(cursor)) {}
-        template <class Tables, class Version>
-        type(const Tables& tables, const Version& version, std::size_t run) : run_(tables, version, run) {}
-
-        void seek(Bytes key) { memtable_ ? memtable_->seek(key) : run_.seek(key); }
-        // seek() in three steps: see table/concept.hpp.
-        void seek_index(Bytes key) {
-            if (!memtable_) run_.seek_index(key);
-        }
-        void seek_block(Bytes key) { memtable_ ? memtable_->seek(key) : run_.seek_block(key); }
-        void seek_entry(Bytes key) {
-            if (!memtable_) run_.seek_entry(key);
-        }
-        void seek_first() { memtable_ ? memtable_->seek_first() : run_.seek_first(); }
-        void next() { memtable_ ? memtable_->next() : run_.next(); }
-        void seek_before(Bytes key) { memtable_ ? memtable_->seek_before(key) : run_.seek_before(key); }
-        void seek_last() { memtable_ ? memtable_->seek_last() : run_.seek_last(); }
-        void previous() { memtable_ ? memtable_->previous() : run_.previous(); }
-        const Record* peek_next(bool forwards) { return memtable_ ? nullptr : run_.peek_next(forwards); }
-
-        bool valid() const { return memtable_ ? memtable_->valid() : run_.valid(); }
-        const Record& record() const { return memtable_ ? memtable_->record() : run_.record(); }
-        Result<void> status() const { return memtable_ ? memtable_->status() : run_.status(); }
-
-    private:
-        std::optional<MemTableCursor<P>> memtable_{}; // empty for a run
-        RunCursor run_{};
-    };
+    using type = MemTableOrRun<typename P::Index, typename TablesOf<P>::type::Cursor>;
 };
 
 } // namespace kvilt::engine

@@ -4,6 +4,7 @@
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/platform.hpp>
 
 #include <algorithm>
 #include <optional>
@@ -112,5 +113,8 @@ template <class P>
 struct SnapshotsOf {
     using type = Snapshots<typename P::Threads>;
 };
+
+KVILT_PRECOMPILED(Snapshots<threads::One>);
+KVILT_PRECOMPILED(Snapshots<threads::Many>);
 
 } // namespace kvilt::engine

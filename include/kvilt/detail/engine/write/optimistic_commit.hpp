@@ -19,6 +19,13 @@
 
 namespace kvilt::engine {
 
+// The snapshot of a transaction, and how far it has checked the commits since then.
+template <class Cursors, class ReadPoint>
+struct TransactionStart {
+    Cursors cursor;
+    ReadPoint at;
+};
+
 // The snapshot that a transaction reads from, and its commit. For one thread; destroy it before the backend.
 //
 // The commit validates the read set against the log, under the writer locks. It finishes in a bounded number of steps:
@@ -122,10 +129,7 @@ private:
     static constexpr std::chrono::milliseconds lease_min{100};
 
     using Cursors = std::conditional_t<sharded, std::vector<CommitCursor>, CommitCursor>;
-    struct Start {
-        Cursors cursor;
-        ReadPoint at;
-    };
+    using Start = TransactionStart<Cursors, ReadPoint>;
 
     State<P>& state_of(std::size_t shard) const noexcept { return backend_.engine_at(shard).state(); }
 
@@ -235,19 +239,13 @@ private:
         return true;
     }
 
+    // Also compares the deadline, which the transaction keeps if it only changes the value.
     Result<bool> same_value(Bytes key, const ReadPoint& later) const {
-        KVILT_TRY_ASSIGN(before, stored_at(key, start_->at));
-        KVILT_TRY_ASSIGN(after, stored_at(key, later));
-        return before == after;
-    }
-
-    // Returns a value with its deadline, which the transaction keeps if it only changes the value.
-    Result<std::optional<std::pair<std::string, Deadline>>> stored_at(Bytes key, const ReadPoint& at) const {
-        std::optional<std::pair<std::string, Deadline>> stored;
-        KVILT_TRY(backend_.read(key, {&at}, [&](const Record& record) {
-            stored.emplace(record.cell.value, P::expires ? DeadlineStamp::read(record.cell) : no_deadline);
-        }));
-        return stored;
+        kvilt::detail::StoredValue before;
+        kvilt::detail::StoredValue after;
+        KVILT_TRY_ASSIGN(was_present, kvilt::detail::read_stored(backend_, key, {&start_->at}, before));
+        KVILT_TRY_ASSIGN(is_present, kvilt::detail::read_stored(backend_, key, {&later}, after));
+        return was_present == is_present && before.value == after.value && before.deadline == after.deadline;
     }
 
     Result<bool> same_range(const ReadSet::Place& place, const Range& range, const ReadPoint& later) const {

@@ -12,9 +12,6 @@
 
 namespace kvilt::engine {
 
-template <class P>
-class Engine;
-
 // Erases the keys of some ranges one by one, if there are few, and nobody writes to the ranges meanwhile. `Local` is an
 // engine or a router over shards.
 template <class Local>
@@ -26,20 +23,21 @@ public:
     RangeEraser(Local& backend, const Batch& ranges) : backend_(backend) {
         ranges.for_each([this](const LogRecord& record) { ranges_.emplace_back(record); });
         for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
-            shards_.push_back({backend.engine_at(shard), begin(backend.engine_at(shard).state())});
+            changes_.push_back(begin(backend.engine_at(shard).state()));
     }
 
     // Returns false if there are many keys, or if another thread has written to the ranges.
     Result<bool> erase(const WriteOptions& options) {
         KVILT_TRY(Engine::check_sync(options));
-        for (Shard& shard : shards_) {
-            KVILT_TRY(shard.engine.state().health.check_writable());
-            KVILT_TRY_ASSIGN(few, find_few(shard.engine));
+        for (std::size_t shard = 0; shard < changes_.size(); ++shard) {
+            Engine& engine = backend_.engine_at(shard);
+            KVILT_TRY(engine.state().health.check_writable());
+            KVILT_TRY_ASSIGN(few, find_few(engine));
             if (!few) return false;
         }
         // Each scan had its own snapshot. Even if all were empty, a key may have moved from a range or shard that was
         // not yet scanned to one that already was. Only the commit detects that.
-        if (!keys_.empty() || shards_.size() * ranges_.size() > 1) {
+        if (!keys_.empty() || changes_.size() * ranges_.size() > 1) {
             KVILT_TRY_ASSIGN(committed, commit(options));
             if (!committed) return false;
         }
@@ -53,11 +51,6 @@ private:
     // But programs also erase thousands of small ranges in a row. So a tombstone must hide more keys than this, and
     // more than there are live tombstones.
     static constexpr std::size_t keys_least = 64;
-
-    struct Shard {
-        Engine& engine;
-        CommitCursor changes;
-    };
 
     static CommitCursor begin(const State<P>& state) {
         CommitCursor now = CommitCursor::at(state.log->end());
@@ -91,11 +84,13 @@ private:
 
     Result<bool> commit(const WriteOptions& options) {
         const auto unchanged = [this]() -> Result<bool> {
-            return std::all_of(shards_.begin(), shards_.end(), [this](Shard& shard) { return is_unchanged(shard); });
+            for (std::size_t shard = 0; shard < changes_.size(); ++shard)
+                if (!is_unchanged(shard)) return false;
+            return true;
         };
         if constexpr (Provides<Local, Capability::sharded>) {
             std::vector<std::size_t> all;
-            while (all.size() < shards_.size()) all.push_back(all.size());
+            while (all.size() < changes_.size()) all.push_back(all.size());
             return backend_.commit_if(keys_, unchanged, options, std::move(all));
         } else {
             return backend_.commit_if(keys_, unchanged, options);
@@ -103,19 +98,21 @@ private:
     }
 
     // Runs with the writer lock held, so it does not look at many commits.
-    bool is_unchanged(Shard& shard) const {
+    bool is_unchanged(std::size_t shard) {
         constexpr std::size_t commits_max = 1'000;
         const auto writes_to_ranges = [this](const LogRecord& record) {
-            return record.kind() == Kind::put && std::any_of(ranges_.begin(), ranges_.end(), [&](const auto& one) {
-                       return one.contains(record.key());
-                   });
+            if (record.kind() != Kind::put) return false;
+            for (const RangeTombstone& one : ranges_)
+                if (one.contains(record.key())) return true;
+            return false;
         };
-        return commits_since(shard.engine.state(), shard.changes, commits_max, writes_to_ranges) == Changes::none;
+        const State<P>& state = backend_.engine_at(shard).state();
+        return commits_since(state, changes_[shard], commits_max, writes_to_ranges) == Changes::none;
     }
 
     Local& backend_;
     std::vector<RangeTombstone> ranges_{};
-    std::vector<Shard> shards_{};
+    std::vector<CommitCursor> changes_{}; // one for each shard
     Batch keys_{};
 };
 

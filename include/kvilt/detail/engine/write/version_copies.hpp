@@ -4,6 +4,7 @@
 #include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/platform.hpp>
 
 #include <cstring>
 #include <new>
@@ -62,5 +63,8 @@ private:
     Copy* first_ = nullptr;
     std::size_t bytes_ = 0;
 };
+
+KVILT_PRECOMPILED(VersionCopies<threads::One>);
+KVILT_PRECOMPILED(VersionCopies<threads::Many>);
 
 } // namespace kvilt::engine

@@ -4,6 +4,7 @@
 
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
+#include <kvilt/detail/core/platform.hpp>
 
 #include <algorithm>
 #include <atomic>
@@ -112,5 +113,8 @@ private:
     LeaseClock::duration lease_{};
     LeaseClock::time_point lease_end_{};
 };
+
+KVILT_PRECOMPILED(WriteGate<threads::One>);
+KVILT_PRECOMPILED(WriteGate<threads::Many>);
 
 } // namespace kvilt::engine

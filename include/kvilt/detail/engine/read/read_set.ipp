@@ -1,0 +1,42 @@
+// Sorts a read set, and compares it with range tombstones.
+#pragma once
+
+#include <kvilt/detail/engine/read/read_set.hpp>
+
+namespace kvilt::engine {
+
+KVILT_DECL void ReadSet::sort() {
+    sort_keys();
+    for (auto& [place, ranges] : ranges_) unite(ranges);
+}
+
+[[gnu::noinline]] KVILT_DECL void ReadSet::sort_keys() {
+    std::sort(keys_.begin(), keys_.end());
+    keys_.erase(std::unique(keys_.begin(), keys_.end()), keys_.end());
+    sorted_ = keys_.size();
+}
+
+[[gnu::noinline]] KVILT_DECL bool ReadSet::overlaps(const LogRecord& range_tombstone) const {
+    const RangeTombstone erased(range_tombstone);
+    const auto key = std::lower_bound(keys_.begin(), keys_.end(), erased.from);
+    if (key != keys_.end() && erased.ends_above(*key)) return true;
+    for (const auto& [place, ranges] : ranges_)
+        for (const Range& range : ranges)
+            if ((!range.to || erased.from < *range.to) && erased.ends_above(range.from)) return true;
+    return false;
+}
+
+KVILT_DECL void ReadSet::unite(std::vector<Range>& ranges) {
+    std::erase_if(ranges, [](const Range& range) { return range.empty(); });
+    std::sort(ranges.begin(), ranges.end(), [](const Range& a, const Range& b) { return a.from < b.from; });
+    std::vector<Range> united;
+    for (Range& range : ranges) {
+        if (united.empty() || (united.back().to && *united.back().to < range.from))
+            united.push_back(std::move(range));
+        else if (united.back().to && (!range.to || *range.to > *united.back().to))
+            united.back().to = std::move(range.to);
+    }
+    ranges = std::move(united);
+}
+
+} // namespace kvilt::engine
