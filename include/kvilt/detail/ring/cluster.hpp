@@ -349,11 +349,10 @@ public:
         upkeep_.end();
         const auto reserve = opening_.use_reserve();
         (void)begin_generation(); // if it fails on a node, closing that node reports the error
-        std::vector<std::unique_ptr<AnyMember>> members;
+        std::vector<std::unique_ptr<Node>> members;
         for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node)
-            if (auto member = node_slot(NodeId{node}).detach())
-                members.push_back(std::unique_ptr<AnyMember>(member.release()));
-        const auto close_one = [&](std::size_t number) { return static_cast<Node&>(*members[number]).close(); };
+            if (auto member = node_slot(NodeId{node}).detach()) members.push_back(std::move(member));
+        const auto close_one = [&](std::size_t number) { return members[number]->close(); };
         for (Result<void>& closed : in_parallel(environment_.executor, members.size(), close_one))
             KVILT_TRY(std::move(closed));
         return {};
@@ -608,19 +607,19 @@ private:
     // Starts the nodes whose engines are open. Whatever they write about their new run becomes durable with one sync
     // for each node.
     Result<void> start_all(std::vector<std::unique_ptr<Engine>> engines) {
-        std::vector<std::unique_ptr<AnyMember>> members(engines.size());
+        std::vector<std::unique_ptr<Node>> members(engines.size());
         std::vector<Result<void>> started(engines.size());
         for (std::uint32_t node = 0; node < engines.size(); ++node) {
             if (engines[node] == nullptr) continue;
             auto member = prepare_member(NodeId{node}, std::move(engines[node]));
             if (member)
-                members[node].reset(member->release());
+                members[node] = std::move(*member);
             else
                 started[node] = std::unexpected(std::move(member).error());
         }
         const auto make_durable = [&](std::size_t node) -> Result<void> {
             if (members[node] == nullptr) return std::move(started[node]);
-            return static_cast<Node&>(*members[node]).metadata().make_durable();
+            return members[node]->metadata().make_durable();
         };
         started = in_parallel(environment_.executor, members.size(), make_durable);
         bool any = false;
@@ -632,7 +631,7 @@ private:
                 if (first) first = std::move(started[node]);
             } else if (members[node] != nullptr) {
                 if constexpr (P::on_disk) opening_.ring_identity().publish_generation(NodeId{node});
-                node_slot(NodeId{node}).attach(std::unique_ptr<Node>(static_cast<Node*>(members[node].release())));
+                node_slot(NodeId{node}).attach(std::move(members[node]));
                 any = true;
             }
         }

@@ -64,16 +64,10 @@ struct RingContext {
     typename Ring::StampClock* shared_clock = nullptr; // one clock for all nodes of a process; null if each has its own
 };
 
-// Lets one vector type own the nodes of any ring: a vector of each Member type is slow to compile.
-class AnyMember {
-public:
-    virtual ~AnyMember() = default;
-};
-
 // A running node, from the opening of its engine until it stops. Stores and simulations use the same type. Thread-safe
 // under threads::Many.
 template <class Ring>
-class Member final : public AnyMember {
+class Member {
 public:
     using P = typename Ring::P;
     using Engine = engine::EngineOf<P>;
