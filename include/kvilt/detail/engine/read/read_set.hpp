@@ -66,9 +66,9 @@ public:
 private:
     static constexpr std::size_t unsorted_min = 4'096;
 
-    KVILT_DECL void sort_keys();
+    [[gnu::noinline]] KVILT_DECL void sort_keys();
 
-    KVILT_DECL bool overlaps(const LogRecord& range_tombstone) const;
+    [[gnu::noinline]] KVILT_DECL bool overlaps(const LogRecord& range_tombstone) const;
 
     // Sorts the ranges, and makes one of those that overlap or touch.
     KVILT_DECL static void unite(std::vector<Range>& ranges);

@@ -10,13 +10,14 @@ KVILT_DECL void ReadSet::sort() {
     for (auto& [place, ranges] : ranges_) unite(ranges);
 }
 
-[[gnu::noinline]] KVILT_DECL void ReadSet::sort_keys() {
+// The next two have KVILT_DECL only on their declarations: g++ warns if `inline` follows [[gnu::noinline]].
+void ReadSet::sort_keys() {
     std::sort(keys_.begin(), keys_.end());
     keys_.erase(std::unique(keys_.begin(), keys_.end()), keys_.end());
     sorted_ = keys_.size();
 }
 
-[[gnu::noinline]] KVILT_DECL bool ReadSet::overlaps(const LogRecord& range_tombstone) const {
+bool ReadSet::overlaps(const LogRecord& range_tombstone) const {
     const RangeTombstone erased(range_tombstone);
     const auto key = std::lower_bound(keys_.begin(), keys_.end(), erased.from);
     if (key != keys_.end() && erased.ends_above(*key)) return true;
