@@ -26,12 +26,21 @@
 #define KVILT_DECL inline
 #endif
 
+#if defined(__SANITIZE_THREAD__)
+#define KVILT_THREAD_SANITIZER
+#elif defined(__has_feature)
+#if __has_feature(thread_sanitizer)
+#define KVILT_THREAD_SANITIZER
+#endif
+#endif
+
 // Lists an instantiation of a class template that most programs need. Unoptimized files with KVILT_SEPARATE_COMPILATION
 // link its members from kvilt/src/templates.cpp. Optimized files compile their own, so that inlining stays the same.
+// So do files with ThreadSanitizer, which reports false races if the library's atomics are not instrumented.
 // g++ still instantiates every member that it could inline, so large cold members are marked [[gnu::noinline]].
 #if defined(KVILT_INSTANTIATE_TEMPLATES)
 #define KVILT_PRECOMPILED(...) template class __VA_ARGS__
-#elif defined(KVILT_SEPARATE_COMPILATION) && !defined(__OPTIMIZE__)
+#elif defined(KVILT_SEPARATE_COMPILATION) && !defined(__OPTIMIZE__) && !defined(KVILT_THREAD_SANITIZER)
 #define KVILT_PRECOMPILED(...) extern template class __VA_ARGS__
 #else
 #define KVILT_PRECOMPILED(...) static_assert(true)

@@ -2,19 +2,12 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/detail/core/platform.hpp>
 
 #include <array>
 #include <cstring>
 #include <memory>
 #include <vector>
-
-#if defined(__has_feature)
-#if __has_feature(thread_sanitizer)
-#define KVILT_THREAD_SANITIZER
-#endif
-#elif defined(__SANITIZE_THREAD__)
-#define KVILT_THREAD_SANITIZER
-#endif
 
 namespace kvilt::memory {
 
@@ -60,7 +53,6 @@ __attribute__((no_sanitize("thread"), noinline)) inline bool device_equal(const 
         if (one[at] != other[at]) return false;
     return true;
 }
-#undef KVILT_THREAD_SANITIZER
 #else
 // An empty range may have a null address.
 inline void device_copy(char* to, const char* from, std::size_t count) noexcept {
