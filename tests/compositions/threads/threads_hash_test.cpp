@@ -1,4 +1,4 @@
-// Many threads on a hash table over a written log, whose segments are cleaned.
+// Many threads on stores without tables, whose log segments are cleaned.
 #include <kvilt/kvilt.hpp>
 
 #include "../../stores.hpp"
@@ -9,4 +9,9 @@ using namespace kvilt::test_stores;
 
 TEST_CASE("many threads see complete batches and never an older value over a log that is cleaned") {
     threads_test::stress<SharedHashLog>({.log = {.segment_bytes_min = 4_KiB}});
+}
+
+// Readers use the files' own pages here, and cleaning reuses those files.
+TEST_CASE("many threads see complete batches and never an older value over a mapped log that is cleaned") {
+    threads_test::stress<SharedExpiringLog>({.log = {.segment_bytes_min = 4_KiB}}, 500);
 }
