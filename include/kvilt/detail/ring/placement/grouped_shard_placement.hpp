@@ -140,12 +140,12 @@ public:
 private:
     // A node that joins gets its share to within one group, but each group needs a vote after a restart. Tests have few
     // shards, and want still fewer groups.
-    static constexpr std::size_t units_wanted = [] {
+    static std::size_t units_wanted() noexcept {
         if constexpr (requires { Partition::units; })
             return Partition::units;
         else
             return 256;
-    }();
+    }
 
     struct Group {
         GroupId former = 0;
@@ -155,7 +155,7 @@ private:
     void split_groups() {
         first_movable_ = end_;
         unit_of_.resize(this->shards());
-        const std::size_t size_max = (this->shards() + units_wanted - 1) / units_wanted;
+        const std::size_t size_max = (this->shards() + units_wanted() - 1) / units_wanted();
         for (GroupId former = 0; former < first_movable_; ++former) {
             const std::vector<ShardId> shards = groups_[former].shards;
             const std::size_t parts = (shards.size() + size_max - 1) / size_max;

@@ -51,6 +51,24 @@ inline Operations registers_of(const SiblingOperations& operations) {
     return registers;
 }
 
+// An operation of a client while it runs.
+struct ClientCall {
+    std::uint32_t client = 0;
+    std::uint64_t next = 0; // index of the client's next step
+    std::string key{};
+    std::string value{};
+    std::string context{};
+    ConsistencyLevel level = ConsistencyLevel::standard;
+    std::size_t place = 0; // index in the history of the key
+    SiblingOperation result{};
+};
+
+// The last read of a key by a client.
+struct LastRead {
+    std::string context{};
+    ValueIds values{};
+};
+
 // Each client runs one operation after the other, with at least a microsecond between them, and picks a random node as
 // the coordinator of each. For one thread. The nodes must outlive this object, and it must outlive their operations.
 template <class Ring>
@@ -90,23 +108,8 @@ public:
     }
 
 private:
-    struct Call {
-        std::uint32_t client = 0;
-        std::uint64_t next = 0; // index of the client's next step
-        std::string key{};
-        std::string value{};
-        std::string context{};
-        ConsistencyLevel level = ConsistencyLevel::standard;
-        std::size_t place = 0; // index in the history of the key
-        SiblingOperation result{};
-    };
+    using Call = ClientCall;
     using Shared = std::shared_ptr<Call>;
-
-    // The last read of a key by a client.
-    struct LastRead {
-        std::string context{};
-        ValueIds values{};
-    };
 
     void next(std::uint32_t client, std::size_t at) {
         if (at == left_[client].size()) {

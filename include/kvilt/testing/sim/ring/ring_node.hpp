@@ -9,6 +9,7 @@
 #include <kvilt/testing/sim/failure_detector.hpp>
 #include <kvilt/testing/sim/node_clock.hpp>
 #include <kvilt/testing/sim/ring/ring_network.hpp>
+#include <kvilt/testing/sim/ring/running_operations.hpp>
 
 #include <functional>
 #include <map>
@@ -57,7 +58,8 @@ public:
 
     RingNode(NodeId self, const Context& context)
         : self_(self), context_(context), placement_(context.placement), clock_(context.network.links().queue()),
-          detector_(context.network.links(), mix(context.seed, 0xde7)), random_(mix(context.seed, 0x5b5)) {
+          detector_(context.network.links(), mix(context.seed, 0xde7)), random_(mix(context.seed, 0x5b5)),
+          operations_(self, context.network.links()) {
         context_.network.attach(self, *this);
     }
 
@@ -135,28 +137,12 @@ public:
 
     // ---- operations that this node coordinates
 
-    struct Timeouts {
-        std::uint64_t retry_us = 20'000;
-        std::uint64_t expire_us = 60'000;
-    };
+    using Timeouts = OperationTimeouts;
 
     // Starts an operation and calls done(Op*) once after it has finished, or done(nullptr) if the node crashes first.
     template <class Op, class Done>
     void launch(std::unique_ptr<Op> operation, const Timeouts& timeouts, Done done) {
-        Op* const raw = operation.get();
-        auto call = std::make_shared<Call>();
-        call->operation = std::move(operation);
-        call->done = [raw, done = std::move(done)](cluster::Operation* finished) {
-            done(finished == nullptr ? nullptr : raw);
-        };
-        const std::uint64_t number = raw->number();
-        calls_.emplace(number, call);
-        Network& links = context_.network.links();
-        call->retry = links.after(self_, timeouts.retry_us,
-                                  [this, number] { act(number, [](cluster::Operation& of) { of.retry(); }); });
-        call->expire = links.after(self_, timeouts.expire_us,
-                                   [this, number] { act(number, [](cluster::Operation& of) { of.expire(); }); });
-        act(number, [](cluster::Operation& of) { of.start(); });
+        operations_.launch(std::move(operation), timeouts, std::move(done));
     }
 
     // Ends concurrent reads and wrong failure detection.
@@ -175,18 +161,9 @@ public:
         serve(request, sink);
     }
 
-    void receive_reply(const Message& reply) override {
-        act(cluster::Operation::number_of(reply), [&](cluster::Operation& of) { of.reply(reply); });
-    }
+    void receive_reply(const Message& reply) override { operations_.reply(reply); }
 
 private:
-    struct Call {
-        std::unique_ptr<cluster::Operation> operation{};
-        std::function<void(cluster::Operation*)> done{};
-        EventQueue::Timer retry{};
-        EventQueue::Timer expire{};
-    };
-
     // ---- reads during a device sync
 
     void wait_for_sync(const Message& request) {
@@ -223,29 +200,11 @@ private:
 
     // The process ends. The next one will start with `world`.
     void end(std::unique_ptr<MemoryWorld> world) {
-        auto calls = std::exchange(calls_, {});
         serving_ = false;
         waiting_.clear();
-        for (auto& [number, call] : calls) {
-            call->operation.reset();
-            call->done(nullptr);
-        }
+        operations_.abandon();
         member_.reset();
         world_ = std::move(world);
-    }
-
-    template <class Act>
-    void act(std::uint64_t number, Act what) {
-        const auto found = calls_.find(number);
-        if (found == calls_.end()) return;
-        const std::shared_ptr<Call> call = found->second;
-        what(*call->operation);
-        if (!call->operation->done()) return;
-        calls_.erase(number);
-        EventQueue& queue = context_.network.links().queue();
-        queue.cancel(call->retry);
-        queue.cancel(call->expire);
-        call->done(call->operation.get());
     }
 
     Result<void> open(bool fresh) {
@@ -294,8 +253,8 @@ private:
     bool knows_fences_ = false;    // only of interest while it does not serve
     bool syncing_request_ = false; // serving a request that may sync
     std::vector<std::shared_ptr<OwnedMessage>> waiting_{};
-    std::map<std::string, std::string> files_at_start_{};    // content of its files when the node last started
-    std::map<std::uint64_t, std::shared_ptr<Call>> calls_{}; // they refer to member_
+    std::map<std::string, std::string> files_at_start_{}; // content of its files when the node last started
+    RunningOperations operations_;                        // they refer to member_
 };
 
 } // namespace kvilt::sim

@@ -78,14 +78,10 @@ public:
     }
 
     void repair(Node& from, Node& to, bool certain) {
-        if constexpr (Ring::has_leader) return repair_followers(from, certain);
-        using Repair = typename Ring::Repair;
-        from.launch(std::unique_ptr<Repair>(new Repair(from.member().repair_with(to.self()))), timeouts(),
-                    [this, certain](Repair* operation) {
-                        if (operation == nullptr) return;
-                        state_.counts.repaired += operation->received() + operation->sent();
-                        if (certain) state_.require_success(operation->result(), "repairing two nodes without faults");
-                    });
+        if constexpr (Ring::has_leader)
+            repair_followers(from, certain);
+        else
+            repair_pair(from, to, certain);
     }
 
     void purge(Node& node) {
@@ -122,7 +118,10 @@ private:
                         if (!succeeded(node, fence)) return;
                         state_.require_success(node.enter_fence_epoch(fence->new_fence_epoch()),
                                                "entering a fence epoch");
-                        rebuild_from(node, 0);
+                        if constexpr (Ring::has_leader)
+                            rebuild_from_leaders(node);
+                        else
+                            rebuild_from(node, 0);
                     });
     }
 
@@ -139,17 +138,16 @@ private:
         state_.require_success(node.enter_fence_epoch(fence_epoch), "entering a fence epoch");
     }
 
+    void rebuild_from_leaders(Node& node) {
+        using RepairFollowers = typename Ring::RepairFollowers;
+        node.launch(
+            std::unique_ptr<RepairFollowers>(new RepairFollowers(node.member().gather(state_.lost_besides(node)))),
+            timeouts(), [this, &node](RepairFollowers* repair_followers) {
+                if (succeeded(node, repair_followers)) finish_rebuild(node);
+            });
+    }
+
     void rebuild_from(Node& node, std::uint32_t other) {
-        if constexpr (Ring::has_leader) {
-            using RepairFollowers = typename Ring::RepairFollowers;
-            node.launch(
-                std::unique_ptr<RepairFollowers>(new RepairFollowers(node.member().gather(state_.lost_besides(node)))),
-                timeouts(), [this, &node](RepairFollowers* repair_followers) {
-                    if (!succeeded(node, repair_followers)) return;
-                    finish_rebuild(node);
-                });
-            return;
-        }
         while (other < state_.nodes.size() && (NodeId{other} == node.self() || state_.is_out(state_.nodes[other])))
             ++other;
         if (other >= state_.nodes.size()) return finish_rebuild(node);
@@ -172,6 +170,16 @@ private:
         busy_ = false;
         if (operation != nullptr) rebuild(node, retry_delay_us);
         return false;
+    }
+
+    void repair_pair(Node& from, Node& to, bool certain) {
+        using Repair = typename Ring::Repair;
+        from.launch(std::unique_ptr<Repair>(new Repair(from.member().repair_with(to.self()))), timeouts(),
+                    [this, certain](Repair* operation) {
+                        if (operation == nullptr) return;
+                        state_.counts.repaired += operation->received() + operation->sent();
+                        if (certain) state_.require_success(operation->result(), "repairing two nodes without faults");
+                    });
     }
 
     void repair_followers(Node& node, bool certain) {

@@ -1,0 +1,91 @@
+// The operations that a simulated node coordinates, with their timers for retries and expiry.
+// docs/testing.md
+#pragma once
+
+#include <kvilt/detail/ring/protocol/operation.hpp>
+#include <kvilt/testing/sim/network.hpp>
+
+#include <map>
+#include <memory>
+#include <utility>
+
+namespace kvilt::sim {
+
+struct OperationTimeouts {
+    std::uint64_t retry_us = 20'000;
+    std::uint64_t expire_us = 60'000;
+};
+
+// Independent of the ring's type, so it is compiled once. For one thread. `links` must outlive this object.
+class RunningOperations {
+public:
+    RunningOperations(NodeId node, Network& links) : node_(node), links_(links) {}
+    RunningOperations(const RunningOperations&) = delete; // not movable: timers refer to it
+    RunningOperations& operator=(const RunningOperations&) = delete;
+
+    // Starts an operation and calls done(Op*) once after it has finished, or done(nullptr) if it is abandoned first.
+    template <class Op, class Done>
+    void launch(std::unique_ptr<Op> operation, const OperationTimeouts& timeouts, Done done) {
+        struct TypedCall final : Call {
+            explicit TypedCall(Done&& given) : done(std::move(given)) {}
+            void report() override { done(static_cast<Op*>(this->operation.get())); }
+            Done done;
+        };
+        std::unique_ptr<Call> call(new TypedCall(std::move(done)));
+        call->operation.reset(operation.release());
+        start(std::move(call), timeouts);
+    }
+
+    // Passes a reply to its operation, if that is still running.
+    void reply(const Message& message) {
+        act(cluster::Operation::number_of(message), [&](cluster::Operation& of) { of.reply(message); });
+    }
+
+    // Destroys all operations, as a crash does.
+    void abandon() {
+        for (auto& [number, call] : std::exchange(calls_, {})) {
+            call->operation.reset();
+            call->report();
+        }
+    }
+
+private:
+    struct Call {
+        virtual ~Call() = default;
+        virtual void report() = 0;
+
+        std::unique_ptr<cluster::Operation> operation{}; // null if it was abandoned
+        EventQueue::Timer retry{};
+        EventQueue::Timer expire{};
+    };
+
+    void start(std::unique_ptr<Call> owned, const OperationTimeouts& timeouts) {
+        const std::shared_ptr<Call> call = std::move(owned);
+        const std::uint64_t number = call->operation->number();
+        calls_.emplace(number, call);
+        call->retry = links_.after(node_, timeouts.retry_us,
+                                   [this, number] { act(number, [](cluster::Operation& of) { of.retry(); }); });
+        call->expire = links_.after(node_, timeouts.expire_us,
+                                    [this, number] { act(number, [](cluster::Operation& of) { of.expire(); }); });
+        act(number, [](cluster::Operation& of) { of.start(); });
+    }
+
+    template <class Act>
+    void act(std::uint64_t number, Act what) {
+        const auto found = calls_.find(number);
+        if (found == calls_.end()) return;
+        const std::shared_ptr<Call> call = found->second;
+        what(*call->operation);
+        if (!call->operation->done()) return;
+        calls_.erase(number);
+        links_.queue().cancel(call->retry);
+        links_.queue().cancel(call->expire);
+        call->report();
+    }
+
+    NodeId node_;
+    Network& links_;
+    std::map<std::uint64_t, std::shared_ptr<Call>> calls_{};
+};
+
+} // namespace kvilt::sim
