@@ -4,16 +4,12 @@
 // faults are.
 #pragma once
 
-#include <kvilt/log/written.hpp>
-#include <kvilt/memtable/art.hpp>
-#include <kvilt/partition/ring.hpp>
-#include <kvilt/replication/quorum.hpp>
-#include <kvilt/table/none.hpp>
 #include <kvilt/testing/sim/ring/ring_tester.hpp>
 
 #include <doctest/doctest.h>
 
 #include "../../from_environment.hpp"
+#include "ring_types.hpp"
 #include <chrono>
 #include <string>
 #include <utility>
@@ -24,9 +20,13 @@ namespace ring {
 using namespace kvilt;
 using sim::RingVerdict;
 
-template <class Conflict, class Replication, class Table = table::None>
-using Of = cluster::RingParts<engine::EnginePolicies<memtable::Art<>, log::Written, Table, Conflict>,
-                              partition::Ring<1>, Replication>;
+// In this folder, the template parameter `Ring` is a composition from ring_types.hpp: ring::Of or ring::Exactly.
+template <class Ring>
+using Options = sim::RingOptions<typename Ring::Parts>;
+template <class Ring>
+using State = sim::RingState<typename Ring::Parts>;
+template <class Ring>
+using Simulation = sim::RingSimulation<typename Ring::Parts>;
 
 // ---- promises
 
@@ -61,20 +61,21 @@ inline std::string only_linearizable(const RingVerdict& verdict) { return verdic
 
 // Messages are delayed; there are no other faults.
 template <class Ring>
-sim::RingOptions<Ring> without_faults(std::uint64_t seed, std::size_t nodes = 3) {
-    sim::RingOptions<Ring> options;
+Options<Ring> without_faults(std::uint64_t seed, std::size_t nodes = 3) {
+    Options<Ring> options;
+    Ring::prepare(options.setting);
     options.seed = seed;
     options.setting.partition.nodes = nodes;
     options.setting.engine.log.sync = Sync::every_write;
     options.setting.engine.log.segment_bytes_min = 4_KiB;
-    if constexpr (requires { typename Ring::Conflict::Clock; }) options.setting.conflict.drift_max = 2s;
+    if constexpr (requires { typename Ring::Parts::Conflict::Clock; }) options.setting.conflict.drift_max = 2s;
     return options;
 }
 
 // All kinds of faults. With odd seeds single bits on disks are damaged, with even ones a whole disk is lost.
 template <class Ring>
-sim::RingOptions<Ring> with_faults(std::uint64_t seed, std::size_t nodes = 4) {
-    sim::RingOptions<Ring> options = without_faults<Ring>(seed, nodes);
+Options<Ring> with_faults(std::uint64_t seed, std::size_t nodes = 4) {
+    Options<Ring> options = without_faults<Ring>(seed, nodes);
     options.clients.keys = 2;
     options.skew_max = 40ms;
     options.maintenance_interval = 3ms;
@@ -88,9 +89,9 @@ sim::RingOptions<Ring> with_faults(std::uint64_t seed, std::size_t nodes = 4) {
 // The same for a longer time. In addition several disks are lost, nodes restart with wrong clocks, and power is lost
 // during requests. A node with a greater weight has more keys.
 template <class Ring>
-sim::RingOptions<Ring> wide(std::uint64_t seed, std::vector<double> weights) {
+Options<Ring> wide(std::uint64_t seed, std::vector<double> weights) {
     const std::size_t length = std::max<std::size_t>(1, from_environment("KVILT_STORM", 1));
-    sim::RingOptions<Ring> options = with_faults<Ring>(seed, weights.size());
+    Options<Ring> options = with_faults<Ring>(seed, weights.size());
     std::vector<NodeSpec> nodes;
     for (const double weight : weights) nodes.push_back({.capacity = weight});
     options.setting.partition.nodes = NodeList(std::move(nodes));
@@ -114,14 +115,14 @@ sim::RingOptions<Ring> wide(std::uint64_t seed, std::vector<double> weights) {
 
 template <class Ring>
 struct Campaign {
-    typename sim::RingTester<Ring>::Make make{};
+    typename sim::RingTester<typename Ring::Parts>::Make make{};
     std::string (*promise)(const RingVerdict&) = linearizable;
     std::uint64_t seeds = 1'000; // unless the environment says otherwise
 };
 
 template <class Ring>
 sim::RingTally run(const Campaign<Ring>& of, bool stops) {
-    sim::RingTester<Ring> campaign(of.make, of.promise);
+    sim::RingTester<typename Ring::Parts> campaign(of.make, of.promise);
     const std::uint64_t chosen = from_environment("KVILT_SEED", 0);
     const std::uint64_t seeds = chosen != 0 ? 1 : from_environment("KVILT_CAMPAIGN", of.seeds);
     const auto start = std::chrono::steady_clock::now();
@@ -145,7 +146,7 @@ sim::RingTally expect_no_violation(const Campaign<Ring>& of) {
     const sim::RingTally tally =
         run(Campaign<Ring>{of.make, of.promise, std::max<std::uint64_t>(1, of.seeds / crash_every())}, true);
     if (tally.broken == 0) return tally;
-    const std::string told = sim::RingTester<Ring>(of.make, of.promise).shrunk(tally.first_broken);
+    const std::string told = sim::RingTester<typename Ring::Parts>(of.make, of.promise).shrunk(tally.first_broken);
     FAIL_CHECK(told << "\n" << replay(tally.first_broken));
     return tally;
 }

@@ -11,8 +11,7 @@ namespace churn {
 using namespace kvilt;
 
 template <class Conflict, class Replication, class Partition = partition::Slots<12>>
-using Of = cluster::RingParts<engine::EnginePolicies<memtable::Art<>, log::Written, table::None, Conflict>, Partition,
-                              Replication>;
+using Of = ring::Of<Conflict, Replication, Partition>;
 
 constexpr std::size_t first_nodes = 4;
 constexpr std::size_t joins = 2;
@@ -27,7 +26,7 @@ struct Shape {
 // many erased keys, so that purges and moves take turns. With every fourth one, power is lost during requests, and
 // clocks are set again.
 template <class Ring>
-sim::RingOptions<Ring> with_faults(std::uint64_t seed, const Shape& shape = {}) {
+ring::Options<Ring> with_faults(std::uint64_t seed, const Shape& shape = {}) {
     constexpr Duration duration = 400ms;
     auto options = ring::with_faults<Ring>(seed, shape.nodes);
     const bool calm = seed % 3 == 0;

@@ -40,7 +40,7 @@ public:
         if (message.kind == MessageKind::reply) {
             const auto told = told_.find(message.operation);
             if (told != told_.end() && !message.error)
-                known_[message.from] = Ring::Placement::version_of({.version = told->second});
+                known_[message.from] = Ring::Parts::Placement::version_of({.version = told->second});
             return Fate::send;
         }
         const auto known = known_.find(message.to);
@@ -55,51 +55,24 @@ private:
     std::map<NodeId, PlacementVersion> known_{};
 };
 
-// ---- receivers that do not fetch everything
-
-// A node that receives shards fetches them as if change_fetched(Legs&) had been called, if it is set.
-using Legs = std::vector<cluster::RepairLeg>;
-inline void (*change_fetched)(Legs&) = nullptr; // only one ring is simulated at a time
-
-template <class P, class Coordinator>
-class PlantedRepair : public cluster::RepairOperation<P, Coordinator> {
-public:
-    using Base = cluster::RepairOperation<P, Coordinator>;
-    using Base::Base;
-    PlantedRepair(Coordinator& coordinator, cluster::ReplicaStore<P>& replica_store,
-                  cluster::ReplicaComparer<P>& comparer, Legs legs, std::uint64_t moves_version)
-        : Base(coordinator, replica_store, comparer, changed(std::move(legs)), moves_version) {}
-
-private:
-    static Legs changed(Legs legs) {
-        if (change_fetched != nullptr) change_fetched(legs);
-        return legs;
-    }
-};
-
-template <class Correct>
-struct WithPlantedRepair : Correct {
-    using Repair = PlantedRepair<typename Correct::P, typename Correct::Coordinator>;
-};
-
 // ---- nodes that are changed between the steps of an operator
 
-template <class Ring>
-void restart_soon(sim::RingState<Ring>& state, typename sim::RingState<Ring>::Node& node) {
+template <class State>
+void restart_soon(State& state, typename State::Node& node) {
     state.network.links().crash(node.self());
     node.crash(CrashChoice::everything());
     state.power_lost(node);
 }
 
-template <class Ring, class Act>
-void for_each_serving(sim::RingState<Ring>& state, Act act) {
+template <class State, class Act>
+void for_each_serving(State& state, Act act) {
     for (auto& node : state.nodes)
         if (node.is_serving()) act(node);
 }
 
 // In a ring with leaders: the node forgets which writes it has of the present groups from `first` on.
-template <class Ring>
-void forget_order(sim::RingState<Ring>& state, typename sim::RingState<Ring>::Node& node, cluster::GroupId first = 0) {
+template <class State>
+void forget_order(State& state, typename State::Node& node, cluster::GroupId first = 0) {
     const auto& placement = node.placement();
     auto& metadata = node.member().metadata();
     for (auto group = std::max(first, placement.begin_group()); group < placement.end_group(); ++group)

@@ -13,48 +13,9 @@ using cluster::MemberTable;
 
 namespace {
 
-struct Planted {
-    bool counts_at_once = false;    // a receiver answers, votes and acknowledges before its move has ended
-    NodeId taken_for_lost{no_node}; // receivers do not wait for what this replica has
-};
-Planted planted; // only one ring is simulated at a time
-
-template <class P, class Coordinator>
-class PlantedHandler : public cluster::LeaderRequestHandler<P, Coordinator> {
-public:
-    using Base = cluster::LeaderRequestHandler<P, Coordinator>;
-    using Base::Base;
-    void handle(const Message& request, ReplySink& sink) {
-        planted.counts_at_once ? Base::handle_own(request, sink) : Base::handle(request, sink);
-    }
-};
-
-template <class Coordinator>
-class PlantedRepair : public cluster::FollowerRepair<Coordinator> {
-public:
-    using Base = cluster::FollowerRepair<Coordinator>;
-    explicit PlantedRepair(Coordinator& coordinator) : Base(coordinator) {}
-    PlantedRepair(Coordinator& coordinator, NodeId node, typename Base::LocalHandler handler, std::vector<NodeId> lost,
-                  std::uint64_t moves_version)
-        : Base(coordinator, node, std::move(handler), all_lost(std::move(lost), moves_version), moves_version) {}
-
-private:
-    static std::vector<NodeId> all_lost(std::vector<NodeId> lost, std::uint64_t moves_version) {
-        if (moves_version != 0 && planted.taken_for_lost != no_node) lost.push_back(planted.taken_for_lost);
-        return lost;
-    }
-};
-
-template <class Correct>
-struct WithBugs : Correct {
-    using RequestHandler = PlantedHandler<typename Correct::P, typename Correct::Coordinator>;
-    using RepairFollowers = PlantedRepair<typename Correct::Coordinator>;
-};
-
-using Leaders = replication::LeaderFollower<3>;
-using Ring = WithBugs<churn::Of<cluster::StoredConflictPolicy<conflict::Overwrite, Leaders>, Leaders>>;
-using Options = sim::RingOptions<Ring>;
-using State = sim::RingState<Ring>;
+using Ring = churn::Of<conflict::Overwrite, replication::LeaderFollower<3>>;
+using Options = ring::Options<Ring>;
+using State = ring::State<Ring>;
 
 // Shards move to a new node while messages are lost, so that replicas often lack writes. Then a disk is lost.
 Options busy(std::uint64_t seed) {
@@ -82,7 +43,8 @@ void expect_bug_found(std::uint64_t seeds, Change change) {
                                       },
                                   .promise = ring::safe,
                                   .seeds = seeds});
-    planted = {};
+    planted::bug = planted::Bug::none;
+    planted::taken_for_lost = no_node;
 }
 
 } // namespace
@@ -92,12 +54,12 @@ TEST_CASE("without a planted bug a ring with leaders keeps its promises while a 
 }
 
 TEST_CASE("a receiver that counts before its move has ended is found") {
-    planted.counts_at_once = true;
+    planted::bug = planted::Bug::counts_at_once;
     expect_bug_found(500, [](Options&) {});
 }
 
 TEST_CASE("a receiver that does without a replica that has writes is found") {
-    planted.taken_for_lost = NodeId{1};
+    planted::taken_for_lost = NodeId{1};
     expect_bug_found(500, [](Options&) {});
 }
 

@@ -8,9 +8,9 @@ using namespace kvilt;
 
 namespace {
 
-template <std::size_t N, class Partition = partition::Slots<12>>
-using Led = churn::Of<cluster::StoredConflictPolicy<conflict::Overwrite, replication::LeaderFollower<N>>,
-                      replication::LeaderFollower<N>, Partition>;
+template <class Partition>
+using Led = churn::Of<conflict::Overwrite, replication::LeaderFollower<3>, Partition>;
+using LedFive = ring::Exactly<conflict::Overwrite, replication::LeaderFollower<5>, partition::Slots<12>>;
 
 // Several shards have one leader, also after the members have changed.
 struct Grouped : partition::Slots<12> {
@@ -19,8 +19,8 @@ struct Grouped : partition::Slots<12> {
 
 // Followers quickly miss more writes than a leader keeps in memory, and catch-up pages are small.
 template <class Ring>
-sim::RingOptions<Ring> with_faults(std::uint64_t seed) {
-    auto options = churn::with_faults<Ring>(seed, {.nodes = Ring::Replication::replication_factor + 1});
+ring::Options<Ring> with_faults(std::uint64_t seed) {
+    auto options = churn::with_faults<Ring>(seed, {.nodes = Ring::Parts::Replication::replication_factor + 1});
     options.setting.replication.recent_writes_max = 1 + seed % 3;
     options.setting.replication.catch_up_page_bytes = 1 + seed % 90;
     return options;
@@ -39,8 +39,10 @@ void expect_no_violation(std::uint64_t seeds) {
 
 } // namespace
 
-TEST_CASE("with leaders single keys are linearizable while the members change") { expect_no_violation<Led<3>>(200); }
+TEST_CASE("with leaders single keys are linearizable while the members change") {
+    expect_no_violation<Led<partition::Slots<12>>>(200);
+}
 
-TEST_CASE("so they are if several shards share a leader") { expect_no_violation<Led<3, Grouped>>(200); }
+TEST_CASE("so they are if several shards share a leader") { expect_no_violation<Led<Grouped>>(200); }
 
-TEST_CASE("so they are with five replicas") { expect_no_violation<Led<5>>(100); }
+TEST_CASE("so they are with five replicas") { expect_no_violation<LedFive>(100); }

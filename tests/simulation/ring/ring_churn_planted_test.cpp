@@ -19,10 +19,9 @@ using cluster::MemberTable;
 
 namespace {
 
-using Ring =
-    churn::WithPlantedRepair<churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>>;
-using Options = sim::RingOptions<Ring>;
-using State = sim::RingState<Ring>;
+using Ring = churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
+using Options = ring::Options<Ring>;
+using State = ring::State<Ring>;
 
 template <class Change>
 void expect_bug_found(std::uint64_t seeds, Change change, std::string (*promise)(const ring::RingVerdict&)) {
@@ -85,9 +84,9 @@ TEST_CASE("a node that acknowledges tables without recording them is found") {
 }
 
 TEST_CASE("a receiver that serves a shard without having fetched it is found") {
-    churn::change_fetched = [](churn::Legs& legs) { legs.clear(); };
+    planted::change_fetched = [](planted::Legs& legs) { legs.clear(); };
     expect_bug_found(500, [](Options&) {});
-    churn::change_fetched = nullptr;
+    planted::change_fetched = nullptr;
 }
 
 TEST_CASE("a receiver that asks one replica only, although the source is dead, is found") {
@@ -104,11 +103,11 @@ TEST_CASE("a receiver that asks one replica only, although the source is dead, i
         return options;
     };
     ring::expect_no_violation<Ring>({.make = make, .promise = ring::linearizable, .seeds = 100});
-    churn::change_fetched = [](churn::Legs& legs) { // if the source is dead, all other replicas are asked
+    planted::change_fetched = [](planted::Legs& legs) { // if the source is dead, all other replicas are asked
         if (legs.size() > 1 && !legs.front().only_receives) legs.resize(1);
     };
     ring::expect_violation<Ring>({.make = make, .promise = ring::only_linearizable, .seeds = 500});
-    churn::change_fetched = nullptr;
+    planted::change_fetched = nullptr;
 }
 
 TEST_CASE("a source that drops a moving shard at once is found") {
@@ -242,7 +241,7 @@ TEST_CASE("hints that are dropped when the members change are found") {
                               {.kind = crash, .start_us = 100'000, .end_us = 250'000, .node = other},
                               {.kind = remove, .start_us = 101'000, .node = dead}};
             if (drops)
-                options.before_member_step = [dead](sim::RingState<Sloppy>& state) {
+                options.before_member_step = [dead](ring::State<Sloppy>& state) {
                     if (!state.is_retired(state.nodes[dead.number])) return;
                     for (auto& node : state.nodes)
                         for (std::uint32_t to = 0; node.is_serving() && to < state.nodes.size(); ++to) {

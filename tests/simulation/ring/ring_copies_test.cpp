@@ -13,9 +13,9 @@ template <std::size_t N, class Conflict = conflict::LastWriteWins<>, Mode mode =
 using Copies = churn::Of<Conflict, replication::Quorum<N, N / 2 + 1, N / 2 + 1, mode>>;
 
 template <class Ring, std::size_t former>
-sim::RingOptions<Ring> with_faults(std::uint64_t seed) {
+ring::Options<Ring> with_faults(std::uint64_t seed) {
     auto options =
-        churn::with_faults<Ring>(seed, {.nodes = std::max(former, Ring::Replication::replication_factor) + 1});
+        churn::with_faults<Ring>(seed, {.nodes = std::max(former, Ring::Parts::Replication::replication_factor) + 1});
     options.previous_replication_factor = former;
     if (seed % 2 == 0) options.moves_max = 12; // the ring soon has all replicas, and then may lose disks again
     return options;
@@ -45,12 +45,12 @@ TEST_CASE("single keys are linearizable after five replicas have become three") 
 }
 
 TEST_CASE("nodes that serve new replicas without having fetched them are found") {
-    using Ring = churn::WithPlantedRepair<Copies<3>>;
-    churn::change_fetched = [](churn::Legs& legs) {
+    using Ring = Copies<3>;
+    planted::change_fetched = [](planted::Legs& legs) {
         for (cluster::RepairLeg& leg : legs) leg.shards.clear();
     };
     ring::expect_violation<Ring>({.make = with_faults<Ring, 1>, .promise = ring::safe, .seeds = 200});
-    churn::change_fetched = nullptr;
+    planted::change_fetched = nullptr;
 }
 
 TEST_CASE("no sibling is lost while one replica becomes three") {

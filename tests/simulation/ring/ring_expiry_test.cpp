@@ -13,7 +13,7 @@ namespace {
 
 // All kinds of faults, frequent purges, and clocks that differ by more than most values live.
 template <class Ring>
-sim::RingOptions<Ring> with_expiry(std::uint64_t seed) {
+ring::Options<Ring> with_expiry(std::uint64_t seed) {
     auto options = ring::with_faults<Ring>(seed);
     options.clients.operations = 15;
     options.clients.erase_percent = 5;
@@ -23,7 +23,7 @@ sim::RingOptions<Ring> with_expiry(std::uint64_t seed) {
 }
 
 // Purges run all the time, and some clocks are far behind: they show values that have expired for others.
-sim::RingOptions<Strict> with_many_purges(std::uint64_t seed) {
+ring::Options<Strict> with_many_purges(std::uint64_t seed) {
     auto options = ring::without_faults<Strict>(seed, 4);
     options.clients = {.operations = 60, .keys = 3, .think_time_max = 3ms, .write_percent = 15, .erase_percent = 0};
     options.clients.ttl_max = 10ms;

@@ -7,43 +7,25 @@ using namespace kvilt;
 
 namespace {
 
-using Right = replication::Quorum<5, 2, 4, Mode::linearizable>;
+using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<5, 2, 4, Mode::linearizable>>;
 
-// A read accepts the answer if two replicas of five agree.
-struct Planted : Right {
-    struct Options : Right::Options {
-        bool agreement_is_enough = false;
-    };
-    static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options& options) {
-        KVILT_TRY_ASSIGN(plan, Right::read_plan(level, options));
-        if (options.agreement_is_enough) plan.agreement_is_enough = true;
-        return plan;
-    }
-};
-using Ring = ring::Of<conflict::LastWriteWins<>, Planted>;
-
-sim::RingOptions<Ring> without_faults(std::uint64_t seed, bool planted) {
-    auto options = ring::without_faults<Ring>(seed, 5);
-    options.setting.replication.agreement_is_enough = planted;
-    return options;
-}
+ring::Options<Ring> without_faults(std::uint64_t seed) { return ring::without_faults<Ring>(seed, 5); }
 
 } // namespace
 
 TEST_CASE("reads from two of five replicas are linearizable if each read writes back") {
-    ring::expect_no_violation<Ring>({.make = [](std::uint64_t seed) { return without_faults(seed, false); },
-                                     .promise = ring::linearizable,
-                                     .seeds = 400});
+    ring::expect_no_violation<Ring>({.make = without_faults, .promise = ring::linearizable, .seeds = 400});
     ring::expect_no_violation<Ring>({.make = [](std::uint64_t seed) { return ring::with_faults<Ring>(seed, 5); },
                                      .promise = ring::linearizable,
                                      .seeds = 400});
 }
 
 TEST_CASE("reads from two of five replicas are not linearizable if two equal answers are enough") {
+    planted::bug = planted::Bug::agreement_is_enough;
     // Coordinators with wrong failure detectors ask different replicas each time.
     ring::expect_violation<Ring>({.make =
                                       [](std::uint64_t seed) {
-                                          auto options = without_faults(seed, true);
+                                          auto options = without_faults(seed);
                                           for (std::uint32_t node = 0; node < 5; ++node)
                                               options.faults.push_back({.kind = sim::Fault::Kind::wrong_detector,
                                                                         .end_us = 200'000,
@@ -52,4 +34,5 @@ TEST_CASE("reads from two of five replicas are not linearizable if two equal ans
                                       },
                                   .promise = ring::only_linearizable,
                                   .seeds = 1'000});
+    planted::bug = planted::Bug::none;
 }

@@ -10,22 +10,14 @@ using Fate = sim::RingNetwork::Fate;
 
 namespace {
 
-template <class Leaders, class Conflict = conflict::Overwrite>
-using Of = ring::Of<cluster::StoredConflictPolicy<Conflict, Leaders>, Leaders>;
-
-template <std::size_t N, Ack ack, class Conflict = conflict::Overwrite>
-using Led = Of<replication::LeaderFollower<N, ack>, Conflict>;
-using Majority = Led<3, Ack::majority>;
-using Async = Led<3, Ack::async>;
-
-// A read accepts any node that claims to be the leader.
-struct Believed : replication::LeaderFollower<3> {
-    static Result<ReadPlan> read_plan(ConsistencyLevel, const Options&) { return ReadPlan{.needed = 1}; }
-};
+using Majority = ring::Of<conflict::Overwrite, replication::LeaderFollower<3, Ack::majority>>;
+using Async = ring::Of<conflict::Overwrite, replication::LeaderFollower<3, Ack::async>>;
+using Pair = ring::Exactly<conflict::Overwrite, replication::LeaderFollower<2, Ack::majority>>;
+using Versioned = ring::Exactly<conflict::Version, replication::LeaderFollower<3, Ack::majority>>;
 
 // Followers quickly miss more writes than a leader keeps in memory, and catch-up pages are small.
 template <class Ring>
-sim::RingOptions<Ring> with_faults(std::uint64_t seed, std::size_t nodes) {
+ring::Options<Ring> with_faults(std::uint64_t seed, std::size_t nodes) {
     auto options = ring::with_faults<Ring>(seed, nodes);
     options.setting.replication.recent_writes_max = 1 + seed % 3;
     options.setting.replication.catch_up_page_bytes = 1 + seed % 90;
@@ -77,11 +69,11 @@ TEST_CASE(
 }
 
 TEST_CASE("two replicas are linearizable if both must acknowledge and all nodes vote") {
-    expect_no_violation<Led<2, Ack::majority>>(600, 3, all_kept);
+    expect_no_violation<Pair>(600, 3, all_kept);
 }
 
 TEST_CASE("with versions no acknowledged value is lost, and no version is replaced twice") {
-    expect_no_violation<Led<3, Ack::majority, conflict::Version>>(600, 4, all_kept);
+    expect_no_violation<Versioned>(600, 4, all_kept);
 }
 
 TEST_CASE("with Ack::async all replicas are equal in the end, but what was acknowledged may be lost") {
@@ -101,7 +93,9 @@ TEST_CASE("a majority that acknowledges before it syncs loses writes in a power 
 }
 
 TEST_CASE("a read that does not check the leader's term is found") {
-    ring::expect_violation(campaign<Of<Believed>>(300, 4, ring::only_linearizable));
+    planted::bug = planted::Bug::believes_leader;
+    ring::expect_violation(campaign<Majority>(300, 4, ring::only_linearizable));
+    planted::bug = planted::Bug::none;
 }
 
 TEST_CASE("votes for candidates that lack writes are found") {
@@ -125,7 +119,7 @@ TEST_CASE("votes for candidates that lack writes are found") {
 
 TEST_CASE("a seed determines everything that happens in a ring with leaders") {
     const auto hash_of = [](std::uint64_t seed) {
-        sim::RingSimulation<Majority> simulation(with_faults<Majority>(seed, 3));
+        ring::Simulation<Majority> simulation(with_faults<Majority>(seed, 3));
         CHECK(simulation.run() == "");
         CHECK(simulation.heal() == "");
         return simulation.network().hash().value();

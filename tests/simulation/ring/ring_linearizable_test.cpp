@@ -54,11 +54,11 @@ TEST_CASE("single keys are linearizable while the nodes learn from one another w
 }
 
 TEST_CASE("the nodes of a ring tell one another that one is down, and that it is back") {
-    sim::RingOptions<Ring> options = ring::without_faults<Ring>(1, 3);
+    ring::Options<Ring> options = ring::without_faults<Ring>(1, 3);
     options.gossip = cluster::SwimOptions::every(2ms);
     options.faults = {{.kind = sim::Fault::Kind::crash, .start_us = 20'000, .end_us = 200'000, .node = {1}},
                       {.kind = sim::Fault::Kind::clock_skew, .start_us = 380'000, .end_us = 400'000, .node = {0}}};
-    sim::RingSimulation<Ring> simulation(options);
+    ring::Simulation<Ring> simulation(options);
     int checks = 0;
     for (const std::uint32_t other : {0u, 2u}) {
         const auto check_at = [&](std::uint64_t time_us, bool down) {
@@ -89,7 +89,7 @@ TEST_CASE("a log that acknowledges before it syncs loses writes in a crash") {
 
 TEST_CASE("a seed determines everything that happens in a ring") {
     const auto hash_of = [](std::uint64_t seed) {
-        sim::RingSimulation<Ring> simulation(ring::with_faults<Ring>(seed));
+        ring::Simulation<Ring> simulation(ring::with_faults<Ring>(seed));
         CHECK(simulation.run() == "");
         CHECK(simulation.heal() == "");
         return simulation.network().hash().value();

@@ -1,10 +1,14 @@
-// Policies with bugs that can be switched on, to check that the campaigns find them.
+// Policies and operations with bugs that can be switched on, to check that the campaigns find them. Without a bug they
+// behave like the real ones.
 #pragma once
 
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
+#include <kvilt/detail/ring/member.hpp>
 
-#include "ring_campaign.hpp"
+#include <string>
+#include <utility>
+#include <vector>
 
 namespace planted {
 
@@ -16,6 +20,9 @@ enum class Bug : std::uint8_t {
     skips_version_read,
     counts_hints,
     reads_from_one,
+    agreement_is_enough, // a read accepts the answer if all replicas that it asked agree
+    believes_leader,     // a read accepts any node that claims to be the leader
+    counts_at_once,      // a receiver answers, votes and acknowledges before its move has ended
     observes_no_time,
     last_arrival_wins,
     tie_by_arrival,
@@ -24,13 +31,13 @@ enum class Bug : std::uint8_t {
     prunes_at_once,
 };
 
-// Used by all policies below. Only one ring is simulated at a time.
+// Used by everything below. Only one ring is simulated at a time.
 inline Bug bug = Bug::none;
 
 struct Clock {
     using Options = clocks::Options;
     static constexpr std::string_view name = "planted::Clock";
-    static constexpr bool shared = false;
+    static inline bool shared = false; // true: like clocks::ProcessWide
     template <ThreadsTag Threads>
     class Source : public HybridClock<Threads> {
     public:
@@ -48,6 +55,7 @@ struct LastWriteWins : conflict::LastWriteWins<Clock> {
     using Base = conflict::LastWriteWins<Clock>;
 
     static Cell join(const Cell& a, const Cell& b, std::string& scratch) {
+        if (bug == Bug::none) return Base::join(a, b, scratch);
         if (bug == Bug::last_arrival_wins) return b;
         return covers(a, b) ? a : Base::join(b, a, scratch);
     }
@@ -62,8 +70,10 @@ struct LastWriteWins : conflict::LastWriteWins<Clock> {
 };
 
 struct VectorClock : conflict::VectorClock<> {
-    // Every purge prunes as much as possible.
+    static inline bool prunes_eagerly = false; // not a bug: every purge prunes as much as possible
+
     static bool needs_pruning(const Cell& cell) {
+        if (!prunes_eagerly) return conflict::VectorClock<>::needs_pruning(cell);
         std::string scratch;
         return pruned(cell, scratch).stamp != cell.stamp;
     }
@@ -80,21 +90,83 @@ struct VectorClock : conflict::VectorClock<> {
     }
 };
 
-template <std::size_t N, std::size_t R, std::size_t W, Mode mode>
-struct Quorum : replication::Quorum<N, R, W, mode> {
-    using Base = replication::Quorum<N, R, W, mode>;
-    static Result<WritePlan> write_plan(ConsistencyLevel level, const typename Base::Options& options) {
-        KVILT_TRY_ASSIGN(plan, Base::write_plan(level, options));
-        if (bug == Bug::skips_version_read) plan.version_first = false;
-        if (bug == Bug::counts_hints) plan.uses_fallback_nodes = true;
-        return plan;
+// ---- plans of replication policies
+
+inline WritePlan changed_write_plan(WritePlan plan) {
+    if (bug == Bug::skips_version_read) plan.version_first = false;
+    if (bug == Bug::counts_hints) plan.uses_fallback_nodes = true;
+    return plan;
+}
+
+inline ReadPlan changed_read_plan(ReadPlan plan) {
+    if (bug == Bug::skips_write_back) plan.write_back = plan.repair = false;
+    if (bug == Bug::reads_from_one || bug == Bug::believes_leader) plan.needed = 1;
+    if (bug == Bug::agreement_is_enough) plan.agreement_is_enough = true;
+    return plan;
+}
+
+// ---- receivers that do not fetch everything
+
+// A node that receives shards fetches them as if change_fetched(Legs&) had been called, if it is set.
+using Legs = std::vector<cluster::RepairLeg>;
+inline void (*change_fetched)(Legs&) = nullptr;
+
+template <class P, class Coordinator>
+class Repair : public cluster::RepairOperation<P, Coordinator> {
+public:
+    using Base = cluster::RepairOperation<P, Coordinator>;
+    using Base::Base;
+    Repair(Coordinator& coordinator, cluster::ReplicaStore<P>& replica_store, cluster::ReplicaComparer<P>& comparer,
+           Legs legs, std::uint64_t moves_version)
+        : Base(coordinator, replica_store, comparer, changed(std::move(legs)), moves_version) {}
+
+private:
+    static Legs changed(Legs legs) {
+        if (change_fetched != nullptr) change_fetched(legs);
+        return legs;
     }
-    static Result<ReadPlan> read_plan(ConsistencyLevel level, const typename Base::Options& options) {
-        KVILT_TRY_ASSIGN(plan, Base::read_plan(level, options));
-        if (bug == Bug::skips_write_back) plan.write_back = plan.repair = false;
-        if (bug == Bug::reads_from_one) plan.needed = 1;
-        return plan;
+};
+
+// ---- receivers in rings with leaders
+
+inline NodeId taken_for_lost = no_node; // receivers do not wait for what this replica has
+
+template <class P, class Coordinator>
+class LeaderRequestHandler : public cluster::LeaderRequestHandler<P, Coordinator> {
+public:
+    using Base = cluster::LeaderRequestHandler<P, Coordinator>;
+    using Base::Base;
+    void handle(const Message& request, ReplySink& sink) {
+        bug == Bug::counts_at_once ? Base::handle_own(request, sink) : Base::handle(request, sink);
     }
+};
+
+template <class Coordinator>
+class FollowerRepair : public cluster::FollowerRepair<Coordinator> {
+public:
+    using Base = cluster::FollowerRepair<Coordinator>;
+    explicit FollowerRepair(Coordinator& coordinator) : Base(coordinator) {}
+    FollowerRepair(Coordinator& coordinator, NodeId node, typename Base::LocalHandler handler, std::vector<NodeId> lost,
+                   std::uint64_t moves_version)
+        : Base(coordinator, node, std::move(handler), all_lost(std::move(lost), moves_version), moves_version) {}
+
+private:
+    static std::vector<NodeId> all_lost(std::vector<NodeId> lost, std::uint64_t moves_version) {
+        if (moves_version != 0 && taken_for_lost != no_node) lost.push_back(taken_for_lost);
+        return lost;
+    }
+};
+
+// `Correct` is a cluster::RingParts.
+template <class Correct>
+struct WithBugs : Correct {
+    using Repair = planted::Repair<typename Correct::P, typename Correct::Coordinator>;
+};
+template <class Correct>
+    requires Correct::has_leader
+struct WithBugs<Correct> : Correct {
+    using RequestHandler = LeaderRequestHandler<typename Correct::P, typename Correct::Coordinator>;
+    using RepairFollowers = FollowerRepair<typename Correct::Coordinator>;
 };
 
 } // namespace planted

@@ -1,14 +1,14 @@
 // Campaigns must find known bugs: policies, messages and operators with one bug each.
-#include "ring_planted.hpp"
+#include "ring_campaign.hpp"
 
 using namespace kvilt;
 using planted::Bug;
-using Ring = ring::Of<planted::LastWriteWins, planted::Quorum<3, 2, 2, Mode::linearizable>>;
+using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
 using Fate = sim::RingNetwork::Fate;
 
 namespace {
 
-using Options = sim::RingOptions<Ring>;
+using Options = ring::Options<Ring>;
 
 void expect_bug_found(
     Bug bug, std::uint64_t seeds, void (*change)(Options&) = [](Options&) {},

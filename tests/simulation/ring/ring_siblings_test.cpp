@@ -1,16 +1,17 @@
 // Vector clocks on a ring: no acknowledged value vanishes, and erased values stay away.
-#include "ring_planted.hpp"
+#include "ring_campaign.hpp"
 
 using namespace kvilt;
 using planted::Bug;
-using Ring = ring::Of<planted::VectorClock, replication::Quorum<3, 2, 2>>;
+using Ring = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>;
 using Fate = sim::RingNetwork::Fate;
 
 namespace {
 
-sim::RingOptions<Ring> with_faults(std::uint64_t seed) {
+ring::Options<Ring> with_faults(std::uint64_t seed) {
     auto options = ring::with_faults<Ring>(seed);
     options.clients.erase_percent = 20;
+    planted::VectorClock::prunes_eagerly = true;
     return options;
 }
 

@@ -17,7 +17,7 @@ struct Sites : replication::MultiLeader<2, 3> {
 };
 
 using Ring = ring::Of<conflict::LastWriteWins<>, Sites>;
-using Options = sim::RingOptions<Ring>;
+using Options = ring::Options<Ring>;
 
 // Three nodes at site 0 and four at site 1, with all kinds of faults. In addition no message passes between the sites
 // for three quarters of the time. Nodes know of the cut only if there are heartbeats.

@@ -8,7 +8,7 @@ using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mo
 
 namespace {
 
-sim::RingOptions<Ring> cut(std::uint64_t seed) {
+ring::Options<Ring> cut(std::uint64_t seed) {
     auto options = ring::without_faults<Ring>(seed, 5);
     options.maintenance_interval = 3ms;
     using enum sim::Fault::Kind;

@@ -19,17 +19,15 @@ namespace {
 template <class Conflict, class Replication>
 using Of = churn::Of<Conflict, Replication, partition::Range>;
 using Linearizable = Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
-
-using Leaders = replication::LeaderFollower<3>;
-using Led = Of<cluster::StoredConflictPolicy<conflict::Overwrite, Leaders>, Leaders>;
+using Led = Of<conflict::Overwrite, replication::LeaderFollower<3>>;
 
 // The rings begin with one, two or three shards.
 template <class Ring>
-sim::RingOptions<Ring> with_splits(std::uint64_t seed) {
+ring::Options<Ring> with_splits(std::uint64_t seed) {
     auto options = churn::with_faults<Ring>(seed, {.splits = 4, .keys = 6});
     options.clients.operations = 25;
     for (std::uint64_t split = 0; split < seed % 3; ++split)
-        options.setting.partition.splits.push_back(sim::RingClients<Ring>::key_of(2 + 2 * split));
+        options.setting.partition.splits.push_back(sim::RingClients<typename Ring::Parts>::key_of(2 + 2 * split));
     return options;
 }
 
@@ -45,10 +43,9 @@ void expect_no_violation(std::string (*promise)(const sim::RingVerdict&)) {
 
 // ---- planted bugs
 
-using Planted = churn::WithPlantedRepair<Linearizable>;
-using Options = sim::RingOptions<Planted>;
+using Options = ring::Options<Linearizable>;
 
-template <class Ring = Planted, class Change>
+template <class Ring = Linearizable, class Change>
 void expect_bug_found(Change change) {
     const auto make = [change](std::uint64_t seed) {
         auto options = with_splits<Ring>(seed);
@@ -93,7 +90,7 @@ TEST_CASE("a node that splits a shard at another key is found") {
 }
 
 TEST_CASE("a node that serves the new half of a shard without having fetched it is found") {
-    churn::change_fetched = [](churn::Legs& legs) {
+    planted::change_fetched = [](planted::Legs& legs) {
         for (cluster::RepairLeg& leg : legs) std::erase_if(leg.shards, [](ShardId shard) { return shard != 0; });
     };
     expect_bug_found([](Options& options) {
@@ -102,7 +99,7 @@ TEST_CASE("a node that serves the new half of a shard without having fetched it 
         options.maintenance_interval = 0s; // nothing repairs the nodes meanwhile
         options.moves_max = 12;
     });
-    churn::change_fetched = nullptr;
+    planted::change_fetched = nullptr;
 }
 
 // The members do not change, but the new halves move.
@@ -111,7 +108,7 @@ TEST_CASE("nodes that serve requests with the number that a shard had before a s
         std::erase_if(options.faults, [](const sim::Fault& fault) {
             return fault.changes_members() && fault.kind != sim::Fault::Kind::split_shard;
         });
-        options.tamper = [versions = churn::MatchingVersions<Planted>(1)](sim::OwnedMessage& sent) mutable {
+        options.tamper = [versions = churn::MatchingVersions<Linearizable>(1)](sim::OwnedMessage& sent) mutable {
             using enum MessageKind; // two nodes that compare their replicas must know the same shards
             const MessageKind kind = sent.message().kind;
             return kind == digests || kind == keys || kind == exchange ? Fate::send : versions(sent);
@@ -121,8 +118,7 @@ TEST_CASE("nodes that serve requests with the number that a shard had before a s
 
 TEST_CASE("a new shard that does not take over the order of writes from its leader is found") {
     expect_bug_found<Led>([](auto& options) {
-        options.before_member_step = [known =
-                                          std::map<NodeId, cluster::GroupId>()](sim::RingState<Led>& state) mutable {
+        options.before_member_step = [known = std::map<NodeId, cluster::GroupId>()](ring::State<Led>& state) mutable {
             churn::for_each_serving(state, [&](auto& node) {
                 const auto& placement = node.placement();
                 const cluster::GroupId end = placement.end_group();

@@ -5,11 +5,12 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
-using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>, table::Lsm<>>;
+using Ring = ring::Exactly<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>,
+                           partition::Ring<1>, table::Lsm<>>;
 
 namespace {
 
-sim::RingOptions<Ring> with_faults(std::uint64_t seed) {
+ring::Options<Ring> with_faults(std::uint64_t seed) {
     auto options = ring::with_faults<Ring>(seed);
     options.setting.engine.memtable.entries_max = 6;
     options.setting.engine.table = {.file_bytes_max = 4_KiB, .level_bytes_base = 4_KiB, .block_bytes = 512};

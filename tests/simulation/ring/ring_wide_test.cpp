@@ -12,18 +12,18 @@ using namespace kvilt;
 
 namespace {
 
-template <std::size_t N, std::size_t R, std::size_t W, class Table = table::None>
-using Linear = ring::Of<conflict::LastWriteWins<>, replication::Quorum<N, R, W, Mode::linearizable>, Table>;
-template <std::size_t N>
-using Led = ring::Of<cluster::StoredConflictPolicy<conflict::Overwrite, replication::LeaderFollower<N>>,
-                     replication::LeaderFollower<N>>;
-using Siblings = ring::Of<conflict::VectorClock<>, replication::Quorum<5, 3, 3>>;
+template <std::size_t N, std::size_t R, std::size_t W>
+using Linear = ring::Of<conflict::LastWriteWins<>, replication::Quorum<N, R, W, Mode::linearizable>>;
+using OverTables = ring::Exactly<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>,
+                                 partition::Ring<1>, table::Lsm<>>;
+using LedFive = ring::Exactly<conflict::Overwrite, replication::LeaderFollower<5>, partition::Slots<12>>;
+using Siblings = ring::Exactly<conflict::VectorClock<>, replication::Quorum<5, 3, 3>>;
 
 template <class Ring>
-sim::RingOptions<Ring> storm(std::uint64_t seed) {
-    auto options = Ring::Replication::replication_factor > 3 ? ring::wide<Ring>(seed, {2, 1, 1, 1, 3, 1, 1})
-                                                             : ring::wide<Ring>(seed, {2, 1, 1, 3});
-    if constexpr (Ring::P::tables) {
+ring::Options<Ring> storm(std::uint64_t seed) {
+    auto options = Ring::Parts::Replication::replication_factor > 3 ? ring::wide<Ring>(seed, {2, 1, 1, 1, 3, 1, 1})
+                                                                    : ring::wide<Ring>(seed, {2, 1, 1, 3});
+    if constexpr (Ring::Parts::P::tables) {
         options.setting.engine.memtable.entries_max = 6;
         options.setting.engine.table = {.file_bytes_max = 4_KiB, .level_bytes_base = 4_KiB, .block_bytes = 512};
     }
@@ -41,13 +41,13 @@ void expect_no_violation(std::uint64_t seeds, std::string (*promise)(const sim::
 
 } // namespace
 
-TEST_CASE_TEMPLATE("single keys are linearizable with other numbers of replicas and nodes", Ring,
-                   Linear<3, 2, 2, table::Lsm<>>, Linear<5, 3, 3>, Linear<4, 2, 3>, Linear<2, 1, 2>) {
+TEST_CASE_TEMPLATE("single keys are linearizable with other numbers of replicas and nodes", Ring, OverTables,
+                   Linear<5, 3, 3>, Linear<4, 2, 3>, Linear<2, 1, 2>) {
     expect_no_violation<Ring>(100, ring::linearizable);
 }
 
 TEST_CASE("single keys are linearizable with leaders and five replicas") {
-    expect_no_violation<Led<5>>(50, ring::linearizable);
+    expect_no_violation<LedFive>(50, ring::linearizable);
 }
 
 TEST_CASE("no sibling is lost with five replicas on seven nodes") {
