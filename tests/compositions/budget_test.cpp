@@ -73,7 +73,10 @@ void fill(std::size_t budget, std::uint64_t delay_us) {
 } // namespace
 
 TEST_CASE("a store with tables stays within its memory budget through fills, compactions and cached reads") {
-    fill<Store<memtable::Art<>, log::Mapped, table::Lsm<reads::Cached>>>(8_MiB, 0);
+    // The first two types are also those of the crash simulations, which are compiled with this file.
+    fill<Store<memtable::Art<>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Cached>>>(8_MiB,
+                                                                                                                  0);
+    fill<Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Tiered, reads::Cached>>>(8_MiB, 0);
     using Many = Store<memtable::Art<threads::Many>, log::Buffered, table::Lsm<compaction::Leveled, reads::Cached>>;
     for (const std::uint64_t delay_us : {0u, 2'000u, 8'000u}) {
         fill<Many>(1_MiB, delay_us);

@@ -19,7 +19,7 @@ TEST_CASE("tables without a log keep what was flushed, and whole batches") {
 }
 
 TEST_CASE("a store with a background worker loses nothing that it promised, whatever the worker is doing") {
-    using Events = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Tiered>>;
+    using Events = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Tiered, reads::Cached>>;
     campaign::crash<Events>(
         {.store = {.memtable = {.entries_max = 12},
                    .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB},

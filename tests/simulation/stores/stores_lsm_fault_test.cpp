@@ -13,7 +13,8 @@ TEST_CASE("whichever call fails, a mapped log before tables loses nothing acknow
 }
 
 TEST_CASE("whichever call fails, a written log before levels loses nothing acknowledged") {
-    using Levels = Store<memtable::Hash<>, log::Written, table::Lsm<compaction::Leveled, reads::Cached>>;
+    using Levels =
+        Store<memtable::Art<>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Cached>>;
     campaign::fail<Levels>({.store = {.memtable = {.entries_max = 12},
                                       .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB},
                                       .table = {.file_bytes_max = 8_KiB, .level_bytes_base = 16_KiB}}});

@@ -15,7 +15,7 @@ TEST_CASE("whichever call fails, shards by range keep whole batches and everythi
 }
 
 TEST_CASE("whichever call fails, shards by hash without tables keep whole batches and everything acknowledged") {
-    using Hashed = Store<memtable::Hash<>, log::Written, table::None, partition::HashMod>;
+    using Hashed = Store<memtable::Art<>, log::Written, table::None, partition::HashMod>;
     campaign::fail<Hashed>(
         {.store = {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB}, .partition = {.shards = 3}},
          .actions = 40,
