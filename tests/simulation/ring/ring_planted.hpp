@@ -160,7 +160,7 @@ private:
 // `Correct` is a cluster::RingParts.
 template <class Correct>
 struct WithBugs : Correct {
-    using Repair = planted::Repair<typename Correct::P, typename Correct::Coordinator>;
+    using Repair = planted::Repair<typename Correct::P, typename Correct::CoordinatorBase>;
 };
 template <class Correct>
     requires Correct::has_leader
