@@ -57,8 +57,9 @@ Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B>
     std::optional<Value> value;
     std::optional<Error> error;
     KVILT_TRY(backend.read(key, at, [&](const Record& record) {
-        auto decoded = decode_value<Value>(record.cell.value);
-        if (decoded)
+        if constexpr (std::same_as<Value, std::string>) // cannot fail, so it is built in place
+            value.emplace(record.cell.value);
+        else if (auto decoded = decode_value<Value>(record.cell.value))
             value.emplace(std::move(*decoded));
         else
             error = std::move(decoded).error();

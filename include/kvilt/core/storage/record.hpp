@@ -57,10 +57,9 @@ public:
     [[gnu::always_inline]] static LogRecord* write(char* at, const Record& record) noexcept {
         char* data = write_header(at, record.cell.kind, record.sequence, record.cell.stamp.size(), record.key.size(),
                                   record.cell.value.size());
-        for (const Bytes bytes : {record.cell.stamp, record.key, record.cell.value}) {
-            if (!bytes.empty()) std::memcpy(data, bytes.data(), bytes.size());
-            data += bytes.size();
-        }
+        data = copy(record.cell.stamp, data);
+        data = copy(record.key, data);
+        copy(record.cell.value, data);
         return reinterpret_cast<LogRecord*>(at);
     }
 
@@ -121,12 +120,18 @@ public:
         const std::size_t data = header_bytes + record->stamp_bytes() + record->key_bytes() + record->value_bytes_;
         const std::size_t end = record->bytes();
         if (end > bytes.size() || (record->tag_ & 0xff) >= record_kinds) return false;
-        for (std::size_t at = data; at < end; ++at)
-            if (bytes[at] != 0) return false;
-        return true;
+        std::uint64_t last_word; // little-endian, so the padding is in its high bytes
+        std::memcpy(&last_word, bytes.data() + end - 8, 8);
+        return data == end || last_word >> 8 * (data % 8) == 0;
     }
 
 private:
+    // Returns the end of the copy.
+    [[gnu::always_inline]] static char* copy(Bytes bytes, char* to) noexcept {
+        if (!bytes.empty()) std::memcpy(to, bytes.data(), bytes.size());
+        return to + bytes.size();
+    }
+
     const char* data() const noexcept { return reinterpret_cast<const char*>(this) + header_bytes; }
     std::size_t key_bytes() const noexcept { return key_and_stamp_bytes_ >> 15; }
     std::size_t stamp_bytes() const noexcept { return key_and_stamp_bytes_ & stamp_bytes_max; }

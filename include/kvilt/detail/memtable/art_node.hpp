@@ -30,7 +30,8 @@ public:
 
     bool empty() const noexcept { return bits_ == 0; }
     bool is_node() const noexcept { return (bits_ & node_bit) != 0; }
-    Node* node() const noexcept { return reinterpret_cast<Node*>(bits_ & ~node_bit); }
+    // Requires is_node(). Unlike a mask, the subtraction folds into the offset of the following load.
+    Node* node() const noexcept { return reinterpret_cast<Node*>(bits_ - node_bit); }
     LogRecord* record() const noexcept { return reinterpret_cast<LogRecord*>(bits_); } // null if the slot is empty
     void prefetch() const noexcept { prefetch_line(bits_ & ~node_bit); }
 
@@ -106,7 +107,7 @@ struct ArtSmall : ArtNode<Threads> {
             const std::uint64_t differing = bytes[word].load(std::memory_order_relaxed) ^ (ones * byte);
             const std::uint64_t equal = (differing - ones) & ~differing & highs; // only its lowest bit is exact
             if (equal == 0) continue;
-            const std::size_t at = 8 * word + static_cast<std::size_t>(std::countr_zero(equal)) / 8;
+            const std::size_t at = 8 * word + static_cast<unsigned>(std::countr_zero(equal)) / 8;
             return at < count ? &children[at] : nullptr;
         }
         return nullptr;

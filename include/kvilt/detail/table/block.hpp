@@ -83,25 +83,38 @@ inline bool take_varint(const char*& at, const char* limit, std::uint64_t& value
 // Decodes the most common kind of header at once: without a stamp, at most eight bytes long, with one byte for the size
 // of the key and one or two for the size of the value.
 struct ShortHeader {
-    bool fits; // false: the header is of another kind, and the other members have no meaning
     std::size_t bytes;
     std::uint64_t value;
     std::uint64_t sequence;
 
+    // Whether the header that begins with `word` is of this kind.
+    [[gnu::always_inline]] static bool fits(std::uint64_t word) noexcept {
+        return (word & 0x82) == 0 && (word & 0x80'8000) != 0x80'8000 && varint_ends(word) != 0;
+    }
+
+    // Requires fits(word).
     [[gnu::always_inline]] explicit ShortHeader(std::uint64_t word) noexcept {
-        constexpr std::uint64_t highs = 0x8080'8080'8080'8080;
-        const bool wide = (word & 0x8000) != 0;
-        const std::size_t before = wide ? 3 : 2;
+        const std::size_t before = size_bytes(word);
         const std::uint64_t rest = word >> 8 * before;
-        const std::uint64_t ends = ~rest & highs >> 8 * before;
-        fits = (word & 0x82) == 0 && (word & 0x80'8000) != 0x80'8000 && ends != 0;
-        bytes = before + static_cast<std::size_t>(std::countr_zero(ends) + 1) / 8;
-        value = (word >> 8 & 0x7f) | (wide ? word >> 9 & 0x3f80 : 0);
+        const std::uint64_t ends = varint_ends(word);
+        bytes = before + 1 + static_cast<unsigned>(std::countr_zero(ends)) / 8;
+        value = (word >> 8 & 0x7f) | (before == 3 ? word >> 9 & 0x3f80 : 0);
         // Joins the seven bits of each byte, first into groups of 14 bits, then of 28.
         const std::uint64_t bytes_of_7 = rest & (ends ^ (ends - 1)) & ~highs;
         const std::uint64_t of_14 = (bytes_of_7 & 0x007f'007f'007f'007f) | (bytes_of_7 & 0x7f00'7f00'7f00'7f00) >> 1;
         const std::uint64_t of_28 = (of_14 & 0x0000'3fff'0000'3fff) | (of_14 & 0x3fff'0000'3fff'0000) >> 2;
         sequence = (of_28 & 0x0fff'ffff) | of_28 >> 32 << 28;
+    }
+
+private:
+    static constexpr std::uint64_t highs = 0x8080'8080'8080'8080;
+
+    // The length of the two sizes in front of the sequence: 2 or 3.
+    [[gnu::always_inline]] static std::size_t size_bytes(std::uint64_t word) noexcept { return 2 + (word >> 15 & 1); }
+
+    // The high bit of each byte after the sizes that can end a varint.
+    [[gnu::always_inline]] static std::uint64_t varint_ends(std::uint64_t word) noexcept {
+        return (~word & highs) >> 8 * size_bytes(word);
     }
 };
 
@@ -128,9 +141,9 @@ struct ShortHeader {
     if (limit - at < std::ptrdiff_t{entry_unit}) [[unlikely]]
         return nullptr;
     const std::uint64_t word = coding::load<std::uint64_t>(at);
-    const ShortHeader header(word);
-    if (!header.fits) [[unlikely]]
+    if (!ShortHeader::fits(word)) [[unlikely]]
         return read_any(at, limit, record);
+    const ShortHeader header(word);
     const std::size_t key = word >> 2 & 0x1f;
     const std::size_t bytes = round_up(header.bytes + key + header.value, entry_unit);
     if (bytes > static_cast<std::size_t>(limit - at)) [[unlikely]]
