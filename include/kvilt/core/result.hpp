@@ -14,7 +14,9 @@
 template <>
 class std::bad_expected_access<kvilt::Error> : public std::bad_expected_access<void> {
 public:
-    explicit bad_expected_access(kvilt::Error error) : error_(std::move(error)), text_(error_.message()) {}
+    // Takes a reference, so that value() does not inline a copy or move of the error.
+    [[gnu::cold, gnu::noinline]] explicit bad_expected_access(const kvilt::Error& error)
+        : error_(error), text_(error_.message()) {}
 
     const char* what() const noexcept override { return text_.c_str(); }
     kvilt::Error& error() & noexcept { return error_; }
@@ -110,9 +112,20 @@ public:
     }
 };
 
-inline std::unexpected<Error> failure(Errc code, const char* operation, std::string subject = {}, int os_code = 0) {
+[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> failure(Errc code, const char* operation,
+                                                                   std::string subject = {}, int os_code = 0) {
     return std::unexpected<Error>(Error{code, os_code, operation, std::move(subject)});
 }
+
+namespace detail {
+
+// Moves an error out of a Result. Like failure() it is cold, so that compilers do not inline the string operations of
+// each error path.
+[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> take_error(Error& error) noexcept {
+    return std::unexpected<Error>(std::move(error));
+}
+
+} // namespace detail
 
 } // namespace kvilt
 
@@ -121,7 +134,7 @@ inline std::unexpected<Error> failure(Errc code, const char* operation, std::str
 #define KVILT_TRY(...)                                                                                                 \
     do {                                                                                                               \
         if (auto kvilt_result = (__VA_ARGS__); !kvilt_result.has_value())                                              \
-            return std::unexpected<::kvilt::Error>(std::move(kvilt_result.error()));                                   \
+            return ::kvilt::detail::take_error(kvilt_result.error());                                                  \
     } while (false)
 
 #define KVILT_JOIN_(a, b) a##b
@@ -129,5 +142,5 @@ inline std::unexpected<Error> failure(Errc code, const char* operation, std::str
 #define KVILT_TRY_ASSIGN(name, ...) KVILT_TRY_ASSIGN_(KVILT_JOIN(kvilt_result_, __LINE__), name, __VA_ARGS__)
 #define KVILT_TRY_ASSIGN_(result, name, ...)                                                                           \
     auto result = (__VA_ARGS__);                                                                                       \
-    if (!result.has_value()) return std::unexpected<::kvilt::Error>(std::move(result.error()));                        \
+    if (!result.has_value()) return ::kvilt::detail::take_error(result.error());                                       \
     auto name = std::move(*result)
