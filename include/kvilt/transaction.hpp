@@ -93,7 +93,7 @@ public:
 
     // For transact(): whether everything was written. If not, another commit has changed what was read here.
     Result<bool> commit(const TransactionOptions& options) {
-        if (error_) return std::unexpected(std::move(*error_));
+        if (error_) return detail::take_error(*error_);
         return kept_.try_commit({.sync = options.sync});
     }
 
@@ -124,13 +124,6 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
     constexpr std::size_t optimistic_attempts = 3;
     if (attempt == options.attempts_max) return attempt > 1;
     return attempt > optimistic_attempts && std::has_single_bit(attempt);
-}
-
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> too_many_conflicts(std::size_t attempts) {
-    return failure(Errc::conflict, "transact",
-                   "other writes have changed what the function had read, " + std::to_string(attempts) +
-                       " times: make it shorter, let it read less, or raise .attempts_max; and write only through its "
-                       "argument, as in t.in(map).put(key, value)");
 }
 
 } // namespace detail

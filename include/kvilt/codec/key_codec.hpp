@@ -2,6 +2,7 @@
 // and optional, pair, tuple, array, vector and structs of these. Specialise KeyCodec for other types.
 #pragma once
 
+#include <kvilt/detail/codec/decode_errors.hpp>
 #include <kvilt/detail/codec/key_parts.hpp>
 
 namespace kvilt {
@@ -30,9 +31,7 @@ struct KeyCodec<T> {
         coding::Reader from(bytes);
         T key{};
         if (typed::KeyPart<T>::read(from, key) && from.done()) return key;
-        return failure(Errc::incompatible, "decode key",
-                       std::to_string(bytes.size()) +
-                           " bytes are not a key of the requested type: read it with the type that wrote it");
+        return typed::malformed_key(bytes.size());
     }
 };
 

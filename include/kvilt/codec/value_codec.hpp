@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/codec/containers.hpp>
+#include <kvilt/detail/codec/decode_errors.hpp>
 #include <kvilt/detail/codec/value_parts.hpp>
 
 namespace kvilt {
@@ -34,8 +35,6 @@ std::string shape_of() {
     return std::move(shape.text);
 }
 
-Error schema_mismatch(const std::string& shape);
-
 } // namespace typed
 
 // Stores the schema hash (u32), then the value. If a member of a struct is added, renamed or gets another type, the
@@ -62,12 +61,11 @@ struct ValueCodec<T> {
         typed::ValueReader from(bytes);
         const auto stored = from.fixed<std::uint32_t>();
         if (!from.ok() || (stored != schema && stored != unnamed_schema))
-            return std::unexpected(typed::schema_mismatch(typed::shape_of<T>()));
+            return typed::schema_mismatch(typed::shape_of<T>());
         T value{};
         if (typed::ValuePart<T>::read(from, value) && from.done()) return value;
-        if (from.error) return std::unexpected(std::move(*from.error));
-        return failure(Errc::corruption, "decode value",
-                       std::to_string(bytes.size()) + " bytes are not a valid value of type " + typed::shape_of<T>());
+        if (from.error) return detail::take_error(*from.error);
+        return typed::malformed_value(bytes.size(), typed::shape_of<T>());
     }
 };
 
@@ -78,11 +76,5 @@ struct ValueCodec<T> {
     using Refusal = typename decltype(typed::with_members<T>(
         [](auto... members) { return typed::refuse_member<T>(typed::is_part_of_value, members...); }))::type;
 };
-
-inline Error typed::schema_mismatch(const std::string& shape) {
-    return {Errc::incompatible, 0, "decode value",
-            "the stored value has another type than " + shape +
-                ": read it with the type that wrote it; if it is in a map or table, open that again"};
-}
 
 } // namespace kvilt

@@ -136,7 +136,8 @@ Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&
     Backend& backend = detail::BackendAccess::backend(store);
     typed::Part<Value>::shape(program.type);
     program.maintains_indexes = CommitsRows<Backend>;
-    program.is_shared = detail::actual_capabilities(backend).has({Capability::remote, Capability::fences});
+    constexpr Capabilities shared{Capability::remote, Capability::fences};
+    program.is_shared = detail::actual_capabilities(backend).has(shared);
     (add_function<Value>(program, functions), ...);
     constexpr bool may_upgrade = sizeof...(Functions) != 0 || !std::is_same_v<Indexes, NoIndexes>;
     if constexpr (may_upgrade && CommitsRows<Backend> && S::template has<Capability::ordered_keys>) {

@@ -10,6 +10,7 @@
 #include <kvilt/detail/collections/map_rows.hpp>
 #include <kvilt/detail/collections/row_changes.hpp>
 #include <kvilt/detail/collections/rows.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
 
 #include <initializer_list>
 #include <optional>
@@ -271,10 +272,10 @@ private:
     friend class BatchWriter<Map>;
     friend struct detail::CollectionAccess;
 
-    Map(std::in_place_t, Rows rows) : Rows(std::move(rows)) {}
+    Map(std::in_place_t, Rows&& rows) : Rows(std::move(rows)) {}
 
     template <class Scope>
-    static Map<Key, Value, Scope> rebind(collections::Rows<Value, Scope> rows) {
+    static Map<Key, Value, Scope> rebind(collections::Rows<Value, Scope>&& rows) {
         return {std::in_place, std::move(rows)};
     }
 
@@ -297,8 +298,7 @@ private:
         return std::optional<RowKey>(std::in_place, collection_->rows(), encoded);
     }
     [[gnu::cold]] static std::unexpected<Error> key_out_of_range() {
-        return failure(Errc::invalid_argument, "put",
-                       "the key is out of the range of the map's keys, whose type is " + typed::key_shape_of<Key>());
+        return collections::key_out_of_range(typed::key_shape_of<Key>());
     }
 
     template <class K>
@@ -320,8 +320,10 @@ private:
             [&](const Definition& current) { return collections::erase_value(*backend_, current, *row, options); });
     }
 
-    template <class Options, class Change>
-    Result<bool> change_row(const std::optional<RowKey>& row, const Options& options, Change change) {
+    // `change` is type-erased, so that all calls of update() share one copy of the retry loop.
+    template <class Options>
+    Result<bool> change_row(const std::optional<RowKey>& row, const Options& options,
+                            detail::FunctionRef<Result<bool>(std::optional<Value>&)> change) {
         collections::NeedsOneStore<S>();
         if (!row) return false;
         return this->write([&](const Definition& current) {
@@ -355,7 +357,7 @@ private:
         }
     }
 
-    Range all_rows() const { return prefix(collection_->rows()); }
+    Range all_rows() const { return collection_->all_rows(); }
     auto cursor() const { return collections::scan_map<S>(*backend_, at_, collection_, all_rows()); }
 };
 

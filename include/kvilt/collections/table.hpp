@@ -362,12 +362,12 @@ private:
     friend class BatchWriter<Table>;
     friend struct detail::CollectionAccess;
 
-    Table(std::in_place_t, Rows rows) : Rows(std::move(rows)) {}
+    Table(std::in_place_t, Rows&& rows) : Rows(std::move(rows)) {}
 
     IndexSet indexes() const noexcept { return IndexSet(*collection_); }
 
     template <class Scope>
-    static TableOf<Scope> rebind(collections::Rows<Row, Scope> rows) {
+    static TableOf<Scope> rebind(collections::Rows<Row, Scope>&& rows) {
         return {std::in_place, std::move(rows)};
     }
 

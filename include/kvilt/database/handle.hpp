@@ -137,4 +137,13 @@ public:
 
 static_assert(std::same_as<detail::BackendIn<Database>, detail::DatabaseBackend>);
 
+#ifdef KVILT_SEPARATE_COMPILATION
+// kvilt::compiled contains these, so that not every file with a Database compiles them.
+extern template class detail::BackendOwner<detail::DatabaseBackend, true>;
+extern template class detail::BackendRef<detail::DatabaseBackend>;
+extern template class detail::BackendRef<detail::DatabaseTransaction>;
+extern template class detail::ErasedTransaction<detail::DatabaseBackend>;
+extern template void detail::BackendOwner<detail::DatabaseTransaction>::reset() noexcept;
+#endif
+
 } // namespace kvilt

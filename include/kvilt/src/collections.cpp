@@ -1,7 +1,10 @@
 // Part of kvilt::compiled: the catalogue, schema changes, and all else of maps and tables that depends on no type.
+#include <kvilt/database/handle.hpp>
 #include <kvilt/detail/codec/value_type.ipp>
+#include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/collection.ipp>
 #include <kvilt/detail/collections/index_entry.ipp>
+#include <kvilt/detail/collections/map_rows.hpp>
 #include <kvilt/detail/collections/page_token.ipp>
 #include <kvilt/detail/collections/schema/catalogue.ipp>
 #include <kvilt/detail/collections/schema/catalogue_entry.ipp>
@@ -21,4 +24,18 @@ template Result<std::uint64_t> convert_rows<>(detail::AnyBackend&, const Collect
 template Result<void> rename_entry<>(const Catalogue&, detail::AnyBackend&, std::string_view, std::string_view,
                                      std::string_view);
 
+template Result<Catalogue> catalogue_of(Database&);
+template Result<std::optional<std::string>> read_replaced(const detail::DatabaseBackend&, const Collection&,
+                                                          const Definition&, Bytes);
+template Result<std::optional<std::string>> read_replaced(const detail::DatabaseTransaction&, const Collection&,
+                                                          const Definition&, Bytes);
+template Result<bool> swap_value(detail::DatabaseTransaction&, const Definition&, Bytes, std::optional<Bytes>,
+                                 std::optional<Bytes>, const ExpiringWriteOptions&);
+template Result<void> put_over<Database>(detail::DatabaseBackend&, const Collection&, const Definition&, Bytes,
+                                         const std::string&, ExpiringWriteOptions);
+
 } // namespace kvilt::collections
+
+template class kvilt::collections::PresentCursor<kvilt::detail::ErasedCursor>;
+template class kvilt::detail::Lease<kvilt::collections::DatabaseMapCursor>;
+template class kvilt::detail::LeasedCursor<kvilt::collections::DatabaseMapCursor>;

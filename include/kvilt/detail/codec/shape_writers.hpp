@@ -95,18 +95,19 @@ private:
     std::uint64_t unnamed_ = offset_basis;
 };
 
+// Its appends are not inlined: a shape needs several for each member, and only open() and errors write one.
 struct ShapeText : ShapeWriter {
     std::string text{};
 
-    ShapeText& operator+=(char c) {
+    [[gnu::noinline]] ShapeText& operator+=(char c) {
         text += c;
         return *this;
     }
-    ShapeText& operator+=(std::string_view more) {
+    [[gnu::noinline]] ShapeText& operator+=(std::string_view more) {
         text += more;
         return *this;
     }
-    void append_name(std::string_view part) { text += part; }
+    void append_name(std::string_view part) { *this += part; }
 };
 
 } // namespace kvilt::typed

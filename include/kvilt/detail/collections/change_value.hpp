@@ -49,19 +49,18 @@ Result<std::optional<std::string>> read_replaced(const Backend& backend, const C
     return stored;
 }
 
-// On a ring: encodes a value with the unknown fields of the rows that it replaces. Errc::incompatible: siblings differ
+// On a ring: returns `plain` with the unknown fields of the rows that it replaces. Errc::incompatible: siblings differ
 // in such fields, so the program cannot know which to keep.
-template <class Backend, class Value>
-Result<std::string> encode_over_siblings(const Backend& backend, const Collection& collection,
-                                         const Definition& current, Bytes key, const Value& value) {
+template <class Backend>
+Result<std::string> merge_over_siblings(const Backend& backend, const Collection& collection, const Definition& current,
+                                        Bytes key, const std::string& plain) {
     std::vector<std::string> siblings;
     KVILT_TRY(backend.read_siblings(key, {}, [&](Bytes one) { siblings.emplace_back(one); }));
-    const std::string plain = current.encode(value);
     std::string row = plain;
     for (const std::string& one : siblings) {
         KVILT_TRY(collection.recognize(one));
         KVILT_TRY(current.fence.check());
-        KVILT_TRY_ASSIGN(merged, current.encode_over(value, Bytes(one)));
+        KVILT_TRY_ASSIGN(merged, current.keep_unknown_fields(std::string(plain), Bytes(one)));
         if (merged == plain || merged == row) continue;
         if (row != plain)
             return failure(Errc::incompatible, "put",
@@ -71,27 +70,27 @@ Result<std::string> encode_over_siblings(const Backend& backend, const Collectio
     return row;
 }
 
-// A put that keeps the unknown fields of the row that it replaces.
-template <class S, class Value, class Options>
+// A put that keeps the unknown fields of the row that it replaces. `plain` is the encoded value.
+template <class S, class Options>
 [[gnu::noinline]] typename StoreTraits<S>::WriteResult put_over(BackendOf<S>& backend, const Collection& collection,
                                                                 const Definition& current, Bytes key,
-                                                                const Value& value, Options options) {
+                                                                const std::string& plain, Options options) {
     if constexpr (Provides<BackendOf<S>, Capability::schema_guard>) { // only saves a round trip
-        KVILT_TRY_ASSIGN(written, backend.put_over_same_tag(key, current.encode(value), options));
+        KVILT_TRY_ASSIGN(written, backend.put_over_same_tag(key, plain, options));
         if (written) return {};
     }
     if constexpr (S::template has<Capability::replicated>) {
         if constexpr (!S::template has<Capability::total_order>)
             if (options.context.empty()) // it adds a sibling, and replaces nothing
-                return backend.write(key, current.encode(value), Always(), options);
-        KVILT_TRY_ASSIGN(row, encode_over_siblings(backend, collection, current, key, value));
+                return backend.write(key, plain, Always(), options);
+        KVILT_TRY_ASSIGN(row, merge_over_siblings(backend, collection, current, key, plain));
         return backend.write(key, row, Always(), options);
     } else {
         if constexpr (S::template has<Capability::expires>)
             if (!options.has_deadline()) options.expires_in = std::chrono::microseconds::max(); // a put removes the TTL
         for (;;) {
             KVILT_TRY_ASSIGN(stored, read_replaced(backend, collection, current, key));
-            KVILT_TRY_ASSIGN(row, current.encode_over(value, stored));
+            KVILT_TRY_ASSIGN(row, current.keep_unknown_fields(std::string(plain), stored));
             KVILT_TRY_ASSIGN(written, swap_value(backend, current, key, stored, Bytes(row), options));
             if (written) return {};
         }
@@ -108,7 +107,7 @@ typename StoreTraits<S>::WriteResult put_value(BackendOf<S>& backend, const Coll
     constexpr bool sees_changes = Provides<Backend, Capability::fences> || Provides<Backend, Capability::replicated>;
     if constexpr (typed::has_schema<Value>)
         if (!sees_changes || current.has_unknown_fields) [[unlikely]]
-            return put_over<S>(backend, collection, current, key, value, options);
+            return put_over<S>(backend, collection, current, key, current.encode(value), options);
     return write_fenced(backend, current, key, Bytes(current.encode(value)), Always(), options);
 }
 
@@ -133,5 +132,17 @@ Result<bool> change_value(Backend& backend, const Collection& collection, const 
         if (written) return true;
     }
 }
+
+#ifdef KVILT_SEPARATE_COMPILATION
+// kvilt::compiled contains the instances for Database, none of which depends on the type of a row.
+extern template Result<std::optional<std::string>> read_replaced(const detail::DatabaseBackend&, const Collection&,
+                                                                 const Definition&, Bytes);
+extern template Result<std::optional<std::string>> read_replaced(const detail::DatabaseTransaction&, const Collection&,
+                                                                 const Definition&, Bytes);
+extern template Result<bool> swap_value(detail::DatabaseTransaction&, const Definition&, Bytes, std::optional<Bytes>,
+                                        std::optional<Bytes>, const ExpiringWriteOptions&);
+extern template Result<void> put_over<Database>(detail::DatabaseBackend&, const Collection&, const Definition&, Bytes,
+                                                const std::string&, ExpiringWriteOptions);
+#endif
 
 } // namespace kvilt::collections

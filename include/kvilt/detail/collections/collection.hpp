@@ -76,16 +76,20 @@ struct Definition {
     // Returns `row` with the unknown fields of `replaced`.
     KVILT_DECL Result<std::string> merge(Bytes replaced, std::string row) const;
 
+    // Calls merge() if `replaced` has another schema than `row`, which encode() has returned.
+    Result<std::string> keep_unknown_fields(std::string&& row, std::optional<Bytes> replaced) const {
+        if (replaced && coding::Reader(*replaced).fixed<std::uint32_t>() != tag) [[unlikely]]
+            return merge(*replaced, std::move(row));
+        return std::move(row);
+    }
+
     // Like encode(), for a row that replaces `replaced`, whose unknown fields it keeps.
     template <class Value>
     Result<std::string> encode_over(const Value& value, std::optional<Bytes> replaced) const {
-        if constexpr (typed::has_schema<Value>) {
-            if (replaced && coding::Reader(*replaced).fixed<std::uint32_t>() != tag) [[unlikely]]
-                return merge(*replaced, encode(value));
-            return encode(value);
-        } else {
+        if constexpr (typed::has_schema<Value>)
+            return keep_unknown_fields(encode(value), replaced);
+        else
             return std::string(Bytes(encode(value)));
-        }
     }
 };
 
@@ -98,7 +102,8 @@ public:
 
     const Catalogue& catalogue() const noexcept { return catalogue_; }
     const Declaration& program() const noexcept { return *program_; }
-    const std::string& rows() const noexcept { return rows_; }                       // the prefix of all row keys
+    const std::string& rows() const noexcept { return rows_; } // the prefix of all row keys
+    KVILT_DECL Range all_rows() const;
     const std::vector<CatalogueIndex>& indexes() const noexcept { return indexes_; } // in the program's order
     const std::vector<std::string>& index_prefixes() const noexcept { return index_prefixes_; } // of their entries
     const Definition& definition() const noexcept { return *current_.load(std::memory_order_acquire); }
@@ -172,6 +177,15 @@ private:
     mutable std::mutex mutex_{};
     mutable std::vector<std::shared_ptr<const Definition>> definitions_{}; // other threads may still use earlier ones
 };
+
+// The error of a put whose key does not fit the key type of its map, which `shape` describes.
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> key_out_of_range(const std::string& shape);
+
+// Copies `error` to `first` unless that already holds one.
+[[gnu::cold]] KVILT_DECL void keep_first_error(std::optional<Error>& first, const Error& error);
+
+// Throws Errc::invalid_argument: a collection was passed to a `scope`, such as "snapshot", of another store.
+[[gnu::cold]] KVILT_DECL void throw_other_store(const char* scope);
 
 template <class Value>
 Result<Value> decode_row(const Collection& collection, Bytes stored) {

@@ -221,4 +221,20 @@ KVILT_DECL Result<void> Collection::check_index_in(const std::optional<std::stri
                        ": take it after the table was opened");
 }
 
+KVILT_DECL Range Collection::all_rows() const { return prefix(rows_); }
+
+KVILT_DECL std::unexpected<Error> key_out_of_range(const std::string& shape) {
+    return failure(Errc::invalid_argument, "put",
+                   "the key is out of the range of the map's keys, whose type is " + shape);
+}
+
+KVILT_DECL void keep_first_error(std::optional<Error>& first, const Error& error) {
+    if (!first) first = error;
+}
+
+KVILT_DECL void throw_other_store(const char* scope) {
+    const std::string why = std::string("it belongs to another store than the ") + scope;
+    Result<void>(failure(Errc::invalid_argument, "use collection", why)).value();
+}
+
 } // namespace kvilt::collections

@@ -19,7 +19,7 @@ class RowKey {
 public:
     RowKey(Bytes prefix, Bytes key) : size_(prefix.size() + key.size()) {
         if (size_ > short_.size()) {
-            long_.append(prefix).append(key);
+            store_long(prefix, key);
             return;
         }
         prefix.copy(short_.data(), prefix.size());
@@ -28,6 +28,8 @@ public:
     operator Bytes() const noexcept { return size_ > short_.size() ? Bytes(long_) : Bytes(short_.data(), size_); }
 
 private:
+    [[gnu::noinline]] void store_long(Bytes prefix, Bytes key) { long_.append(prefix).append(key); }
+
     std::size_t size_;
     std::array<char, 64> short_{};
     std::string long_{};
@@ -35,7 +37,7 @@ private:
 
 // Returns the backend's cursor over `rows`.
 template <class S, class At>
-auto scan_stored(const BackendOf<S>& backend, const At& at, Range rows) {
+auto scan_stored(const BackendOf<S>& backend, const At& at, Range&& rows) {
     constexpr bool ordered_keys = S::template has<Capability::ordered_keys>;
     static_assert(ordered_keys, "kvilt: this store keeps its keys in no order, so its maps have no scans or queries. "
                                 "Use memtable::Art or remote::Etcd.");
@@ -47,7 +49,7 @@ auto scan_stored(const BackendOf<S>& backend, const At& at, Range rows) {
 
 // Returns a cursor over `rows`, whose keys lack the prefix of the map and whose values have the program's type.
 template <class S, class At>
-auto scan_map(const BackendOf<S>& backend, const At& at, const std::shared_ptr<const Collection>& map, Range rows) {
+auto scan_map(const BackendOf<S>& backend, const At& at, const std::shared_ptr<const Collection>& map, Range&& rows) {
     return RowCursor(PresentCursor(scan_stored<S>(backend, at, std::move(rows)), map), map->rows());
 }
 
@@ -68,4 +70,13 @@ struct MapSource {
     std::string stored_key(Bytes cursor_key) const { return collection->rows() + std::string(cursor_key); }
 };
 
+// The result of scan_map() for a Database.
+using DatabaseMapCursor = RowCursor<PresentCursor<detail::ErasedCursor>>;
+
 } // namespace kvilt::collections
+
+#ifdef KVILT_SEPARATE_COMPILATION
+extern template class kvilt::collections::PresentCursor<kvilt::detail::ErasedCursor>;
+extern template class kvilt::detail::Lease<kvilt::collections::DatabaseMapCursor>;
+extern template class kvilt::detail::LeasedCursor<kvilt::collections::DatabaseMapCursor>;
+#endif

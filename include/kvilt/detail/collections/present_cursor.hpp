@@ -27,7 +27,7 @@ public:
     bool prev() { return load(cursor_.prev()); }
     Bytes key() const noexcept { return cursor_.key(); }
     Bytes value() const noexcept { return upgraded_.empty() ? cursor_.value() : Bytes(upgraded_); }
-    Result<void> status() const { return failed_ ? std::unexpected(*failed_) : cursor_.status(); }
+    [[gnu::noinline]] Result<void> status() const { return failed_ ? std::unexpected(*failed_) : cursor_.status(); }
 
 private:
     [[gnu::always_inline]] bool load(bool found) {
@@ -38,14 +38,14 @@ private:
     }
 
     // The index is checked after the first read, because a transaction on etcd fixes its snapshot only then.
-    bool check() {
+    [[gnu::noinline]] bool check() {
         if (failed_) return false;
         if (auto usable = collection_->check_index(*index_); !usable) return fail(std::move(usable).error());
         needs_check_ = false;
         return true;
     }
 
-    bool upgrade() {
+    [[gnu::noinline]] bool upgrade() {
         auto upgraded = collection_->upgrade(cursor_.value());
         if (!upgraded) return fail(std::move(upgraded).error());
         upgraded_ = std::move(*upgraded);

@@ -33,6 +33,11 @@ public:
          typename Traits::At at = {}, FirstError first_error = {})
         : backend_(std::move(backend)), collection_(std::move(collection)), at_(std::move(at)),
           first_error_(first_error) {}
+    Rows(const Rows&) = default;
+    Rows(Rows&&) = default;
+    Rows& operator=(const Rows&) = default;
+    Rows& operator=(Rows&&) = default;
+    [[gnu::noinline]] ~Rows() = default; // each t.in(map) would inline the release of both shared pointers twice
 
 protected:
     // The return types are deduced, so that these assertions are the first errors that the compiler reports.
@@ -162,7 +167,7 @@ protected:
     template <class Written>
     Written abort_on_error(Written written) {
         if constexpr (is_transaction<S>)
-            if (!written.has_value() && backend_.is_open() && !*first_error_) *first_error_ = written.error();
+            if (!written.has_value() && backend_.is_open()) keep_first_error(*first_error_, written.error());
         return written;
     }
 
@@ -269,10 +274,7 @@ protected:
 private:
     void check_store(const void* store, const char* scope) const {
         check().value();
-        if (store != detail::identity_of(*backend_))
-            Result<void>(failure(Errc::invalid_argument, "use collection",
-                                 std::string("it belongs to another store than the ") + scope))
-                .value();
+        if (store != detail::identity_of(*backend_)) throw_other_store(scope);
     }
 
     WriteGuard<S> guard_{};

@@ -204,5 +204,6 @@ public:
 using DatabaseBackend =
     ErasedBackend<Capability::ordered_keys, Capability::ordered_placement, Capability::durable, Capability::syncs,
                   Capability::threads_many, Capability::expires, Capability::transactions>;
+using DatabaseTransaction = ErasedTransaction<DatabaseBackend>;
 
 } // namespace kvilt::detail

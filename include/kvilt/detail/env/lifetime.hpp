@@ -44,29 +44,12 @@ public:
 
     bool is_open() const noexcept { return open_.load(std::memory_order_relaxed); }
 
-    static void add(const std::shared_ptr<Lifetime>& lifetime, Link& link) noexcept {
-        link.lifetime = lifetime;
-        const std::lock_guard lock(lifetime->list_lock_);
-        link.older = std::exchange(lifetime->newest_, &link);
-        if (link.older != nullptr) link.older->newer = &link;
-    }
+    KVILT_DECL static void add(const std::shared_ptr<Lifetime>& lifetime, Link& link) noexcept;
 
     // Takes the link out of its list and destroys its content, unless that has happened already.
-    static void release(Link& link) noexcept {
-        const std::shared_ptr<Lifetime> lifetime = std::move(link.lifetime);
-        if (lifetime == nullptr) return;
-        {
-            const std::lock_guard lock(lifetime->list_lock_);
-            (link.newer != nullptr ? link.newer->older : lifetime->newest_) = link.older;
-            if (link.older != nullptr) link.older->newer = link.newer;
-        }
-        link.release(link); // without the lock, because the content may own other leases
-    }
+    KVILT_DECL static void release(Link& link) noexcept;
 
-    void end() noexcept {
-        abandon();
-        while (newest_ != nullptr) release(*newest_);
-    }
+    KVILT_DECL void end() noexcept;
 
     // Ends the lifetime of a backend that is leaked, so that its leases can stay as they are.
     void abandon() noexcept { open_.store(false, std::memory_order_relaxed); }
@@ -144,7 +127,7 @@ public:
         std::swap(body_, other.body_);
         return *this;
     }
-    ~Lease() {
+    [[gnu::noinline]] ~Lease() {
         if (body_ == nullptr) return;
         if (!body_->creator.is_current()) {
             leak(body_);
@@ -252,7 +235,7 @@ private:
         lifetime_->end();
     }
 
-    void reset() noexcept {
+    [[gnu::noinline]] void reset() noexcept {
         if (backend_ == nullptr) return;
         if (leaks_in_child && !creator_.is_current()) {
             lifetime_->abandon();

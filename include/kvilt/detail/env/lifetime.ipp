@@ -1,4 +1,4 @@
-// Creates lifetimes, and the errors of handles that have outlived theirs.
+// The list of leases of a lifetime, and the errors of handles that have outlived theirs.
 #pragma once
 
 #include <kvilt/detail/env/lifetime.hpp>
@@ -8,6 +8,29 @@
 namespace kvilt::detail {
 
 KVILT_DECL std::shared_ptr<Lifetime> Lifetime::make() { return std::make_shared<Lifetime>(); }
+
+KVILT_DECL void Lifetime::add(const std::shared_ptr<Lifetime>& lifetime, Link& link) noexcept {
+    link.lifetime = lifetime;
+    const std::lock_guard lock(lifetime->list_lock_);
+    link.older = std::exchange(lifetime->newest_, &link);
+    if (link.older != nullptr) link.older->newer = &link;
+}
+
+KVILT_DECL void Lifetime::release(Link& link) noexcept {
+    const std::shared_ptr<Lifetime> lifetime = std::move(link.lifetime);
+    if (lifetime == nullptr) return;
+    {
+        const std::lock_guard lock(lifetime->list_lock_);
+        (link.newer != nullptr ? link.newer->older : lifetime->newest_) = link.older;
+        if (link.older != nullptr) link.older->newer = link.newer;
+    }
+    link.release(link); // without the lock, because the content may own other leases
+}
+
+KVILT_DECL void Lifetime::end() noexcept {
+    abandon();
+    while (newest_ != nullptr) release(*newest_);
+}
 
 KVILT_DECL std::unexpected<Error> handle_is_closed() {
     return failure(Errc::closed, "use store",

@@ -4,6 +4,7 @@
 #include <kvilt/core/result.hpp>
 
 #include <concepts>
+#include <cstddef>
 #include <exception>
 #include <expected>
 #include <optional>
@@ -121,4 +122,10 @@ Outcome flatten(T returned) {
     }
 }
 
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> too_many_conflicts(std::size_t attempts);
+
 } // namespace kvilt::detail
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/txn/transaction_outcome.ipp>
+#endif

@@ -187,6 +187,10 @@ Result<Catalogue> catalogue_of(S& store) {
     return Catalogue::of<S>(backend);
 }
 
+#ifdef KVILT_SEPARATE_COMPILATION
+extern template Result<Catalogue> catalogue_of(Database&);
+#endif
+
 } // namespace kvilt::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION

@@ -1,0 +1,20 @@
+// The errors of the built-in codecs. They are out of line, so that no decode() contains the code that formats them.
+#pragma once
+
+#include <kvilt/core/result.hpp>
+
+#include <cstddef>
+#include <string>
+
+namespace kvilt::typed {
+
+// `size` is the length of the encoded key or value in bytes, and `shape` describes the requested type.
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> malformed_key(std::size_t size);
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> malformed_value(std::size_t size, const std::string& shape);
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> schema_mismatch(const std::string& shape);
+
+} // namespace kvilt::typed
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/codec/decode_errors.ipp>
+#endif
