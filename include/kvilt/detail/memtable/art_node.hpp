@@ -101,15 +101,21 @@ struct ArtSmall : ArtNode<Threads> {
     bool full() const noexcept { return this->used.load(std::memory_order_relaxed) == Capacity; }
 
     [[gnu::always_inline]] Slot* find(std::uint8_t byte) noexcept {
+        return find_from<0>(byte, this->used.load(std::memory_order_acquire));
+    }
+
+    // Searches `bytes` from this word on. Recursive, because g++ joins the exits of a loop at a cost of four
+    // instructions.
+    template <std::size_t word>
+    [[gnu::always_inline]] Slot* find_from(std::uint8_t byte, std::size_t count) noexcept {
         constexpr std::uint64_t ones = 0x0101'0101'0101'0101, highs = ones << 7;
-        const std::size_t count = this->used.load(std::memory_order_acquire);
-        for (std::size_t word = 0; word < bytes.size(); ++word) {
-            const std::uint64_t differing = bytes[word].load(std::memory_order_relaxed) ^ (ones * byte);
-            const std::uint64_t equal = (differing - ones) & ~differing & highs; // only its lowest bit is exact
-            if (equal == 0) continue;
+        const std::uint64_t differing = bytes[word].load(std::memory_order_relaxed) ^ (ones * byte);
+        const std::uint64_t equal = (differing - ones) & ~differing & highs; // only its lowest bit is exact
+        if (equal != 0) {
             const std::size_t at = 8 * word + static_cast<unsigned>(std::countr_zero(equal)) / 8;
             return at < count ? &children[at] : nullptr;
         }
+        if constexpr (8 * (word + 1) < Capacity) return find_from<word + 1>(byte, count);
         return nullptr;
     }
 

@@ -26,7 +26,7 @@ inline std::uint8_t byte_at(Bytes key, std::size_t position) noexcept {
 }
 
 template <ThreadsTag Threads>
-ArtRef<Threads> child_of(ArtNode<Threads>& node, std::uint8_t byte) noexcept {
+[[gnu::always_inline]] inline ArtRef<Threads> child_of(ArtNode<Threads>& node, std::uint8_t byte) noexcept {
     const auto* const slot = visit_node(node, [byte](auto& known) { return known.find(byte); });
     return slot == nullptr ? ArtRef<Threads>{} : slot->load(std::memory_order_acquire);
 }
