@@ -380,6 +380,7 @@ elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCH
     add_executable(instructions instructions/main.cpp instructions/database.cpp instructions/rings.cpp)
     target_link_libraries(instructions PRIVATE kvilt::kvilt kvilt_warnings)
     target_include_directories(instructions SYSTEM PRIVATE ${KVILT_VALGRIND_INCLUDE_DIR})
+    set_target_properties(instructions PROPERTIES UNITY_BUILD ON) # optimizes the code that the files share only once
     # g++ inlines less in a larger file. Without that limit, no store's figures depend on the others in the file.
     target_compile_options(instructions PRIVATE -O2 -g0 -DNDEBUG --param=inline-unit-growth=1000)
     add_test(NAME instructions COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/instructions/compare.py

@@ -8,7 +8,7 @@
 #include "phases.hpp"
 #include <string>
 
-// In files of their own, because the compiler inlines less in larger files.
+// Defined in database.cpp and rings.cpp.
 void count_database(const std::string& directory);
 void count_rings(const Keys& keys);
 
