@@ -56,16 +56,24 @@ template <class Value, class B>
 Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B> at = {}) {
     std::optional<Value> value;
     std::optional<Error> error;
-    KVILT_TRY(backend.read(key, at, [&](const Record& record) {
-        if constexpr (std::same_as<Value, std::string>) // cannot fail, so it is built in place
-            value.emplace(record.cell.value);
-        else if (auto decoded = decode_value<Value>(record.cell.value))
+    KVILT_TRY(view_value(backend, key, at, [&](Bytes bytes) {
+        if (auto decoded = decode_value<Value>(bytes))
             value.emplace(std::move(*decoded));
         else
             error = std::move(decoded).error();
     }));
     if (error) return std::unexpected(std::move(*error));
     return value;
+}
+
+// A string cannot fail to decode, so it is built in place in the result.
+template <class Value, class B>
+    requires std::same_as<Value, std::string>
+Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B> at = {}) {
+    Answer<std::optional<Value>> answer(std::optional<Value>{});
+    Result<bool> found = view_value(backend, key, at, [&](Bytes bytes) { answer->emplace(bytes); });
+    if (!found) answer = take_error(found.error());
+    return answer;
 }
 
 } // namespace detail
@@ -102,7 +110,7 @@ public:
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<bool> contains(KeyView key, Level level = {}) const {
         KVILT_TRY(check_readable(key));
-        const Result<bool> found = backend().read(key, read_at(level), [](const Record&) {});
+        const Result<bool> found = detail::view_value(backend(), key, read_at(level), [](Bytes) {});
         if (!found && found.error() == Errc::siblings) return true;
         return found;
     }

@@ -201,13 +201,12 @@ Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const C
                                       ReadAtOf<Backend> at = {}) {
     std::optional<Result<Value>> value;
     std::string stored;
-    KVILT_TRY_ASSIGN(present, backend.read(key, at, [&](const Record& record) {
-        const Bytes bytes = record.cell.value;
-        if (collection.is_plain(bytes)) [[likely]]
-            value.emplace(decode_value<Value>(bytes));
-        else
-            stored = bytes; // a function of the user may take long, or call the store
-    }));
+    KVILT_TRY_ASSIGN(present, detail::view_value(backend, key, at, [&](Bytes bytes) {
+                         if (collection.is_plain(bytes)) [[likely]]
+                             value.emplace(decode_value<Value>(bytes));
+                         else
+                             stored = bytes; // a function of the user may take long, or call the store
+                     }));
     if (!present) return std::optional<Value>();
     if (!value) value.emplace(decode_row<Value>(collection, stored));
     KVILT_TRY(*value);

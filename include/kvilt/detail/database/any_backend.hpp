@@ -9,6 +9,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <type_traits>
 
 namespace kvilt {
 struct Stats;
@@ -23,6 +24,12 @@ struct Callback {
     static Callback to(Function& function) noexcept {
         return {const_cast<void*>(static_cast<const void*>(__builtin_addressof(function))),
                 [](void* erased, Arguments... arguments) { (*static_cast<Function*>(erased))(arguments...); }};
+    }
+    template <class Function>
+        requires std::is_function_v<Function>
+    static Callback to(Function& function) noexcept {
+        return {reinterpret_cast<void*>(&function),
+                [](void* erased, Arguments... arguments) { reinterpret_cast<Function*>(erased)(arguments...); }};
     }
     void operator()(Arguments... arguments) const { call(context, arguments...); }
 
@@ -64,8 +71,9 @@ public:
     virtual Result<void> erase_ranges(const std::size_t* shard, const Batch& ranges, const WriteOptions& options) = 0;
     virtual Result<Deadline> deadline_of(const ExpiringWriteOptions& options) = 0;
 
-    // read() without a snapshot. It is the hottest call, and all its arguments fit into registers.
-    virtual Result<bool> read_newest(Bytes key, Callback<const Record&> use) const = 0;
+    // read() without a snapshot, for callers that need only the value. It is the hottest call, and all its arguments
+    // and those of its callback fit into registers.
+    virtual Result<bool> view_newest(Bytes key, Callback<Bytes> use) const = 0;
     virtual Result<bool> read(Bytes key, const void* snapshot, const Callback<const Record&>& use) const = 0;
     virtual Result<void> read_many(std::span<const Bytes> keys, const void* snapshot,
                                    const Callback<std::size_t, const Record&>& use) const = 0;

@@ -98,11 +98,12 @@ public:
 
     // A direct get inlines the lookup into its caller. Doing the same here pays for most of the two indirect calls. The
     // read paths of rings and servers are too large for that.
-    [[gnu::flatten]] Result<bool> read_newest(Bytes key, Callback<const Record&> use) const final {
+    [[gnu::flatten]] Result<bool> view_newest(Bytes key, Callback<Bytes> use) const final {
+        const UseValue<Callback<Bytes>> use_value{use};
         if constexpr (Provides<B, Capability::embedded> && !Provides<B, Capability::replicated>)
-            return backend_.read(key, {}, use);
+            return backend_.read(key, {}, use_value);
         else
-            return read(key, nullptr, use);
+            return read(key, nullptr, Callback<const Record&>::to(use_value));
     }
     [[gnu::noinline]] Result<bool> read(Bytes key, const void* snapshot,
                                         const Callback<const Record&>& use) const final {

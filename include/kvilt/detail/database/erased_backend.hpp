@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/stats.hpp>
+#include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/database/any_backend.hpp>
 #include <kvilt/detail/database/erased_capabilities.hpp>
 
@@ -97,9 +98,14 @@ public:
 
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
-        const auto callback = Callback<const Record&>::to(use);
-        if (const void* const snapshot = snapshot_of(at)) return any_->read(key, snapshot, callback);
-        return any_->read_newest(key, callback);
+        return any_->read(key, snapshot_of(at), Callback<const Record&>::to(use));
+    }
+    // The overload that view_value() calls.
+    template <class Use>
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, UseValue<Use> use_value) const {
+        const auto callback = Callback<Bytes>::to(use_value.use);
+        if (const void* const snapshot = snapshot_of(at)) return view_at(key, snapshot, callback);
+        return any_->view_newest(key, callback);
     }
     template <class Use>
     Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
@@ -120,6 +126,11 @@ public:
     void release_snapshot(const ReadPoint& at) const noexcept { any_->release_snapshot(at.snapshot); }
 
 private:
+    [[gnu::noinline]] Result<bool> view_at(Bytes key, const void* snapshot, Callback<Bytes> use) const {
+        const UseValue<Callback<Bytes>> use_value{use};
+        return any_->read(key, snapshot, Callback<const Record&>::to(use_value));
+    }
+
     static const void* snapshot_of(ReadAt<ReadPoint> at) noexcept {
         return at.snapshot == nullptr ? nullptr : at.snapshot->snapshot;
     }
