@@ -96,8 +96,10 @@ missing_nodes(FileSystem& files, const std::vector<const engine::BackupWriter::P
         std::optional<MemberTable>& table = tables.emplace_back();
         for (const engine::BackupFile& file : backup->list.files) {
             if (!MembersFile::is_its_name(file.path)) continue;
-            KVILT_TRY_ASSIGN(found, MembersFile(files, backup->directory).read());
-            table = std::move(found);
+            // Copied, because g++ 12 wrongly warns that a moved table may be uninitialized.
+            const auto found = MembersFile(files, backup->directory).read();
+            if (!found) return std::unexpected(found.error());
+            table = *found;
         }
         for (const engine::BackupFile& file : backup->list.files)
             if (const NodeId node = node_of(file.path); !table && node != no_node) first_members.insert(node.number);
