@@ -1,6 +1,6 @@
 // Simulates the membership protocol of a large ring whose links lose 1 % of all packets: how soon all nodes know of a
 // failure, what that costs, and how often nodes are suspected wrongly. Prints each figure beside its formula. The
-// output depends on no clock and no machine: see docs/scale.md.
+// output depends on no clock and no machine: see docs/design/scaling.md.
 #include <kvilt/testing/sim/swim_nodes.hpp>
 
 #include "measuring.hpp"

@@ -1,5 +1,5 @@
 // Growth curves: the cost of one operation after 1, 2, 4, 8 and 16 times as many operations. It should not grow.
-// docs/growth.md
+// docs/design/scaling.md
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

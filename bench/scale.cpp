@@ -1,5 +1,5 @@
 // Measures how long a ring with many nodes takes to open, and how fast a node that has lost its disk is filled again.
-// See docs/scale.md.
+// See docs/design/scaling.md.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

@@ -91,7 +91,7 @@ if(KVILT_BUILD_DEMO)
     find_package(Python3 COMPONENTS Interpreter QUIET)
     if(TARGET kvilt_tool AND Python3_Interpreter_FOUND)
         add_test(NAME tool_demo COMMAND Python3::Interpreter -B ${CMAKE_SOURCE_DIR}/tests/tool/page.py
-            $<TARGET_FILE:kvilt_tool> $<TARGET_FILE:example_package_index> ${CMAKE_SOURCE_DIR}/docs/tool.md
+            $<TARGET_FILE:kvilt_tool> $<TARGET_FILE:example_package_index> ${CMAKE_SOURCE_DIR}/docs/reference/tool.md
             ${CMAKE_SOURCE_DIR}/tests/tool/packages)
         set_tests_properties(tool_demo PROPERTIES LABELS demo TIMEOUT 300)
     endif()

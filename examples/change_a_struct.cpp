@@ -1,5 +1,5 @@
 // Four versions of a program share a map of links, with a rollback and two migrations.
-// docs/migrations.md
+// docs/guides/schema_migrations.md
 #include <kvilt/kvilt.hpp>
 
 #include "expect.hpp"

@@ -18,7 +18,7 @@ public:
     using PutOptions = WriteOptions;
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
-    // Maps need conditional writes. docs/backend.md lists what else a backend can declare.
+    // Maps need conditional writes. docs/design/backend.md lists what else a backend can declare.
     static constexpr Capabilities provides{Capability::total_order, Capability::threads_many,
                                            Capability::conditional_writes};
 

@@ -1,4 +1,4 @@
-// A program that names no policy and no store type: README.md and docs/database.md quote this file.
+// A program that names no policy and no store type: README.md and docs/guides/database.md quote this file.
 #include <kvilt/database.hpp>
 #include <kvilt/map.hpp>
 

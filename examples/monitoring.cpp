@@ -1,5 +1,5 @@
-// Shows when and why a store was slow: while a service stores orders, an import writes much. docs/operating.md reads
-// the output. Arguments: how many seconds to run, and `bulk` to import with a kvilt::BulkLoad.
+// Shows when and why a store was slow: while a service stores orders, an import writes much. docs/guides/monitoring.md
+// reads the output. Arguments: how many seconds to run, and `bulk` to import with a kvilt::BulkLoad.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/monitoring.hpp>

@@ -1,4 +1,4 @@
-// What is asked of random tests from outside: docs/testing.md, "Campaigns".
+// What is asked of random tests from outside: docs/design/testing.md, "Campaigns".
 #pragma once
 
 #include <algorithm>

@@ -141,6 +141,6 @@ int main(int count, char** words) {
     std::filesystem::rename("stores/index", "index");
     std::filesystem::remove_all("stores");
     std::cout << "\nThe store of the first steps is in " << std::filesystem::absolute("index").string()
-              << ".\nLook into it with the tool kvilt: see docs/tool.md.\n"
-              << "\nRead on: README.md, then docs/recipes.md. This program is in examples/package_index.\n";
+              << ".\nLook into it with the tool kvilt: see docs/reference/tool.md.\n"
+              << "\nRead on: README.md, then docs/guides/maps.md. This program is in examples/package_index.\n";
 }

@@ -1,4 +1,4 @@
-# kvilt, the tool of docs/tool.md.
+# kvilt, the tool of docs/reference/tool.md.
 find_path(KVILT_cli11_INCLUDE_DIR CLI/CLI.hpp)
 mark_as_advanced(KVILT_cli11_INCLUDE_DIR)
 if(NOT KVILT_cli11_INCLUDE_DIR)
@@ -40,7 +40,7 @@ if(Python3_Interpreter_FOUND)
     add_test(NAME tool_stores COMMAND Python3::Interpreter -B ${scripts}/stores.py $<TARGET_FILE:kvilt_tool>
         ${CMAKE_SOURCE_DIR}/tests/golden)
     add_test(NAME tool_page COMMAND Python3::Interpreter -B ${scripts}/page.py $<TARGET_FILE:kvilt_tool>
-        $<TARGET_FILE:example_first_program> ${CMAKE_SOURCE_DIR}/docs/tool.md)
+        $<TARGET_FILE:example_first_program> ${CMAKE_SOURCE_DIR}/docs/reference/tool.md)
     add_test(NAME tool_import COMMAND Python3::Interpreter -B ${scripts}/import.py $<TARGET_FILE:kvilt_tool>
         $<TARGET_FILE:example_first_program> $<TARGET_FILE:example_jobs> ${CMAKE_SOURCE_DIR}/tests/golden)
     set_tests_properties(tool_stores tool_page tool_import PROPERTIES LABELS example TIMEOUT 120)

@@ -1,5 +1,5 @@
 // kvilt: shows what is in a store without the program that wrote it.
-// docs/tool.md
+// docs/reference/tool.md
 #include <kvilt/version.hpp>
 
 #include "commands.hpp"

@@ -34,7 +34,7 @@ struct Pair {
     std::string value{};
 };
 
-// Entries in key order: see the section on cursors in docs/backend.md.
+// Entries in key order: see the section on cursors in docs/design/backend.md.
 class Cursor {
 public:
     virtual ~Cursor() = default;

@@ -1,5 +1,5 @@
-// Shows stored keys and values as JSON, by the shapes of their types. docs/tool.md has a table of what becomes what.
-// docs/formats/typed.md
+// Shows stored keys and values as JSON, by the shapes of their types. docs/reference/tool.md has a table of what
+// becomes what. docs/formats/typed.md
 #pragma once
 
 #include <kvilt/detail/codec/shape_tree.hpp>

@@ -1,5 +1,5 @@
 // Backups of a store: a directory that has the last ones, in which files that have not changed are stored once.
-// docs/recipes.md, docs/formats/backup.md
+// docs/guides/maps.md, docs/formats/backup.md
 #pragma once
 
 #include <kvilt/backend/backend.hpp>

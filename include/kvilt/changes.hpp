@@ -9,7 +9,7 @@
 //         position = commit->position();                 // keep it with what you have made of the changes
 //     }
 //
-// docs/changes.md
+// docs/guides/change_feed.md
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>

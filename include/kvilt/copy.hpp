@@ -8,7 +8,7 @@
 //     ...                                               // now the program stops writing for a moment
 //     move.finish().value();                            // copies the last changes; the program goes on with `cluster`
 //
-// docs/moving.md
+// docs/guides/moving_data.md
 #pragma once
 
 #include <kvilt/changes.hpp>

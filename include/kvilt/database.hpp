@@ -1,5 +1,5 @@
 // kvilt::Database: a store whose type names no policy. With KVILT_SEPARATE_COMPILATION, this header includes no engine.
-// docs/database.md
+// docs/guides/database.md
 #pragma once
 
 #include <kvilt/database/handle.hpp>

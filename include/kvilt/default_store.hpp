@@ -1,5 +1,5 @@
 // The store behind Database::open(), and the definition of that function.
-// docs/database.md
+// docs/guides/database.md
 #pragma once
 
 #include <kvilt/database/handle.hpp>

@@ -7,7 +7,7 @@
 //     ...                           // now the program stops writing for a moment
 //     both.finish().value();        // the program goes on with `cluster`
 //
-// docs/moving.md
+// docs/guides/moving_data.md
 #pragma once
 
 #include <kvilt/detail/transfer/dual_backend.hpp>

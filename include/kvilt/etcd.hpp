@@ -4,7 +4,7 @@
 //     using Config = kvilt::assemble<kvilt::remote::Etcd>;
 //     auto config = Config::open({.endpoints = {"10.0.0.1:2379", "10.0.0.2:2379"}, .prefix = "shop/"}).value();
 //
-// docs/beyond_one_machine.md
+// docs/guides/etcd_and_redis.md
 #pragma once
 
 #include <kvilt/detail/core/running_transaction.hpp>
@@ -39,7 +39,7 @@ struct CanSubscribe<RemoteStore<remote::Etcd>> {
 
 } // namespace detail
 
-// These two are the calls of <kvilt/changes.hpp>, which has more for a commit. docs/changes.md
+// These two are the calls of <kvilt/changes.hpp>, which has more for a commit. docs/guides/change_feed.md
 
 // Subscribes to the changes of a store from `position` on, or from now on if it is empty. Each put, erase, batch and
 // transaction is one commit, in the order of the cluster. A value that expires is erased some seconds later.

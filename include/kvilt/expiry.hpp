@@ -1,6 +1,6 @@
 // Time to live (TTL). Choose the policy conflict::Expiring, or on a ring conflict::ExpiringLastWriteWins; writes then
 // have the options .expires_in and .expires_at. <kvilt/kvilt.hpp> includes this header.
-// docs/recipes.md, docs/policies/conflict.md
+// docs/guides/maps.md, docs/policies/conflict.md
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>

@@ -1,5 +1,5 @@
 // Maps: named collections in a store, each with types of its own.
-// docs/recipes.md
+// docs/guides/maps.md
 #pragma once
 
 #include <kvilt/collections/map.hpp>

@@ -1,7 +1,7 @@
 // Monitoring: include this header in addition to <kvilt/kvilt.hpp> or <kvilt/store.hpp>. If Plain is a type of store:
 //   using Ledger = kvilt::Monitored<Plain>;          has latencies, waits and errors: kvilt::metrics_of(ledger)
 //   using Ledger = kvilt::Monitored<Plain, Hook>;    also reports events, such as flushes and stalls
-// docs/operating.md
+// docs/guides/monitoring.md
 #pragma once
 
 #include <kvilt/detail/engine/monitor/monitored_backend.hpp>

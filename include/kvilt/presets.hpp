@@ -1,4 +1,4 @@
-// Well-known designs as names of stores. docs/choosing_policies.md
+// Well-known designs as names of stores. docs/guides/choosing_policies.md
 #pragma once
 
 #include <kvilt/log/mapped.hpp>

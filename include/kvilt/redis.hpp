@@ -1,6 +1,6 @@
 // A store whose data is in a Redis Cluster, or in a single Redis server. Link hiredis and OpenSSL: in CMake, the
 // component `redis`.
-// docs/beyond_one_machine.md
+// docs/guides/etcd_and_redis.md
 #pragma once
 
 #include <kvilt/detail/remote/redis/backend.hpp>

@@ -3,7 +3,7 @@
 //     const auto report = kvilt::salvage<Shop>("shop", "shop.salvaged").value();
 //     std::cerr << report.to_string();
 //
-// docs/damage.md
+// docs/guides/salvage.md
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>

@@ -44,7 +44,8 @@ class ClusterAdmin;
 /// Threads: with threads::Many any thread may call any member, except close(), moves and the destructor. With
 /// threads::One, the store and its handles are for one thread at a time.
 ///
-/// Errors: see docs/errors.md. After a failed write to the log the store is read-only until resume() succeeds.
+/// Errors: see docs/reference/errors.md. After a failed write to the log the store is read-only until resume()
+/// succeeds.
 template <MemTablePolicy MemTable = memtable::Art<>, LogPolicy Log = log::None, TablePolicy Table = table::None,
           PartitionPolicy Partition = partition::Single, ReplicationPolicy Replication = replication::None,
           ConflictPolicy Conflict = conflict::Overwrite>
@@ -67,7 +68,7 @@ public:
     using PutResult = typename Chosen::Put; // Result<void>, or Result<WriteSummary> with replication
     static constexpr Capabilities provides = Composition::provides;
     static constexpr decltype(Composition::policies) policies{}; // with `auto`, clang would instantiate it eagerly
-    /// Whether the store has a capability of its policies, or an operation of its backend: see docs/backend.md.
+    /// Whether the store has a capability of its policies, or an operation of its backend: see docs/design/backend.md.
     template <Capability one>
     static constexpr bool has =
         std::conditional_t<(one < Capability::conditional_writes), Composition, Backend>::provides.has(one);

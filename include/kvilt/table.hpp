@@ -1,6 +1,6 @@
 // Tables: named collections of structs in a store, with a key of several members, and queries for ranges of it.
 // The folder table/ has something else: the table slot of a store.
-// docs/recipes.md
+// docs/guides/maps.md
 #pragma once
 
 #include <kvilt/collections/table.hpp>

@@ -1,6 +1,6 @@
 // Stores without tables take at most twice their live data, in memory and on disk, with records, index and tombstones.
 // Live data are the keys, values and record headers that a get would find. A fixed amount comes on top, for the active
-// segment, background cleaning and the manifest. docs/space.md
+// segment, background cleaning and the manifest. docs/guides/disk_space.md
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/log/mapped.hpp>

@@ -1,5 +1,5 @@
 // The conformance suite: what every front end promises on every backend, written once.
-// docs/backend.md
+// docs/design/backend.md
 #pragma once
 
 #include "collections.hpp"

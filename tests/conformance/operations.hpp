@@ -11,7 +11,7 @@ namespace conformance {
 
 using kvilt::Capability;
 
-// The columns of the table in docs/backend.md.
+// The columns of the table in docs/design/backend.md.
 enum class Operation {
     get,
     ttl,

@@ -1,5 +1,5 @@
 // Runs the conformance tests on one front end, and compares what it offers with its row of the table in
-// docs/backend.md.
+// docs/design/backend.md.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -57,7 +57,7 @@ public:
         }
         lines.insert(lines.begin(), {header, row});
         for (const std::string& line : lines)
-            if (!page.contains("\n" + line + "\n")) return "docs/backend.md lacks this line:\n" + line;
+            if (!page.contains("\n" + line + "\n")) return "docs/design/backend.md lacks this line:\n" + line;
         return "";
     }
 
@@ -68,7 +68,7 @@ private:
 };
 
 inline std::string backend_page() {
-    std::ifstream file(KVILT_SOURCE_DIR "/docs/backend.md");
+    std::ifstream file(KVILT_SOURCE_DIR "/docs/design/backend.md");
     return {std::istreambuf_iterator<char>(file), {}};
 }
 

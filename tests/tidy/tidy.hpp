@@ -1,5 +1,5 @@
-// The rules of docs/style.md that a program can check. Each function takes the text of a file and returns what is wrong
-// in it, so that a test can also give it a text that breaks the rule.
+// The rules of docs/CONTRIBUTING.md that a program can check. Each function takes the text of a file and returns what
+// is wrong in it, so that a test can also give it a text that breaks the rule.
 #pragma once
 
 #include <algorithm>
@@ -49,7 +49,7 @@ inline Text included_by(Text line) {
 
 // ---- Layers. Paths are relative to include/kvilt/.
 
-// The table of docs/style.md, lowest layer first. A folder may include itself and the rows above its own.
+// The table of docs/CONTRIBUTING.md, lowest layer first. A folder may include itself and the rows above its own.
 inline constexpr Text layers[] = {
     "core",
     "env codec",
@@ -110,7 +110,8 @@ inline bool may_include_boost(Text header) {
 inline Violations check_includes(Text header, Text text) {
     Violations violations;
     if (!is_above_layers(header) && row_of(layers, area_of(header)) == std::size(layers))
-        violations.push_back(at(header, 1, "its folder is in no layer: add it to docs/style.md and tests/tidy/"));
+        violations.push_back(
+            at(header, 1, "its folder is in no layer: add it to docs/CONTRIBUTING.md and tests/tidy/"));
     const std::vector<Text> lines = lines_of(text);
     for (std::size_t i = 0; i < lines.size(); ++i) {
         const Text other = included_by(lines[i]);
@@ -124,7 +125,7 @@ inline Violations check_includes(Text header, Text text) {
         if (other.starts_with("boost/") && !may_include_boost(header))
             add_violation("but policies and the layers below them do not depend on Boost");
         if (other.starts_with("kvilt/") && !may_include(header, other.substr(6)))
-            add_violation("but a header includes only lower layers, see docs/style.md");
+            add_violation("but a header includes only lower layers, see docs/CONTRIBUTING.md");
     }
     return violations;
 }

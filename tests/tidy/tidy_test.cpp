@@ -1,4 +1,4 @@
-// Checks the rules of docs/style.md, first each rule on a text that breaks it, then the whole repository.
+// Checks the rules of docs/CONTRIBUTING.md, first each rule on a text that breaks it, then the whole repository.
 #include <doctest/doctest.h>
 
 #include "moves.hpp"
@@ -311,8 +311,8 @@ TEST_SUITE("the checks find what they look for") {
     }
 
     TEST_CASE("the pages that a text names are found") {
-        CHECK(tidy::pages_named("// docs/formats/frame.md\n(docs/style.md). docs/decisions/") ==
-              std::vector<std::string>{"docs/formats/frame.md", "docs/style.md"});
+        CHECK(tidy::pages_named("// docs/formats/frame.md\n(docs/CONTRIBUTING.md). docs/decisions/") ==
+              std::vector<std::string>{"docs/formats/frame.md", "docs/CONTRIBUTING.md"});
     }
 }
 
@@ -481,7 +481,7 @@ TEST_SUITE("the repository follows the rules") {
 
         const std::string wanted = "find_package(kvilt ";
         const std::string minor(version, 1, version.rfind('.') - 1);
-        for (const char* const page : {"README.md", "docs/install.md"}) {
+        for (const char* const page : {"README.md", "docs/guides/install.md"}) {
             const std::string text = read_file(root / page);
             for (std::size_t at = 0; (at = text.find(wanted, at)) != std::string::npos; at += wanted.size())
                 CHECK_MESSAGE(text.compare(at + wanted.size(), minor.size(), minor) == 0, page);

@@ -1,8 +1,8 @@
-"""Types what docs/tool.md shows, and compares what the tool says. The store is the one that the first example leaves;
+"""Types what docs/reference/tool.md shows, and compares what the tool says. The store is the one that the first example leaves;
 with an index of packages, that of the demo.
 
-page.py <the tool> <the first example> <docs/tool.md>
-page.py <the tool> <the demo> <docs/tool.md> <an index of packages>
+page.py <the tool> <the first example> <docs/reference/tool.md>
+page.py <the tool> <the demo> <docs/reference/tool.md> <an index of packages>
 """
 
 import fcntl

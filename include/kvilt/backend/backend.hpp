@@ -1,6 +1,6 @@
 // The contract between the typed front end and whatever stores the bytes: an engine, shards, a ring, a transaction or a
 // server. It includes no engine, so maps, tables and transactions compile without one.
-// docs/backend.md
+// docs/design/backend.md
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -195,7 +195,7 @@ concept KeepsSpecialPromises = requires(B& b, Bytes key, const Batch& batch, con
 ///
 /// Every backend has write() and read(). All other operations belong to a capability in `provides`, and this concept
 /// checks that the backend has what it declares. Callers ask Provides; they never test whether a member exists, because
-/// a misspelt or hidden member would then silently select a fallback. docs/backend.md describes each operation.
+/// a misspelt or hidden member would then silently select a fallback. docs/design/backend.md describes each operation.
 template <class B>
 concept Backend = requires(B& backend, const B& reader, Bytes key, ReadAtOf<B> at) {
     { B::provides } -> std::convertible_to<Capabilities>;

@@ -1,5 +1,5 @@
 // Migrations and unnumbered conversion functions, and the call that opens a collection with them.
-// docs/migrations.md
+// docs/guides/schema_migrations.md
 #pragma once
 
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>

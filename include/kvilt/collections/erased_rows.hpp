@@ -1,5 +1,5 @@
 // How a change feed reports a range of erased rows.
-// docs/changes.md
+// docs/guides/change_feed.md
 #pragma once
 
 #include <kvilt/core/storage/record.hpp>

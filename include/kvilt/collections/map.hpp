@@ -63,7 +63,8 @@ public:
     /// The stored values may have other types, such as other versions of a struct. Compatible changes, such as a new
     /// field or a wider integer, need no code and take constant time. Fields that `Value` lacks are kept when a row is
     /// written. For any other change, pass migrations: open(store, "links", kvilt::migration<1>(rename_url)).
-    /// docs/migrations.md has the rules, also for `functions` without a number, which kvilt 0.6.0 introduced.
+    /// docs/guides/schema_migrations.md has the rules, also for `functions` without a number, which kvilt 0.6.0
+    /// introduced.
     ///
     /// @retval Errc::incompatible The keys have another type; some rows cannot be read as `Value`; or a newer program
     ///         has migrated the map. Nothing has changed.

@@ -1,5 +1,5 @@
 // Combines six policies into one type with their joint capabilities and options.
-// docs/compose.md
+// docs/reference/composition.md
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>

@@ -1,5 +1,5 @@
 // Describes a composition and its options as text, for logs and bug reports. <kvilt/kvilt.hpp> includes this header.
-// docs/compose.md
+// docs/reference/composition.md
 #pragma once
 
 #include <kvilt/compose/composition.hpp>

@@ -1,5 +1,5 @@
 // What a change feed returns: all that was written at one moment.
-// docs/changes.md
+// docs/guides/change_feed.md
 #pragma once
 
 #include <kvilt/core/batch.hpp>

@@ -38,7 +38,7 @@ enum class Capability : std::uint8_t {
     survives_process,  // acknowledged writes survive when the process dies
     volatile_replicas, // the user accepts that replicas may lose writes that they acknowledged
     expires,           // values may have deadlines
-    // Operations of a backend. No policy provides them: see docs/backend.md.
+    // Operations of a backend. No policy provides them: see docs/design/backend.md.
     conditional_writes,  // write() takes the condition Equals
     fences,              // writes and commits verify fences
     batches,             // commit() writes a batch atomically

@@ -42,7 +42,7 @@ using Result = std::expected<T, Error>;
 ///
 /// On a temporary, value() and operator* return the value itself instead of a reference into the temporary. So
 /// `for (const auto& row : query.page().value().rows)` is safe with compilers that destroy the temporaries of a
-/// range-for statement before its first step (g++ before 15). operator-> cannot do that: see docs/errors.md.
+/// range-for statement before its first step (g++ before 15). operator-> cannot do that: see docs/reference/errors.md.
 template <class T, class E = Error>
 class OwningResult : public std::expected<T, E> {
     using Base = std::expected<T, E>;

@@ -1,5 +1,5 @@
 // Database and BasicDatabase without any engine. Unlike <kvilt/database.hpp>, it never defines Database::open().
-// docs/database.md
+// docs/guides/database.md
 #pragma once
 
 #include <kvilt/database/options.hpp>
@@ -31,7 +31,8 @@ concept ErasableStore = std::derived_from<std::remove_cvref_t<S>, Maintenance<st
 ///
 /// A file that uses only this class compiles no engine. The capabilities stay known to the compiler: a call that needs
 /// one that is not listed does not compile, and neither does the conversion of a store that lacks one. Database is the
-/// list that suits most programs; docs/database.md has lists for weaker stores, and says what each capability allows.
+/// list that suits most programs; docs/guides/database.md has lists for weaker stores, and says what each capability
+/// allows.
 ///
 /// The calls are those of Reads, Writes and Maintenance, and each costs one virtual call more than on the store itself.
 /// Maps, tables and transact() take the handle in the place of a store. Maintenance that does not apply to the store,

@@ -1,5 +1,5 @@
 // The calls that only the owner of a backend has. Includes no engine.
-// docs/backend.md
+// docs/design/backend.md
 #pragma once
 
 #include <kvilt/detail/backend/operations.hpp>
@@ -72,7 +72,8 @@ public:
     /// Every later call fails with Errc::closed, also through maps, scans and other handles; an uncommitted bulk load
     /// is dropped. A store that is destroyed without close() keeps what is in its write-ahead log.
     ///
-    /// @retval Errc::invalid_argument A callback of this store has called it. The store stays open: docs/threads.md.
+    /// @retval Errc::invalid_argument A callback of this store has called it. The store stays open:
+    /// docs/reference/threads.md.
     [[nodiscard]] Result<void> close() {
         KVILT_TRY(detail::BackendAccess::check(self()));
         KVILT_TRY(detail::check_may_close(detail::BackendAccess::backend(self())));

@@ -1,5 +1,5 @@
 // The typed reads that stores, snapshots, transactions and clients share. Includes no engine.
-// docs/backend.md
+// docs/design/backend.md
 #pragma once
 
 #include <kvilt/core/codec.hpp>
@@ -46,7 +46,7 @@ constexpr ConsistencyLevel level_of([[maybe_unused]] Level level) noexcept {
         return level.level;
     } else {
         static_assert(B::offers(Level::value), "kvilt: this store does not offer this consistency level: "
-                                               "docs/consistency.md lists the levels of each.");
+                                               "docs/reference/consistency.md lists the levels of each.");
         return Level::value;
     }
 }
@@ -80,8 +80,8 @@ Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B>
 
 /// The reads of a store's own keys. Store, Snapshot, Transaction and all other front ends inherit them from here.
 ///
-/// A call that the backend cannot support does not compile, and the diagnostic says why; docs/backend.md has the table.
-/// Calls keep no references to their arguments, and are as thread-safe as `Derived` says.
+/// A call that the backend cannot support does not compile, and the diagnostic says why; docs/design/backend.md has the
+/// table. Calls keep no references to their arguments, and are as thread-safe as `Derived` says.
 ///
 /// With replicas, each call takes a consistency level as its last argument: a tag such as `level::quorum`, which the
 /// compiler checks, or `{.level = ...}`. A read never answers at a weaker level than it was asked for.

@@ -1,5 +1,5 @@
 // The typed writes that stores, transactions and clients share. Includes no engine.
-// docs/backend.md
+// docs/design/backend.md
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -18,9 +18,9 @@ namespace kvilt {
 
 /// The writes of a store's own keys. Store, Transaction and all other front ends that write inherit them from here.
 ///
-/// A call that the backend cannot support does not compile, and the diagnostic says why; docs/backend.md has the table.
-/// Calls keep no references to their arguments, and are as thread-safe as `Derived` says. With `{.sync = true}`, a
-/// write survives power loss when the call returns. In a transaction, the error of any write also fails the commit.
+/// A call that the backend cannot support does not compile, and the diagnostic says why; docs/design/backend.md has the
+/// table. Calls keep no references to their arguments, and are as thread-safe as `Derived` says. With `{.sync = true}`,
+/// a write survives power loss when the call returns. In a transaction, the error of any write also fails the commit.
 ///
 /// `Derived` supplies `PutOptions`, `EraseOptions` and `PutResult`, and to detail::BackendAccess `backend_` and
 /// `check_not_forked()`. A transaction also supplies `keep_error()`.

@@ -1,5 +1,5 @@
 // What a store with a monitor tells its owner: events, and the calls whose latency it measures.
-// docs/operating.md
+// docs/guides/monitoring.md
 #pragma once
 
 #include <kvilt/core/activity.hpp>

@@ -1,5 +1,5 @@
 // What a store with a monitor has measured since it was opened: to print, and for Prometheus.
-// docs/operating.md
+// docs/guides/monitoring.md
 #pragma once
 
 #include <kvilt/core/error.hpp>

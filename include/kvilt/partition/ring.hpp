@@ -46,7 +46,7 @@ private:
 
 // A node has VirtualNodes points for each unit of capacity, rounded. A node that joins or leaves at the end of the
 // list, or changes its capacity, moves only its own keys. To drain a node, give it a capacity of less than half a
-// point. The imbalance between nodes falls as 1 / sqrt(points): docs/partitioning.md has measurements.
+// point. The imbalance between nodes falls as 1 / sqrt(points): docs/design/scaling.md has measurements.
 // A look-up checks one bucket and about one point, whatever the number of nodes. A preference list walks along the ring
 // until it has met every node.
 // Karger et al., Consistent hashing and random trees, 1997; DeCandia et al., Dynamo, 2007.

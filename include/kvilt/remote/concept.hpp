@@ -1,5 +1,5 @@
 // The contract of an engine on other machines, which kvilt reaches through a client.
-// docs/beyond_one_machine.md
+// docs/guides/etcd_and_redis.md
 #pragma once
 
 #include <kvilt/backend/backend.hpp>

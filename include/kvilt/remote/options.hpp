@@ -1,5 +1,5 @@
 // Options that the clients of all engines on other machines have in common.
-// docs/beyond_one_machine.md
+// docs/guides/etcd_and_redis.md
 #pragma once
 
 #include <cstdint>

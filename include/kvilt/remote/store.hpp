@@ -1,5 +1,5 @@
 // A store whose data is on other machines. <kvilt/etcd.hpp> and <kvilt/redis.hpp> have the engines.
-// docs/beyond_one_machine.md
+// docs/guides/etcd_and_redis.md
 #pragma once
 
 #include <kvilt/compose/assemble.hpp>
@@ -25,7 +25,7 @@ namespace kvilt {
 // when the store is moved. They may outlive it: their calls then fail with Errc::closed.
 // Threads: any thread may call any member, except close(), moves and the destructor.
 // Errors: Errc::unavailable: no server could be reached in time, and nothing was written. Errc::unknown: a write may
-// have happened or may still happen. docs/errors.md has the others.
+// have happened or may still happen. docs/reference/errors.md has the others.
 template <remote::Engine E>
 class RemoteStore : public Reads<RemoteStore<E>>, public Writes<RemoteStore<E>>, public Maintenance<RemoteStore<E>> {
     using Backend = typename E::Backend;

@@ -1,4 +1,4 @@
-// Well-known replicated designs as names of stores. docs/presets.md
+// Well-known replicated designs as names of stores. docs/reference/presets.md
 #pragma once
 
 #include <kvilt/conflict/overwrite.hpp>

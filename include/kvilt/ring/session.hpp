@@ -1,5 +1,5 @@
 // A client of a ring that remembers what it has seen. Include <kvilt/ring/session.hpp>.
-// docs/consistency.md
+// docs/reference/consistency.md
 #pragma once
 
 #include <kvilt/detail/ring/client/client_of.hpp>

@@ -1,5 +1,5 @@
 // The result of kvilt::salvage(): what it has copied, and which keys and commits are lost or may be stale.
-// docs/damage.md
+// docs/guides/salvage.md
 #pragma once
 
 #include <kvilt/core/range.hpp>

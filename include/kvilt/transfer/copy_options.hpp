@@ -1,5 +1,5 @@
 // Options and result of everything that copies a store.
-// docs/moving.md
+// docs/guides/moving_data.md
 #pragma once
 
 #include <kvilt/core/bytes.hpp>

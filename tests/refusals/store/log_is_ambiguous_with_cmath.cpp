@@ -1,6 +1,6 @@
 // expect: is ambiguous
-// Documented in docs/errors.md: if a file uses the names of both kvilt and <cmath> without a prefix, it must write
-// std::log.
+// Documented in docs/reference/errors.md: if a file uses the names of both kvilt and <cmath> without a prefix, it must
+// write std::log.
 #include <kvilt/log/none.hpp>
 
 #include <cmath>

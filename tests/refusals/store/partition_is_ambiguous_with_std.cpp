@@ -1,6 +1,6 @@
 // expect: is ambiguous
-// Documented in docs/errors.md: if a file uses the names of both kvilt and std without a prefix, it must write
-// std::partition.
+// Documented in docs/reference/errors.md: if a file uses the names of both kvilt and std without a prefix, it must
+// write std::partition.
 #include <kvilt/partition/single.hpp>
 
 #include <algorithm>

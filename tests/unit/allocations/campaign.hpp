@@ -1,4 +1,4 @@
-// Lets each allocation of every call to a store fail, and then goes on with the store. See docs/testing.md.
+// Lets each allocation of every call to a store fail, and then goes on with the store. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/sim/store_harness.hpp>

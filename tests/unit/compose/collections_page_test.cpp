@@ -1,5 +1,6 @@
-// The table in docs/collections.md of what works in which store, made from the capabilities. That a call works is
-// tested in tests/compositions/ and tests/unit/collections/; that the compiler refuses the others, in tests/refusals/.
+// The table in docs/reference/collections.md of what works in which store, made from the capabilities. That a call
+// works is tested in tests/compositions/ and tests/unit/collections/; that the compiler refuses the others, in
+// tests/refusals/.
 #include <kvilt/conflict/crdt.hpp>
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/expiring_last_write_wins.hpp>
@@ -92,9 +93,9 @@ TEST_CASE("the page says which calls of maps and tables work in which store") {
     for (const StoreKind& kind : kinds) table += row_of(kind);
 
     std::ostringstream page;
-    page << std::ifstream(KVILT_SOURCE_DIR "/docs/collections.md").rdbuf();
+    page << std::ifstream(KVILT_SOURCE_DIR "/docs/reference/collections.md").rdbuf();
     // Two rows follow about stores on other machines, whose headers need other libraries: see tests/remote.
     CHECK_MESSAGE(page.str().find("\n\n" + table + "| [on etcd]") != std::string::npos,
-                  "docs/collections.md should contain this table:\n"
+                  "docs/reference/collections.md should contain this table:\n"
                       << table);
 }

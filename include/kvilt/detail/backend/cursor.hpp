@@ -1,5 +1,5 @@
 // The Cursor concept, and the state machine that the cursors of all backends share.
-// docs/backend.md, docs/decisions/0060-a-seek-moves-to-a-gap.md
+// docs/design/backend.md, docs/decisions/0060-a-seek-moves-to-a-gap.md
 #pragma once
 
 #include <kvilt/core/bytes.hpp>

@@ -1,5 +1,5 @@
 // Operations that are written once on top of the Backend contract, for every backend.
-// docs/backend.md
+// docs/design/backend.md
 #pragma once
 
 #include <kvilt/backend/backend.hpp>

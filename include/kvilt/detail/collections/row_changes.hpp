@@ -1,5 +1,5 @@
 // What a commit of a change feed has changed in one collection.
-// docs/changes.md
+// docs/guides/change_feed.md
 #pragma once
 
 #include <kvilt/collections/erased_rows.hpp>

@@ -1,5 +1,5 @@
 // The capabilities that a BasicDatabase offers, and those that it requires of a store.
-// docs/database.md
+// docs/guides/database.md
 #pragma once
 
 #include <kvilt/core/policy.hpp>

@@ -1,5 +1,5 @@
 // A storage engine for keys and values as bytes. It combines the parts in engine/ behind the calls that a Store makes.
-// docs/life_of_a_write.md, docs/life_of_a_read.md
+// docs/design/write_path.md, docs/design/read_path.md
 #pragma once
 
 #include <kvilt/core/stats.hpp>
@@ -42,7 +42,7 @@ public:
     Expiry(State<P>&, Writer<P>&, MaintenanceScheduler<P>&) noexcept {}
 };
 
-// A Backend: see docs/backend.md. Thread-safe under threads::Many.
+// A Backend: see docs/design/backend.md. Thread-safe under threads::Many.
 template <class P>
 class Engine {
     static constexpr bool expires = P::expires;

@@ -53,7 +53,7 @@ std::function<void(bool)> hold_requests_at(Gate& gate, std::optional<typename Ga
     };
 }
 
-// A Backend: see docs/backend.md.
+// A Backend: see docs/design/backend.md.
 //
 // Thread-safe under threads::Many: each thread coordinates its own requests, and nodes serve requests in parallel.
 template <class Ring_>

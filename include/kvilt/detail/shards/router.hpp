@@ -22,7 +22,7 @@
 
 namespace kvilt::cluster {
 
-// A Backend: see docs/backend.md.
+// A Backend: see docs/design/backend.md.
 //
 // Each node of the partition has one engine, which is called a shard here and on disk. Thread-safe under threads::Many:
 // threads write to different shards in parallel. A batch that spans several shards locks the writers of all of them, in

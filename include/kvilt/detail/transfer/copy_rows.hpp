@@ -1,5 +1,5 @@
 // How the whole content of a store gets into another one, piece by piece: <kvilt/copy.hpp> and <kvilt/dual_store.hpp>.
-// docs/moving.md
+// docs/guides/moving_data.md
 #pragma once
 
 #include <kvilt/codec/value_codec.hpp>
@@ -24,7 +24,7 @@
 
 namespace kvilt::collections {
 
-// Checks that a collection may be copied to a ring: see docs/moving.md.
+// Checks that a collection may be copied to a ring: see docs/guides/moving_data.md.
 inline Result<void> check_fits_ring(const CatalogueEntry& entry) {
     if (entry.indexes.empty()) return {};
     return failure(Errc::incompatible, "copy store",

@@ -39,7 +39,7 @@ struct CursorsOf<B> {
     using Shard = detail::ShardCursorOf<B>;
 };
 
-// A Backend: see docs/backend.md. Reads and maintenance go to the first store.
+// A Backend: see docs/design/backend.md. Reads and maintenance go to the first store.
 //
 // After each write to the first store, the writer gives the second one what the first then has, and looks whether that
 // is still so; else it does it again. The copier treats all keys in the same way. So whoever writes a key to the second

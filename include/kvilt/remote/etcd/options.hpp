@@ -1,5 +1,5 @@
 // Options of a store on etcd, and what its client counts.
-// docs/beyond_one_machine.md
+// docs/guides/etcd_and_redis.md
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>

@@ -1,5 +1,5 @@
 // The commits of a store in order. A recovered store is compared with it after a crash.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/core/batch.hpp>

@@ -1,4 +1,4 @@
-// Prepares histories with values that expire for the checkers of plain registers. docs/testing.md
+// Prepares histories with values that expire for the checkers of plain registers. docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>

@@ -1,5 +1,5 @@
 // Checks whether a history of one key is linearizable: whether each operation could have happened at one moment between
-// its start and its end. docs/testing.md
+// its start and its end. docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/linearization_search.hpp>

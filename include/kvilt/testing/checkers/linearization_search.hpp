@@ -1,6 +1,6 @@
 // Searches for an order of operations in which a sequential object gives the recorded answers: Wing and Gong, "Testing
 // and verifying concurrent objects" (1993), with the cache of Lowe, "Testing for linearizability" (2017).
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>

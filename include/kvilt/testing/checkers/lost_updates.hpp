@@ -1,5 +1,5 @@
 // Checks for lost updates: an acknowledged write must still be there, or a later write must have replaced it knowingly.
-// This is the promise of dotted version vectors. docs/testing.md
+// This is the promise of dotted version vectors. docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/sibling_operations.hpp>

@@ -1,5 +1,5 @@
 // The operations that clients performed on one key, with their results: the input of the history checkers.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>

@@ -1,5 +1,5 @@
 // The sequential object that histories of one key are compared with: by default a register.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>

@@ -1,5 +1,5 @@
 // Checks whether reads of one key are regular: no read misses a write that was acknowledged before the read began. This
-// is the promise of strict quorums without write-back. docs/testing.md
+// is the promise of strict quorums without write-back. docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/write_history.hpp>

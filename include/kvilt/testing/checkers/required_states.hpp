@@ -1,5 +1,5 @@
 // Counts which states the remaining operations still need, and which operations can still produce them. So a search can
-// give up a branch early. docs/testing.md
+// give up a branch early. docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/register_model.hpp>

@@ -1,4 +1,4 @@
-// Checks that values removed by an acknowledged erase do not come back. docs/testing.md
+// Checks that values removed by an acknowledged erase do not come back. docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/sibling_operations.hpp>

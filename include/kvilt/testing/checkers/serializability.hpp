@@ -1,4 +1,5 @@
-// Checks whether transactions were serializable: whether they could have run one after the other. docs/testing.md
+// Checks whether transactions were serializable: whether they could have run one after the other.
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>

@@ -1,5 +1,5 @@
 // Checks whether each client sees its own writes and never reads older data than before: two of the session guarantees
-// of Terry et al., "Session guarantees for weakly consistent replicated data" (1994). docs/testing.md
+// of Terry et al., "Session guarantees for weakly consistent replicated data" (1994). docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/write_history.hpp>

@@ -1,6 +1,6 @@
 // The operations of clients on one key of a store that keeps siblings: reads return several values, and writes pass
 // contexts.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>

@@ -1,5 +1,5 @@
 // Finds the writes that a read may have returned, and which of two writes is newer. Used by the checkers that need no
-// total order of all operations. docs/testing.md
+// total order of all operations. docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>

@@ -1,5 +1,5 @@
 // Simulates a power loss and the death of the process before every call to an in-memory environment.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/memory_world.hpp>

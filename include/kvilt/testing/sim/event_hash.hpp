@@ -1,5 +1,5 @@
 // A running hash of all events of a simulation. Equal events give equal hashes on every compiler and machine.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>

@@ -1,5 +1,5 @@
 // Virtual time for a simulation: a queue of events ordered by time. A simulation has one queue and no other clock.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <compare>

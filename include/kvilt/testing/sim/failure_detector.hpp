@@ -1,5 +1,5 @@
 // Tells a simulated node which other nodes it suspects to be down.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/detail/ring/protocol/phi_accrual.hpp>

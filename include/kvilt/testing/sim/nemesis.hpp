@@ -1,5 +1,5 @@
 // Creates random schedules of faults for a simulated cluster. They can be printed, and shrunk fault by fault.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/core/duration.hpp>

@@ -1,5 +1,5 @@
 // Delivers messages between simulated nodes: a NetworkModel decides their delays, and an EventQueue runs them.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/sim/event_queue.hpp>

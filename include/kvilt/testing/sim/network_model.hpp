@@ -1,5 +1,5 @@
 // Decides what happens to messages between nodes: delays, losses, duplicates, cuts and pauses. It sends nothing itself.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/core/duration.hpp>

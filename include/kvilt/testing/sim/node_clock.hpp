@@ -1,5 +1,5 @@
 // The clock of one simulated node: virtual time, plus an error that the nemesis sets.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/env/clock.hpp>

@@ -1,5 +1,5 @@
 // A message between nodes with its own copy of the bytes, for messages in flight in a simulated network.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/env/message.hpp>

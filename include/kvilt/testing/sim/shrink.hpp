@@ -1,5 +1,5 @@
 // Shrinks a failing list of steps until no step can be removed without the failure disappearing.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <algorithm>

@@ -1,5 +1,5 @@
 // Tests what a whole store promises under power loss and death of the process, for any composition with a directory.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/sim/crash_tester.hpp>

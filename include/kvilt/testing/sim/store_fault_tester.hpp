@@ -1,5 +1,5 @@
 // Tests what a whole store promises when a call to the environment fails, for any composition with a directory.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/sim/store_harness.hpp>

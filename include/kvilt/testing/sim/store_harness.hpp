@@ -1,5 +1,5 @@
 // Drives a store together with a model of what it must contain.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>

@@ -1,5 +1,5 @@
 // Runs the membership protocol of many simulated nodes, over links that lose and delay packets.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/detail/ring/gossip/swim.hpp>

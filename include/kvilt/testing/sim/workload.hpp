@@ -1,5 +1,5 @@
 // A random workload for a store: every kind of call, on few keys, so that the calls affect each other.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/commit_history.hpp>

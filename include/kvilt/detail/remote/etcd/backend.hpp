@@ -1,5 +1,5 @@
 // What a store on etcd forwards its calls to.
-// docs/beyond_one_machine.md
+// docs/guides/etcd_and_redis.md
 #pragma once
 
 #include <kvilt/core/write_options.hpp>
@@ -19,7 +19,7 @@ namespace kvilt::remote::etcd {
 
 class Committer;
 
-// A kvilt::Backend: see docs/backend.md. Thread-safe.
+// A kvilt::Backend: see docs/design/backend.md. Thread-safe.
 class Backend {
 public:
     using ReadPoint = etcd::ReadPoint;

@@ -6,7 +6,7 @@
 //  2. Before the feed opens a stream, it computes the digest from the server's content at its revision. If they differ,
 //     the subscriber's state is not a state of this cluster's history, which is Errc::gap.
 //  3. A restore ends every stream, so no event of another history reaches the subscriber unchecked.
-// docs/changes.md
+// docs/guides/change_feed.md
 // docs/decisions/0057-clients-verify-their-servers.md
 #pragma once
 

@@ -21,7 +21,7 @@
 
 namespace kvilt::remote::redis {
 
-// A kvilt::Backend: see docs/backend.md. Thread-safe.
+// A kvilt::Backend: see docs/design/backend.md. Thread-safe.
 class Backend {
 public:
     using PutOptions = ExpiringWriteOptions;
@@ -130,9 +130,9 @@ public:
         return {};
     }
 
-    // These two are for copies: docs/moving.md. The first one makes all writes of a batch, each by itself and in any
-    // order; a key occurs once. The second one calls use(n, const Record&) for each key that is present; the stamp of
-    // the record is its deadline.
+    // These two are for copies: docs/guides/moving_data.md. The first one makes all writes of a batch, each by itself
+    // and in any order; a key occurs once. The second one calls use(n, const Record&) for each key that is present; the
+    // stamp of the record is its deadline.
     Result<void> write_each(const Batch& writes) {
         std::vector<Request> requests;
         std::vector<const LogRecord*> records;

@@ -1,5 +1,5 @@
 // Read-your-writes and monotonic reads for Session.
-// docs/consistency.md
+// docs/reference/consistency.md
 #pragma once
 
 #include <kvilt/ring/client.hpp>

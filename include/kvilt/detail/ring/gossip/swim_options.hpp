@@ -1,5 +1,5 @@
 // Options of the membership protocol, and the formulas that adapt it to the number of nodes.
-// docs/scale.md
+// docs/design/scaling.md
 #pragma once
 
 #include <kvilt/core/duration.hpp>

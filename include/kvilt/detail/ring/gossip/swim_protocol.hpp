@@ -1,7 +1,7 @@
 // The membership protocol of one node: nodes learn from one another which nodes join, leave, fail and return.
 // A. Das, I. Gupta, A. Motivala: SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol,
 // 2002; with the additions of Lifeguard (membership.hpp).
-// docs/scale.md
+// docs/design/scaling.md
 #pragma once
 
 #include <kvilt/detail/ring/gossip/membership.hpp>

@@ -1,5 +1,5 @@
 // Creates random changes of a ring's members, as steps of a schedule of faults.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/core/duration.hpp>

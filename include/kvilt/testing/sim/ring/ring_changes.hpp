@@ -1,5 +1,5 @@
 // Changes the members of a simulated ring while everything else happens.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/sim/ring/ring_operator.hpp>

@@ -1,5 +1,5 @@
 // Clients of a simulated ring. They record their operations and the results.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/core/duration.hpp>

@@ -1,6 +1,6 @@
 // The network of a simulated ring. It carries the messages of real nodes and delays, loses, duplicates or cuts them off
 // as a NetworkModel decides.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/env/network.hpp>

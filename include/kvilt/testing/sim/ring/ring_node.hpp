@@ -1,6 +1,6 @@
 // One node of a simulated ring: a real cluster member, a disk that may lose unsynced data, and a clock that may be
 // wrong.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/core/duration.hpp>

@@ -1,5 +1,5 @@
 // Gives the type of a store's ring, for simulations.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/ring.hpp>

@@ -1,5 +1,5 @@
 // The operator of a simulated ring: rebuilds nodes that have lost their disks, and runs repairs and purges.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/detail/ring/repair/fence_operation.hpp>

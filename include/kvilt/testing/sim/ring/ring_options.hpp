@@ -1,5 +1,5 @@
 // Options of a simulated ring and its faults.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/core/duration.hpp>

@@ -1,5 +1,5 @@
 // Simulates a whole ring in virtual time: its nodes, faults and maintenance, and the healing at the end.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/sim/nemesis.hpp>

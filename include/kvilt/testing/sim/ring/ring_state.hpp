@@ -1,5 +1,5 @@
 // What the parts of a simulated ring share: its nodes, their network, and what has happened so far.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/sim/ring/ring_options.hpp>

@@ -1,6 +1,6 @@
 // Simulates many rings, one for each seed. Counts how many break a promise, and finds the few faults that are needed
 // for it.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/sim/ring/ring_verdict.hpp>

@@ -1,5 +1,5 @@
 // Checks a simulated ring after it has run and healed.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/expiry.hpp>

@@ -1,5 +1,5 @@
 // The operations that a simulated node coordinates, with their timers for retries and expiry.
-// docs/testing.md
+// docs/design/testing.md
 #pragma once
 
 #include <kvilt/detail/ring/protocol/operation.hpp>

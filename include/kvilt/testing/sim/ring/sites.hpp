@@ -1,4 +1,4 @@
-// What a ring with several sites promises the clients of each site. docs/testing.md
+// What a ring with several sites promises the clients of each site. docs/design/testing.md
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>
