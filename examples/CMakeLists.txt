@@ -1,4 +1,4 @@
-# Each examples/*.cpp is a program and a test. The target `demo` builds and runs package_index/.
+# Each example is a program and a test. The target `demo` builds and runs package_index/.
 include(${CMAKE_SOURCE_DIR}/tests/together.cmake)
 
 # The test suite builds kvilt::compiled anyway. On their own, the examples use the header-only form.
@@ -24,15 +24,17 @@ endfunction()
 add_custom_target(examples)
 
 # The same program may be there with several stores: name=file=what is defined.
-file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp)
+file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp
+    applications/*.cpp basics/*.cpp extending/*.cpp operations/*.cpp replication/*.cpp tutorial/*.cpp)
 set(programs)
 foreach(source IN LISTS sources)
     cmake_path(GET source STEM name)
     list(APPEND programs ${name}=${source}=)
 endforeach()
-list(APPEND programs settings_on_three_disks=settings.cpp=ON_THREE_DISKS)
+list(APPEND programs settings_on_three_disks=applications/settings.cpp=ON_THREE_DISKS)
 if(TARGET kvilt::etcd)
-    list(APPEND programs settings_on_etcd=settings.cpp=ON_ETCD leader_on_etcd=leader.cpp=ON_ETCD)
+    list(APPEND programs settings_on_etcd=applications/settings.cpp=ON_ETCD
+        leader_on_etcd=applications/leader.cpp=ON_ETCD)
 endif()
 
 if(KVILT_TESTS_TOGETHER)

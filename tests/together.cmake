@@ -96,9 +96,11 @@ function(kvilt_programs_together prefix)
             set(definition ${CMAKE_MATCH_3})
             set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${source})
             file(STRINGS ${source} lines REGEX "^#include ")
+            list(TRANSFORM lines REPLACE "\"[.][.]/" "\"") # the unit finds "../expect.hpp" on its include path
             list(APPEND includes ${lines})
             # Only the real main() may end without a return.
             file(READ ${source} text)
+            string(REPLACE "#include \"../" "#include \"" text "${text}")
             string(REGEX REPLACE "}\n$" "    return 0;\n}\n" text "${text}")
             set(text "#line 1 \"${source}\"\n${text}")
             if(definition)

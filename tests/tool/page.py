@@ -1,4 +1,5 @@
-"""Types what docs/reference/tool.md shows, and compares what the tool says. The store is the one that the first example leaves;
+"""Types what docs/reference/tool.md shows, and compares what the tool says. The store is the one that the first example
+leaves;
 with an index of packages, that of the demo.
 
 page.py <the tool> <the first example> <docs/reference/tool.md>

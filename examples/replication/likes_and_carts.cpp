@@ -3,7 +3,7 @@
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/crdt.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 
 using namespace kvilt;
 

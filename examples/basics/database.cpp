@@ -2,7 +2,7 @@
 #include <kvilt/database.hpp>
 #include <kvilt/map.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <chrono>
 #include <cstdint>
 #include <filesystem>

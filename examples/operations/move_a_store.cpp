@@ -2,7 +2,7 @@
 #include <kvilt/copy.hpp>
 #include <kvilt/kvilt.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <atomic>
 #include <filesystem>
 #include <thread>

@@ -2,7 +2,7 @@
 // the same with threads on one disk and with machines on etcd.
 #include <kvilt/kvilt.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <thread>
 
 using namespace std::chrono_literals;

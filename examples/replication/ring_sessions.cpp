@@ -2,7 +2,7 @@
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <thread>
 
 using namespace kvilt;

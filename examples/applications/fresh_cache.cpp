@@ -3,7 +3,7 @@
 #include <kvilt/changes.hpp>
 #include <kvilt/kvilt.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <csignal>
 #include <filesystem>
 #include <map>

@@ -2,7 +2,7 @@
 // same on one disk, on three disks, and on etcd for a whole data centre: only the type of the store changes.
 #include <kvilt/kvilt.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <iostream>
 #include <variant>
 

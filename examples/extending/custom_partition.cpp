@@ -7,7 +7,7 @@
 #include <kvilt/store.hpp>
 #include <kvilt/testing/laws/partition.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 
 using namespace kvilt;
 

@@ -4,7 +4,7 @@
 #include <kvilt/table/lsm.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 
 using namespace kvilt;
 

@@ -2,7 +2,7 @@
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/kvilt.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <filesystem>
 
 using Atlas = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;

@@ -4,7 +4,7 @@
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/session.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <filesystem>
 
 using namespace kvilt;

@@ -2,7 +2,7 @@
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/store.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 
 using namespace kvilt;
 

@@ -3,7 +3,7 @@
 #include <kvilt/map.hpp>
 #include <kvilt/remote/store.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <mutex>
 #include <unordered_map>
 

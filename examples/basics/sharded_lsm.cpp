@@ -5,7 +5,7 @@
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <filesystem>
 #include <thread>
 

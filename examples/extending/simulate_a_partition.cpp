@@ -5,7 +5,7 @@
 #include <kvilt/testing/sim/ring/ring_of.hpp>
 #include <kvilt/testing/sim/ring/ring_verdict.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 
 using namespace kvilt;
 

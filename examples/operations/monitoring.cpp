@@ -4,7 +4,7 @@
 #include <kvilt/kvilt.hpp>
 #include <kvilt/monitoring.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <chrono>
 #include <filesystem>
 #include <fstream>

@@ -4,7 +4,7 @@
 #include <kvilt/ring/autoscaler.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <cmath>
 
 using namespace kvilt;

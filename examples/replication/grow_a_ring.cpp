@@ -3,7 +3,7 @@
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <chrono>
 #include <filesystem>
 #include <string>

@@ -2,7 +2,7 @@
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/multi_leader.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 
 using namespace kvilt;
 

@@ -2,7 +2,7 @@
 // adds up all accounts. Each of these steps is a transaction.
 #include <kvilt/kvilt.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <filesystem>
 #include <thread>
 

@@ -2,7 +2,7 @@
 // docs/guides/schema_migrations.md
 #include <kvilt/kvilt.hpp>
 
-#include "expect.hpp"
+#include "../expect.hpp"
 #include <filesystem>
 #include <map>
 
