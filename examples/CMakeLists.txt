@@ -1,4 +1,4 @@
-# Each example is a program and a test. The target `demo` builds and runs package_index/.
+# Every example is also a test. The `demo` target builds and runs package_index/.
 include(${CMAKE_SOURCE_DIR}/tests/together.cmake)
 
 # The test suite builds kvilt::compiled anyway. On their own, the examples use the header-only form.
@@ -20,10 +20,10 @@ function(kvilt_example name label)
     kvilt_example_test(${name} ${label})
 endfunction()
 
-# All examples but the demo.
+# Builds every example except the demo.
 add_custom_target(examples)
 
-# The same program may be there with several stores: name=file=what is defined.
+# Each entry has the form name=file=definition, so that one source file can be built for several stores.
 file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp
     applications/*.cpp basics/*.cpp extending/*.cpp operations/*.cpp replication/*.cpp tutorial/*.cpp)
 set(programs)
@@ -58,7 +58,7 @@ foreach(program IN LISTS programs)
     endif()
 endforeach()
 
-# A server is started for those on etcd.
+# The etcd examples run under with_etcd, which starts a server for them.
 if(TARGET kvilt::etcd)
     add_executable(with_etcd ${CMAKE_SOURCE_DIR}/tests/remote/with_etcd.cpp)
     target_compile_features(with_etcd PRIVATE cxx_std_23)
@@ -80,7 +80,7 @@ option(KVILT_BUILD_DEMO "Build examples/package_index" ON)
 if(KVILT_BUILD_DEMO)
     file(GLOB sources CONFIGURE_DEPENDS package_index/*.cpp)
     kvilt_example(package_index demo ${sources})
-    if(KVILT_BUILD_TESTS) # who builds only the demo does not wait for one core
+    if(KVILT_BUILD_TESTS) # on its own, the demo builds faster as separate files on several cores
         set_target_properties(example_package_index PROPERTIES UNITY_BUILD ${KVILT_TESTS_TOGETHER})
     endif()
     target_compile_options(example_package_index PRIVATE ${KVILT_LONG_TEST_OPTIONS})

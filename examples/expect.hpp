@@ -1,4 +1,4 @@
-// The examples are also tests: expect() prints a claim and ends the program with a failure if it does not hold.
+// The examples double as tests: expect() prints a claim, and exits with a failure status if the claim is false.
 #pragma once
 
 #include <cstdio>

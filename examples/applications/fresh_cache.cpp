@@ -1,5 +1,5 @@
-// A cache in another process that is kept fresh: a shop owns the store, and sends what changes through a pipe. The shop
-// is killed again and again. Each new one goes on where the cache has stopped.
+// Change data capture (CDC): a shop process owns the store and streams its change feed over a socket to a cache in
+// another process. The shop is killed repeatedly, and after each restart the feed resumes from the cache's position.
 #include <kvilt/changes.hpp>
 #include <kvilt/kvilt.hpp>
 
@@ -22,7 +22,7 @@ class Connection {
 public:
     explicit Connection(int socket) : socket_(socket) {}
 
-    // Returns false if the other side has ended.
+    // Returns false if the peer has closed the connection.
     bool send(std::string_view text) {
         const std::uint64_t bytes = text.size();
         return ::send(socket_, &bytes, sizeof bytes, MSG_NOSIGNAL) == sizeof bytes &&
@@ -44,7 +44,7 @@ private:
     int socket_;
 };
 
-// A commit is sent as its changes, each with a word before it, and then its position.
+// Sends each of the commit's changes, tagged with its kind, followed by the commit's position.
 bool send(Connection& cache, const kvilt::Commit& commit) {
     for (const kvilt::Change& change : commit) {
         if (!cache.send(change.value ? "put" : change.erased_up_to ? "erase range" : "erase", change.key)) return false;
@@ -54,7 +54,7 @@ bool send(Connection& cache, const kvilt::Commit& commit) {
     return cache.send("position", commit.position());
 }
 
-// The process with the store: sells, and lets the cache know.
+// The process that owns the store. It records sales and streams the changes to the cache.
 [[noreturn]] void run_shop(Connection cache) {
     auto shop = Shop::open("shop").value();
     std::thread sales([&shop] {
@@ -65,7 +65,7 @@ bool send(Connection& cache, const kvilt::Commit& commit) {
             sale.put("sales/" + std::to_string(n), "one");
             if (n % 7 == 0) sale.erase("in stock/" + std::to_string(n * 3 % 50));
             shop.apply(sale).value();
-            if (n % 200 == 199) shop.erase_range(kvilt::prefix("sales/")).value(); // they are in the books now
+            if (n % 200 == 199) shop.erase_range(kvilt::prefix("sales/")).value(); // drops old sales records
             if (n % 100 == 0) std::this_thread::sleep_for(1ms);
         }
     });
@@ -79,13 +79,13 @@ bool send(Connection& cache, const kvilt::Commit& commit) {
     }
     for (int commits = 0; commits < 1'000;)
         if (const auto commit = feed->next(1s).value(); commit && send(cache, *commit)) ++commits;
-    for (;;) std::raise(SIGKILL); // while it sells
+    for (;;) std::raise(SIGKILL); // crash while the sales thread is still writing
 }
 
-// The process with the cache, which has no store.
+// The cache, which lives in a process that has no access to the store.
 class Cache {
 public:
-    // Takes what the shop sends, until the shop ends. The changes of a commit count when its position is there.
+    // Receives changes until the shop disconnects. A commit is applied only once its position has arrived.
     void follow(Connection shop) {
         shop.send(position_);
         std::vector<Received> changes;
@@ -110,7 +110,7 @@ public:
         const std::string key(change.key);
         if (change.value) {
             values_[key] = *change.value;
-        } else if (change.erased_up_to) { // by erase_range(): all keys from `key` on, and before this one if it has one
+        } else if (change.erased_up_to) { // erase_range(): [key, end), where an empty `end` means no upper bound
             const std::string end(*change.erased_up_to);
             values_.erase(values_.lower_bound(key), end.empty() ? values_.end() : values_.lower_bound(end));
         } else {
@@ -137,8 +137,8 @@ int main() {
     Cache cache;
     for (int run = 0; run < 3; ++run) {
         int ends[2];
-        expect(::socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0, "the cache has a connection to a shop");
-        const pid_t child = ::fork(); // this process has no store, so the child may open one
+        expect(::socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0, "the cache is connected to the shop");
+        const pid_t child = ::fork(); // safe, because this process has no store open
         if (child == 0) {
             ::close(ends[0]);
             run_shop(Connection(ends[1]));
@@ -148,15 +148,15 @@ int main() {
         ::close(ends[0]);
         int status = 0;
         ::waitpid(child, &status, 0);
-        expect(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL, "the shop was killed while it sold");
+        expect(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL, "the shop was killed while writing");
     }
 
-    // The last shop has sold more before it was killed: the cache catches up from its position.
+    // The shop committed more sales than it sent before it was killed, so the cache catches up from its position.
     auto shop = Shop::open("shop").value();
     auto feed = kvilt::subscribe(shop, cache.position()).value();
     while (const auto commit = feed.next().value())
         for (const kvilt::Change& change : *commit) cache.apply(change);
     std::size_t same = 0;
     for (const auto& [key, value] : shop.scan(kvilt::all())) same += cache.values().at(std::string(key)) == value;
-    expect(same == cache.values().size() && same > 30, "the cache is equal to the store");
+    expect(same == cache.values().size() && same > 30, "the cache matches the store");
 }

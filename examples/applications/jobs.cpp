@@ -1,5 +1,5 @@
-// A job queue: several threads take the job that is due first, and try a failed one again later. An index finds the
-// jobs that wait, and another one recognises a request that was sent twice.
+// A job queue with retries, served by several worker threads. A secondary index orders the waiting jobs by due time,
+// and a unique index rejects duplicate requests.
 #include <kvilt/kvilt.hpp>
 
 #include "run_until_killed.hpp"
@@ -26,18 +26,18 @@ class Queue {
 public:
     explicit Queue(Office& office) : jobs_(Jobs::open(office, "jobs").value()) {}
 
-    // Returns false if the same request has come before.
+    // Returns false if a job for this request already exists.
     bool add(const Job& job) {
         const kvilt::Result<void> added = jobs_.put(job);
         if (!added && added.error() == kvilt::Errc::exists) return false;
         return added.value(), true;
     }
 
-    // Takes the job that is due first. Of several threads, one gets it.
+    // Claims the earliest due job. If several threads race for a job, exactly one of them gets it.
     std::optional<Job> take(std::int64_t now) {
         for (const Job& job : jobs_.by<&Job::state>(State::waiting).below(now + 1)) {
             const auto start = [](Job& waiting) {
-                if (waiting.state != State::waiting) return false; // another thread was faster
+                if (waiting.state != State::waiting) return false; // another thread claimed it first
                 waiting.state = State::running;
                 ++waiting.attempts;
                 return true;
@@ -72,9 +72,9 @@ void work() {
     Queue queue(office);
     for (std::uint64_t id = 0; id < jobs; ++id)
         queue.add({.id = id, .request = "request " + std::to_string(id), .due = static_cast<std::int64_t>(id % 7)});
-    expect(!queue.add({.id = jobs, .request = "request 7"}), "a request that comes twice is one job");
-    expect(queue.take(0)->due == 0, "the job that is due first comes first");
-    expect(!queue.take(-1), "no job comes before it is due");
+    expect(!queue.add({.id = jobs, .request = "request 7"}), "a duplicate request is rejected");
+    expect(queue.take(0)->due == 0, "the earliest job is taken first");
+    expect(!queue.take(-1), "no job is taken before it is due");
 
     std::atomic<std::uint64_t> attempts = 1;
     std::vector<std::thread> workers;
@@ -82,14 +82,14 @@ void work() {
         workers.emplace_back([&] {
             while (const std::optional<Job> job = queue.take(10)) {
                 ++attempts;
-                if (job->id % 3 == 0 && job->attempts == 1) // fails at first
+                if (job->id % 3 == 0 && job->attempts == 1) // every third job fails on its first attempt
                     queue.retry(job->id, 10);
                 else
                     queue.finish(job->id);
             }
         });
     for (std::thread& worker : workers) worker.join();
-    expect(attempts == jobs + jobs / 3 - 1, "each attempt was made by one worker");
+    expect(attempts == jobs + jobs / 3 - 1, "each attempt was made by exactly one worker");
 }
 
 int main() {
@@ -98,7 +98,8 @@ int main() {
 
     auto office = Office::open("office").value();
     Queue queue(office);
-    expect(queue.count(State::done) == jobs - 1 && queue.count(State::waiting) == 0, "all jobs are done but one");
-    expect(queue.count(State::running) == 1, "the one that a killed process has left can be found");
-    expect(queue.is_sound(), "the indexes agree with the jobs");
+    expect(queue.count(State::done) == jobs - 1 && queue.count(State::waiting) == 0,
+           "all but one of the jobs are done");
+    expect(queue.count(State::running) == 1, "the index finds the job that the killed process left running");
+    expect(queue.is_sound(), "the indexes are consistent with the rows");
 }

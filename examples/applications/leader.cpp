@@ -1,5 +1,5 @@
-// Several processes can do the same work, and one of them leads. If it fails, another one takes over. The program is
-// the same with threads on one disk and with machines on etcd.
+// Leader election with a lease, implemented as a key with a TTL. If the leader fails, its lease expires and another
+// candidate takes over. The same code works for threads sharing a local store and for machines sharing etcd.
 #include <kvilt/kvilt.hpp>
 
 #include "../expect.hpp"
@@ -27,10 +27,10 @@ public:
         : store_(store), leaders_(kvilt::Map<std::string, std::string>::open(store, "leaders").value()),
           name_(std::move(name)), lease_(lease) {}
 
-    // Becomes the leader or stays it, until the lease ends. So call it again before that.
+    // Acquires or renews the lease, and returns true on success. The leader must call this again before it expires.
     bool lead() {
         const auto take = [&](std::optional<std::string>& leader) {
-            if (leader && *leader != name_) return false; // nothing is written
+            if (leader && *leader != name_) return false; // returning false skips the write
             leader = name_;
             return true;
         };
@@ -46,7 +46,7 @@ public:
         leaders_.update("reports", leave).value();
     }
 
-    // Writes only if it still leads: a slow leader does not notice at once that another one has taken over.
+    // Checks the lease and writes in one transaction, because a slow leader may not know that it has been replaced.
     bool publish(const std::string& report) {
         const auto write = [&](auto& t) {
             if (t.in(leaders_).get("reports").value() != name_) return false;
@@ -64,19 +64,19 @@ private:
 };
 
 int main(int count, char** arguments) {
-    Store store = open(count > 1 ? arguments[1] : "leader"); // a directory, or an address of etcd
+    Store store = open(count > 1 ? arguments[1] : "leader"); // a directory or an etcd endpoint
     Candidate ann(store, "ann", 1h);
     Candidate bob(store, "bob", 100ms);
-    ann.resign(); // if the last run was interrupted
+    ann.resign(); // in case the previous run was interrupted
     while (!ann.lead()) std::this_thread::sleep_for(10ms);
-    expect(!bob.lead(), "there is one leader");
-    expect(ann.lead() && ann.publish("all is well"), "who leads may go on, and writes");
+    expect(!bob.lead(), "there is only one leader");
+    expect(ann.lead() && ann.publish("all is well"), "the leader can renew its lease and write");
 
     ann.resign();
-    expect(bob.lead(), "another one leads when the first one has resigned");
-    expect(!ann.publish("all was well"), "who no longer leads does not write");
+    expect(bob.lead(), "another candidate takes over when the leader resigns");
+    expect(!ann.publish("all was well"), "a former leader cannot write");
 
-    while (!ann.lead()) std::this_thread::sleep_for(10ms); // bob does nothing any more
-    expect(!bob.publish("I was away"), "another one leads when the lease has ended");
-    expect(store.get("newest report").value() == "all is well", "only leaders have written");
+    while (!ann.lead()) std::this_thread::sleep_for(10ms); // bob stops renewing his lease
+    expect(!bob.publish("I was away"), "another candidate takes over when the lease expires");
+    expect(store.get("newest report").value() == "all is well", "only the leader's write took effect");
 }

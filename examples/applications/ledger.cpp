@@ -1,5 +1,5 @@
-// The ledger of a bank: threads move money between accounts and number their transfers without gaps, while another one
-// adds up all accounts. Each of these steps is a transaction.
+// A bank ledger built on transactions. Several threads move money between accounts and number their transfers without
+// gaps, while another thread checks that the total never changes.
 #include <kvilt/kvilt.hpp>
 
 #include "../expect.hpp"
@@ -23,14 +23,15 @@ public:
 
     void open_account(const std::string& name, std::int64_t cents) { accounts_.put(name, cents).value(); }
 
-    // Returns the number of the transfer. After an error nothing has changed.
+    // Returns the transfer's number. On an error, the transaction is rolled back.
     kvilt::Result<std::int64_t> transfer(const Transfer& order) {
         return kvilt::transact(bank_, [&](auto& t) -> kvilt::Result<std::int64_t> {
             const std::int64_t from = t.in(accounts_).get(order.from).value().value_or(0);
             if (from < order.cents)
-                return kvilt::failure(kvilt::Errc::invalid_argument, "transfer", order.from + " has too little money");
+                return kvilt::failure(kvilt::Errc::invalid_argument, "transfer",
+                                      order.from + " has insufficient funds");
             t.in(accounts_).put(order.from, from - order.cents);
-            const std::int64_t to = t.in(accounts_).get(order.to).value().value_or(0); // sees the line above
+            const std::int64_t to = t.in(accounts_).get(order.to).value().value_or(0); // sees the put above
             t.in(accounts_).put(order.to, to + order.cents);
 
             std::int64_t number = 1;
@@ -43,7 +44,7 @@ public:
         });
     }
 
-    // All accounts as of one moment.
+    // Sums all balances from one consistent snapshot.
     std::int64_t total() {
         const auto add_up = [&](auto& t) {
             std::int64_t sum = 0;
@@ -87,11 +88,11 @@ int main() {
         bool balanced = true;
         for (int n = 0; n < 100; ++n) balanced = balanced && ledger.total() == 4'000;
         for (std::thread& clerk : clerks) clerk.join();
-        expect(balanced, "no money is lost or made, at any moment");
+        expect(balanced, "the total never changes");
         expect(!ledger.transfer({"ann", "bob", 5'000}), "no account can be overdrawn");
     }
     auto bank = Bank::open("bank", {.partition = {.shards = 4}}).value();
     Ledger ledger(bank);
-    expect(ledger.total() == 4'000, "the accounts are as they were when the store was closed");
-    expect(ledger.transfers() == 400, "and so are the transfers");
+    expect(ledger.total() == 4'000, "the balances are intact after reopening");
+    expect(ledger.transfers() == 400, "all transfers are recorded");
 }

@@ -1,6 +1,5 @@
-// A URL shortener: one store holds its links, which several threads follow and count, and a queue of messages to the
-// owners of removed links. Both are maps, each with a name and with types of its own. The process is killed, and the
-// next one goes on.
+// A URL shortener with two typed maps in one store: the links, whose hit counters several threads update, and a queue
+// of notifications for the owners of removed links. The process is killed, and both maps survive the restart.
 #include <kvilt/kvilt.hpp>
 
 #include "run_until_killed.hpp"
@@ -22,19 +21,19 @@ public:
         : shop_(shop), links_(kvilt::Map<std::string, Link>::open(shop, "links").value()),
           messages_(kvilt::Map<std::string, std::string>::open(shop, "messages").value()) {}
 
-    // Returns false if the name is in use.
+    // Returns false if the name is already taken.
     bool add(const std::string& name, const Link& link) { return links_.put_if_absent(name, link).value(); }
 
     std::optional<std::string> follow(const std::string& name) {
         std::string url;
-        const auto count = [&](Link& link) { // atomic: no hit is lost
+        const auto count = [&](Link& link) { // runs atomically, so no hit is lost
             ++link.hits;
             url = link.url;
         };
         return links_.update(name, count).value() ? std::optional(url) : std::nullopt;
     }
 
-    // The link goes and the message comes in one step, also if the process dies.
+    // Erases the link and queues the notification atomically, even if the process crashes.
     void remove(const std::string& name) {
         const std::optional<Link> link = links_.get(name).value();
         if (!link) return;
@@ -44,7 +43,7 @@ public:
         shop_.apply(batch).value();
     }
 
-    void send_messages() { // several threads may do that: each message is taken once
+    void send_messages() { // safe to call from several threads: each message is popped once
         while (const auto message = messages_.pop_first().value()) std::cout << message->second << '\n';
     }
 
@@ -64,7 +63,7 @@ void serve() {
     Shortener shortener(shop);
     shortener.add("docs", {"https://example.org/docs", "ann"});
     shortener.add("k3x", {"https://example.org/a/long/path", "bob"});
-    expect(!shortener.add("docs", {"https://example.com", "bob"}), "a name is given once");
+    expect(!shortener.add("docs", {"https://example.com", "bob"}), "a name can be taken only once");
 
     std::vector<std::thread> visitors;
     for (int n = 0; n < 4; ++n)
@@ -73,7 +72,7 @@ void serve() {
         });
     for (std::thread& visitor : visitors) visitor.join();
     shortener.remove("k3x");
-    expect(!shortener.follow("k3x"), "a removed link leads nowhere");
+    expect(!shortener.follow("k3x"), "a removed link no longer resolves");
 }
 
 int main() {
@@ -85,6 +84,6 @@ int main() {
     shortener.send_messages();
     shortener.print_beginning_with("d");
     const auto links = kvilt::Map<std::string, Link>::open(shop, "links").value();
-    expect(links.get("docs").value()->hits == 1000, "every visit was counted, and has survived the process");
-    expect(!kvilt::Map<std::string, int>::open(shop, "links"), "a map of links does not become one of numbers");
+    expect(links.get("docs").value()->hits == 1000, "every visit was counted, and the count survived the crash");
+    expect(!kvilt::Map<std::string, int>::open(shop, "links"), "opening the map with the wrong value type fails");
 }

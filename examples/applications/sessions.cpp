@@ -1,5 +1,5 @@
-// The sessions of a web server: each ends half an hour after its last request, without code that removes it. Several
-// threads serve requests. The process is killed, and the next one goes on with the same sessions.
+// A session store for a multithreaded web server. A TTL expires each session 30 minutes after its last request, so the
+// program needs no cleanup code. The server is killed, and the sessions survive the restart.
 #include <kvilt/kvilt.hpp>
 
 #include "run_until_killed.hpp"
@@ -24,12 +24,12 @@ public:
         : sessions_(kvilt::Map<std::string, Session>::open(store, "sessions").value()),
           failures_(kvilt::Map<std::string, int>::open(store, "failures").value()) {}
 
-    // Returns the token of a new session. After three wrong passwords the user has to wait.
+    // Returns the token of a new session. Three wrong passwords lock the user out for a short time.
     std::optional<std::string> log_in(const std::string& user, const std::string& password) {
         if (failures_.get(user).value().value_or(0) >= 3) return std::nullopt;
         if (password != "secret") {
             const bool first = failures_.put_if_absent(user, 1, {.expires_in = 200ms}).value();
-            if (!first) failures_.update(user, [](int& count) { ++count; }).value(); // keeps the deadline
+            if (!first) failures_.update(user, [](int& count) { ++count; }).value(); // keeps the existing TTL
             return std::nullopt;
         }
         const std::string token = std::to_string(std::random_device()()) + std::to_string(std::random_device()());
@@ -37,7 +37,7 @@ public:
         return token;
     }
 
-    // Each request prolongs the session. Returns false if it has ended.
+    // Each request renews the session's TTL. Returns false if the session has expired.
     bool serve(const std::string& token) {
         const auto count = [](Session& session) { ++session.requests; };
         return sessions_.update(token, count, {.expires_in = 30min}).value();
@@ -77,13 +77,13 @@ int main() {
         tokens.push_back(token);
         requests += session.requests;
     }
-    expect(tokens.size() == 4 && requests == 1'000, "the sessions have survived the process");
-    expect(*sessions.ttl(tokens.front()) <= 30min, "and still end in time");
+    expect(tokens.size() == 4 && requests == 1'000, "the sessions survived the crash");
+    expect(*sessions.ttl(tokens.front()) <= 30min, "their TTLs survived too");
     sessions.log_out(tokens.front());
-    expect(!sessions.serve(tokens.front()), "after logging out there is no session");
+    expect(!sessions.serve(tokens.front()), "logging out ends the session");
 
     for (int attempt = 0; attempt < 3; ++attempt) sessions.log_in("eve", "guess");
-    expect(!sessions.log_in("eve", "secret"), "after three wrong passwords a user has to wait");
+    expect(!sessions.log_in("eve", "secret"), "three wrong passwords lock the user out");
     std::this_thread::sleep_for(250ms);
-    expect(sessions.log_in("eve", "secret").has_value(), "but not for long");
+    expect(sessions.log_in("eve", "secret").has_value(), "the lockout expires");
 }

@@ -1,5 +1,5 @@
-// Settings and feature flags of services: many programs read them, and a few people change them. The program is the
-// same on one disk, on three disks, and on etcd for a whole data centre: only the type of the store changes.
+// Service settings and feature flags with a change history. The same code runs on one disk, on three replicated disks
+// or on etcd; only the store's type changes.
 #include <kvilt/kvilt.hpp>
 
 #include "../expect.hpp"
@@ -28,7 +28,7 @@ Store open(const std::string& where) { return Store::open(where).value(); }
 
 using Value = std::variant<bool, std::int64_t, double, std::string>;
 
-// Each change is a row of its own, so the newest one is the setting, and the others are its history.
+// Every change is stored as a separate row. The newest row is the current setting, and older rows are its history.
 struct Change {
     std::string service;
     std::string name;
@@ -43,7 +43,7 @@ class Settings {
 public:
     explicit Settings(Store& store) : changes_(Changes::open(store, "changes").value()) {}
 
-    // If two people change a setting at once, both changes are in its history.
+    // If two people change a setting concurrently, the history keeps both changes.
     void set(const std::string& service, const std::string& name, const Value& value, const std::string& author) {
         const std::optional<Change> old = newest(service, name);
         changes_.put({service, name, old ? old->version + 1 : 1, author, value}).value();
@@ -54,7 +54,7 @@ public:
             changes_.erase(service, name, last->version, last->author).value();
     }
 
-    // Returns `otherwise` if nobody has set it, or as another type.
+    // Returns `otherwise` if the setting does not exist or has a different type.
     template <class T>
     T get(const std::string& service, const std::string& name, const T& otherwise) const {
         const std::optional<Change> change = newest(service, name);
@@ -62,7 +62,7 @@ public:
         return value != nullptr ? *value : otherwise;
     }
 
-    // A flag that is on for a share of the users is always on for the same ones.
+    // Percentage rollout: hashing the user name gives each user a stable answer.
     bool is_on(const std::string& service, const std::string& flag, const std::string& user) const {
         const auto percent = static_cast<std::uint64_t>(get(service, flag, std::int64_t{0}));
         return kvilt::hash_key(flag + user) % 100 < percent;
@@ -79,25 +79,25 @@ private:
 };
 
 int main(int count, char** arguments) {
-    const std::string where = count > 1 ? arguments[1] : "settings"; // a directory, or an address of etcd
+    const std::string where = count > 1 ? arguments[1] : "settings"; // a directory or an etcd endpoint
     {
         Store store = open(where);
         Settings settings(store);
         settings.set("shop", "greeting", "Hello", "ann");
         settings.set("shop", "seconds until a request fails", 2.5, "ann");
-        settings.set("shop", "new basket", std::int64_t{10}, "ann"); // for 10 % of the users
+        settings.set("shop", "new basket", std::int64_t{10}, "ann"); // enabled for 10% of users
         settings.set("shop", "new basket", std::int64_t{100}, "bob");
     }
-    Store store = open(where); // as another program does, or the same one after a restart
+    Store store = open(where); // reopen, as after a restart
     Settings settings(store);
     expect(settings.get("shop", "seconds until a request fails", 1.0) == 2.5, "a setting keeps its value and type");
     expect(settings.get("mail", "greeting", std::string("Dear")) == "Dear", "another service has its own settings");
-    expect(settings.is_on("shop", "new basket", "carl"), "the new basket is there for all users");
+    expect(settings.is_on("shop", "new basket", "carl"), "the new basket is enabled for all users");
 
     for (const Change& change : settings.history("shop", "new basket"))
         std::cout << "version " << change.version << " by " << change.author << '\n';
     settings.undo("shop", "new basket");
     int users = 0;
     for (int user = 0; user < 100; ++user) users += settings.is_on("shop", "new basket", std::to_string(user));
-    expect(users > 0 && users < 20, "after an undo it is there for a tenth of them");
+    expect(users > 0 && users < 20, "after the undo, it is enabled for about 10% of users");
 }

@@ -1,6 +1,6 @@
-// A time-series store: several threads write what sensors measure, the process is killed, and the next one answers
-// questions about one sensor and a range of time. Each question asks one shard of four. Old readings are erased at
-// once, and a sensor that is silent for ten minutes counts as lost.
+// A time-series store. Several threads record sensor readings, the process is killed, and the restarted process runs
+// range queries. Each query reads only the shard that holds its sensor. Old readings are dropped with a range delete,
+// and a TTL marks a sensor as inactive after ten minutes of silence.
 #include <kvilt/kvilt.hpp>
 
 #include "run_until_killed.hpp"
@@ -19,7 +19,7 @@ struct Reading {
     double celsius = 0;
 };
 
-// The rows of one sensor are together, sorted by time.
+// The primary key keeps each sensor's rows together, sorted by time.
 using Readings = kvilt::Table<Reading, kvilt::PrimaryKey<&Reading::sensor, &Reading::second>, Archive>;
 
 constexpr std::int64_t minute = 60;
@@ -49,7 +49,7 @@ public:
         return warmest;
     }
 
-    // For a web page with the newest readings first. The token of one page leads to the next one, at any later time.
+    // Returns 100 readings, newest first. Each page carries a token for the next page, and tokens never expire.
     auto page(const std::string& sensor, const std::string& token) const {
         return readings_.query(sensor).reverse().after(token).limit(100).page().value();
     }
@@ -58,14 +58,14 @@ public:
         readings_.update(sensor, second, [&](Reading& reading) { reading.celsius += by; }).value();
     }
 
-    // Takes no longer for a year than for a minute.
+    // A range delete: erasing a year of readings takes no longer than erasing a minute's worth.
     void forget_before(const std::string& sensor, std::int64_t second) {
         readings_.erase(readings_.query(sensor).below(second)).value();
     }
 
 private:
     Readings readings_;
-    kvilt::Map<std::string, std::int64_t, Archive> active_; // the last second of each sensor that is not lost
+    kvilt::Map<std::string, std::int64_t, Archive> active_; // the time of each active sensor's latest reading
 };
 
 void measure() {
@@ -86,11 +86,11 @@ int main() {
 
     auto archive = Archive::open("weather").value();
     Weather weather(archive);
-    expect(weather.latest("garden")->second == 2 * day - minute, "what was written survives a killed process");
-    expect(weather.is_active("garden") && !weather.is_active("roof"), "only the roof has sent nothing");
+    expect(weather.latest("garden")->second == 2 * day - minute, "the readings survived the crash");
+    expect(weather.is_active("garden") && !weather.is_active("roof"), "only sensors that reported are active");
     weather.correct("garden", day, 1.5);
-    expect(weather.warmest("garden", day, 2 * day) == 21.5, "a range of time has its warmest moment");
-    expect(weather.warmest("cellar", day, 2 * day) == 20, "another sensor has its own rows");
+    expect(weather.warmest("garden", day, 2 * day) == 21.5, "a range query finds the corrected maximum");
+    expect(weather.warmest("cellar", day, 2 * day) == 20, "other sensors are unaffected");
 
     weather.forget_before("garden", day);
     std::size_t pages = 0;
@@ -100,6 +100,6 @@ int main() {
         rows += page.rows.size();
         token = page.next;
     }
-    std::cout << rows << " readings of the garden are left, on " << pages << " pages\n";
-    expect(rows == 1440 && pages == 15, "old readings are gone, and each of the others is on one page");
+    std::cout << rows << " garden readings remain, on " << pages << " pages\n";
+    expect(rows == 1440 && pages == 15, "the old readings are gone, and the rest appear on exactly one page each");
 }

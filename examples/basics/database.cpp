@@ -1,4 +1,4 @@
-// A program that names no policy and no store type: README.md and docs/guides/database.md quote this file.
+// Uses kvilt::Database, the default store, without naming a policy or a store type. See docs/guides/database.md.
 #include <kvilt/database.hpp>
 #include <kvilt/map.hpp>
 
@@ -19,13 +19,13 @@ struct Bank {
 };
 
 int main() {
-    std::filesystem::remove_all("bank"); // of an earlier run
+    std::filesystem::remove_all("bank"); // left over from an earlier run
     Bank bank{kvilt::Database::open("bank").value()};
     bank.accounts.put(1, {"ann", 120}).value();
     bank.accounts.put(2, {"guest", 0}, {.expires_in = std::chrono::hours(1)}).value();
 
     const auto before = bank.db.snapshot();
     bank.accounts.erase(1).value();
-    expect(before.in(bank.accounts).get(1).value()->cents == 120, "a snapshot keeps what it has seen");
-    expect(bank.accounts.ttl(2).value() <= std::chrono::hours(1), "the account of the guest expires");
+    expect(before.in(bank.accounts).get(1).value()->cents == 120, "the snapshot still sees the erased account");
+    expect(bank.accounts.ttl(2).value() <= std::chrono::hours(1), "the guest account has a TTL");
 }

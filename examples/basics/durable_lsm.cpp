@@ -1,5 +1,5 @@
-// A durable, ordered store: a write-ahead log and sorted tables (an LSM tree). Also: how to set options, make a backup,
-// and see what the store uses.
+// A durable, ordered store: an LSM tree with a write-ahead log (WAL). Shows batches, scans, snapshots, options, backups
+// and statistics.
 #include <kvilt/backup.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>
@@ -13,7 +13,7 @@ using namespace kvilt;
 
 using Ledger = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
 
-// "account/1=1200 account/2=77 "
+// Formats the entries of a scan as "account/1=1200 account/2=77 ".
 std::string text_of(auto pairs) {
     std::string text;
     for (auto [key, value] : pairs) text.append(key).append("=").append(value).append(" ");
@@ -27,11 +27,11 @@ int main() {
     auto ledger = Ledger::open("ledger");
     if (!ledger) return std::puts(ledger.error().message().c_str()), EXIT_FAILURE;
 
-    ledger->put("account/1", "1200").value();               // survives a killed process
-    ledger->put("account/2", "77", {.sync = true}).value(); // survives power loss too, with all earlier writes
-    expect(ledger->get("account/1").value() == "1200", "get returns what was put");
+    ledger->put("account/1", "1200").value();               // survives a process crash
+    ledger->put("account/2", "77", {.sync = true}).value(); // this write and all earlier ones survive power loss
+    expect(ledger->get("account/1").value() == "1200", "get returns the stored value");
 
-    Batch transfer; // all or nothing, also across a crash
+    Batch transfer; // applied atomically, even across a crash
     transfer.put("account/1", "1100");
     transfer.put("account/2", "177");
     transfer.put("journal/1", "100 from 1 to 2");
@@ -39,40 +39,40 @@ int main() {
     expect(text_of(ledger->scan(prefix("account/"))) == "account/1=1100 account/2=177 ",
            "a scan returns keys in order");
     expect(text_of(ledger->scan(between("account/1", "account/2")).reverse()) == "account/2=177 account/1=1100 ",
-           "and in reverse order");
+           "a reverse scan returns them in descending order");
     {
         auto snapshot = ledger->snapshot();
         ledger->erase("account/2").value();
-        expect(snapshot.get("account/2").value() == "177", "a snapshot still shows the erased value");
-        expect(!ledger->get("account/2").value(), "the store does not");
+        expect(snapshot.get("account/2").value() == "177", "the snapshot still sees the erased value");
+        expect(!ledger->get("account/2").value(), "the store itself no longer has it");
     }
 
-    ledger->flush().value(); // writes the memtable to a table; a growing store also does this in the background
-    ledger->checkpoint("ledger-copy").value(); // one moment of the store; writers go on
+    ledger->flush().value();                   // writes the memtable to an SSTable; normally automatic
+    ledger->checkpoint("ledger-copy").value(); // a consistent copy, taken while the store stays online
 
-    Backups backups("ledger-backups"); // a directory, best on another disk
-    backups.add(*ledger).value();      // while others read and write
-    backups.keep_last(10).value();     // removes older ones
+    Backups backups("ledger-backups"); // a directory, ideally on another disk
+    backups.add(*ledger).value();      // other threads can keep reading and writing
+    backups.keep_last(10).value();     // deletes all but the ten newest backups
 
     ledger->put("account/3", "5").value();
     ledger->compact().value();
     expect(ledger->stats().table_entries == 3, "compaction leaves only live entries");
-    expect(ledger->verify().value() > 0, "all checksums on disk are right");
+    expect(ledger->verify().value() > 0, "all checksums on disk are valid");
     ledger->close().value();
 
     const Ledger::Options options{
         .memtable = {.bytes_max = 16_MiB}, .log = {.sync = Sync::every_write}, .memory_bytes_max = 256_MiB};
     ledger = Ledger::open("ledger", options);
     expect(text_of(ledger->scan(all())) == "account/1=1100 account/3=5 journal/1=100 from 1 to 2 ",
-           "the reopened store has the same content");
-    std::cout << ledger->stats(); // one line for each number; .prometheus() has them for a monitor
+           "the reopened store has the same contents");
+    std::cout << ledger->stats(); // one line per statistic; .prometheus() formats them for Prometheus
 
     const auto copy = Ledger::open("ledger-copy", {.read_only = true});
     expect(text_of(copy->scan(all())) == "account/1=1100 journal/1=100 from 1 to 2 ",
            "a checkpoint is an independent store");
 
-    backups.verify().value();                   // reads all files; an error names the damaged ones
-    backups.restore("ledger-restored").value(); // the newest; restore(directory, number) has any other
+    backups.verify().value();                   // reads every file; the error names any that are damaged
+    backups.restore("ledger-restored").value(); // the newest backup; pass a number to restore an older one
     expect(text_of(Ledger::open("ledger-restored")->scan(all())) == text_of(copy->scan(all())),
-           "a backup has the same content");
+           "the restored backup matches the checkpoint");
 }

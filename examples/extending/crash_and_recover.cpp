@@ -1,4 +1,5 @@
-// Simulates killed processes, power loss and damaged files in memory. The store is the same type that you ship.
+// Tests crash recovery on a simulated file system: process crashes, power loss and corrupted files. The store under
+// test has the same type as the one you ship.
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
@@ -10,7 +11,7 @@ using namespace kvilt;
 
 using Ledger = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
 
-// Counts the entries 1, 2, 3, ... in the store of `world`; returns -1 if one of them is missing in between.
+// Reopens the store in `world` and counts its consecutively numbered entries. Returns -1 if the numbers have a gap.
 int entries_in(MemoryWorld& world) {
     const Ledger ledger = Ledger::open("ledger", {}, world.environment()).value();
     int count = 0;
@@ -27,8 +28,8 @@ void lose_power() {
 
     const auto after = world.crash(CrashChoice::nothing_unsynced());
     const Ledger recovered = Ledger::open("ledger", {}, after->environment()).value();
-    expect(recovered.get("a").value() == "1", "a synced write survives a power failure");
-    expect(!recovered.get("b").value(), "here the other one did not");
+    expect(recovered.get("a").value() == "1", "a synced write survives power loss");
+    expect(!recovered.get("b").value(), "an unsynced write may be lost");
 }
 
 int main() {
@@ -41,11 +42,11 @@ int main() {
         ledger.put(std::to_string(1000 + n), "entry", {.sync = sync}).value();
     }
 
-    expect(entries_in(*world.kill()) == 100, "a killed process loses no write");
+    expect(entries_in(*world.kill()) == 100, "a process crash loses no writes");
     expect(entries_in(*world.crash(CrashChoice::nothing_unsynced())) == 50,
            "power loss keeps everything that was synced");
 
-    // Each unsynced sector of 512 bytes may have reached the disk or not, in any combination. Try 200 of them.
+    // Any subset of the unsynced 512-byte sectors may have reached the disk. Try 200 random subsets.
     int least = 100;
     int most = 50;
     for (std::uint64_t seed = 1; seed <= 200; ++seed) {
@@ -54,9 +55,9 @@ int main() {
         most = std::max(most, entries);
     }
     expect(least >= 50, "each of 200 torn logs recovers a gapless prefix that contains all synced entries");
-    expect(most > least, "and some recover more than that");
+    expect(most > least, "some of them also recover unsynced entries");
 
-    // Lose power before and after each call that a flush makes to the system.
+    // Simulate power loss before and after every system call that a flush makes.
     ledger.sync().value();
     int moments = 0;
     int whole = 0;
@@ -66,9 +67,9 @@ int main() {
     });
     ledger.flush().value();
     world.on_call({});
-    expect(moments > 10 && whole == moments, "power loss at any moment of a flush loses no synced entry");
+    expect(moments > 10 && whole == moments, "power loss at any point during a flush loses no synced entries");
 
-    // A crash never changes synced bytes. If they change all the same, the file is damaged, and the store reports it.
+    // A crash never alters synced bytes, so the store reports any change to them as corruption.
     ledger.close().value();
     const auto names = world.files().list("ledger").value();
     for (const std::string& name : names)
@@ -76,5 +77,5 @@ int main() {
     const auto damaged = Ledger::open("ledger", {}, world.environment());
     expect(damaged && damaged->verify().error() == Errc::corruption, "verify() finds a flipped bit");
     expect(damaged->get("1001").error() == Errc::corruption,
-           "and a read reports it instead of returning a wrong value");
+           "a read reports the corruption instead of returning a wrong value");
 }

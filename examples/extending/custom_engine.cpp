@@ -1,5 +1,6 @@
-// An engine of our own: a store forwards its calls to a client that we write, and has typed values and maps on top. A
-// real client would ask servers. This one keeps the bytes in memory, so it shows all that the contract wants.
+// A custom backend. The store forwards its calls to a client class that you write, and adds typed values and maps on
+// top. A real client would talk to a server; this one keeps its data in memory, so that only the required interface
+// remains.
 #include <kvilt/map.hpp>
 #include <kvilt/remote/store.hpp>
 
@@ -14,18 +15,18 @@ public:
     struct Options {
         std::vector<std::string> endpoints{};
     };
-    using ReadPoint = NoReadPoint; // this engine has no snapshots
+    using ReadPoint = NoReadPoint; // this backend does not support snapshots
     using PutOptions = WriteOptions;
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
-    // Maps need conditional writes. docs/design/backend.md lists what else a backend can declare.
+    // Maps require conditional writes. docs/design/backend.md lists the other capabilities.
     static constexpr Capabilities provides{Capability::total_order, Capability::threads_many,
                                            Capability::conditional_writes};
 
     static Result<std::unique_ptr<Client>> open(const Options&) { return std::make_unique<Client>(); }
     Result<void> close() { return {}; }
 
-    // An empty optional stands for an absent key, so both of these can also erase.
+    // An empty optional means that the key is absent, so both overloads also handle erases.
     Result<void> write(Bytes key, std::optional<Bytes> value, Always, const WriteOptions&) {
         const std::lock_guard lock(mutex_);
         set(key, value);
@@ -42,12 +43,12 @@ public:
     Result<bool> read(Bytes key, ReadAt<ReadPoint>, Use&& use) const {
         std::unique_lock lock(mutex_);
         const std::optional<std::string> value(find(key));
-        lock.unlock(); // `use` may call the store
+        lock.unlock(); // `use` may call back into the store
         if (value) use(Record{.key = key, .cell = {.value = *value}});
         return value.has_value();
     }
 
-    std::shared_ptr<void>& collections_in_use() { return collections_in_use_; } // a place for what maps and tables keep
+    std::shared_ptr<void>& collections_in_use() { return collections_in_use_; } // state shared by open maps and tables
 
 private:
     std::optional<Bytes> find(Bytes key) const {
@@ -77,10 +78,10 @@ struct OurEngine {
 int main() {
     auto store = assemble<OurEngine>::open({.endpoints = {"10.0.0.1:1234"}}).value();
     store.put("answer", 42).value();
-    expect(store.get<int>("answer").value() == 42, "the store has typed values");
+    expect(store.get<int>("answer").value() == 42, "the store supports typed values");
 
     auto hits = Map<std::string, int>::open(store, "hits").value();
-    expect(hits.put_if_absent("index.html", 1).value(), "and maps");
+    expect(hits.put_if_absent("index.html", 1).value(), "it supports maps");
     hits.update("index.html", [](int& count) { ++count; }).value();
-    expect(hits.get("index.html").value() == 2, "whose values are changed atomically");
+    expect(hits.get("index.html").value() == 2, "map values can be updated atomically");
 }

@@ -1,5 +1,5 @@
-// A partition policy of your own. It keeps all keys of a tenant, "tenant/...", in one shard. The library's laws check
-// it, and a store uses it.
+// A custom partition policy that keeps all of a tenant's keys ("tenant/...") in one shard. The program checks the
+// policy against the library's laws and then uses it in a store.
 #include <kvilt/compose/describe.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/cache.hpp>
@@ -18,19 +18,18 @@ struct ByTenant {
 
     static constexpr Slot slot = Slot::partition;
     static constexpr std::string_view name = "ByTenant";
-    static constexpr std::string_view format =
-        "by_tenant"; // a store that was written with another partition is not opened
+    static constexpr std::string_view format = "by_tenant"; // open() rejects a store with a different format
     static constexpr Capabilities provides{Capability::sharded};
     static constexpr Capabilities needs{};
 
     static Result<void> validate(const Options& options) {
         if (options.shards >= 1) return {};
-        return failure(Errc::invalid_option, "ByTenant", "shards is 0: give at least 1");
+        return failure(Errc::invalid_option, "ByTenant", "shards must be at least 1");
     }
 
     class Map {
     public:
-        static constexpr bool ordered = false; // so a store with several shards has no scan()
+        static constexpr bool ordered = false; // shards are not in key order, so the store has no scan()
 
         explicit Map(const Options& options, std::size_t replication_factor = 1)
             : shards_(options.shards), nodes_(std::max(options.shards, replication_factor)) {}
@@ -41,17 +40,15 @@ struct ByTenant {
         std::size_t shards() const { return shards_; }
         const NodeList& nodes() const { return nodes_; }
         NodeId owner(ShardId shard) const { return {shard}; }
-        void preference_list(
-            ShardId shard,
-            std::vector<NodeId>& order) const { // the replicas of a shard are on the nodes that follow its owner
+        // A shard's replicas are on its owner and on the nodes that follow it.
+        void preference_list(ShardId shard, std::vector<NodeId>& order) const {
             order.clear();
             const auto count = static_cast<std::uint32_t>(nodes_.size());
             for (std::uint32_t n = 0; n < count; ++n) order.push_back({(shard + n) % count});
         }
         PlacementVersion placement_version() const { return 1; }
-        std::string layout() const {
-            return "by_tenant/" + std::to_string(shards_);
-        } // part of the store's format: another number of shards is not opened
+        // Recorded on disk, so that open() rejects a store that was created with a different number of shards.
+        std::string layout() const { return "by_tenant/" + std::to_string(shards_); }
 
     private:
         std::size_t shards_;
@@ -59,27 +56,27 @@ struct ByTenant {
     };
 };
 
-static_assert(PartitionPolicy<ByTenant>); // the compiler checks the functions; the laws below check what they do
+static_assert(PartitionPolicy<ByTenant>); // the concept checks the interface; the laws check the behaviour
 
 int main() {
     std::string broken;
     for (std::uint64_t seed = 1; seed <= 20 && broken.empty(); ++seed)
         broken = laws::check_partition<ByTenant>({.shards = 7}, seed, {"ann", "ann/", "ann/1", "/"});
-    expect(broken.empty(), broken.empty() ? "the policy keeps the laws of its slot" : broken.c_str());
+    expect(broken.empty(), broken.empty() ? "the policy obeys the partition laws" : broken.c_str());
 
     const ByTenant::Map map({.shards = 7});
-    expect(map.shard_of("ann/inbox/1") == map.shard_of("ann/drafts/9"), "all keys of a tenant are in one shard");
+    expect(map.shard_of("ann/inbox/1") == map.shard_of("ann/drafts/9"), "a tenant's keys are all in one shard");
 
     using Mailboxes = Store<memtable::Hash<threads::Many>, log::None, table::None, ByTenant>;
     Mailboxes mailboxes{{.partition = {.shards = 7}}};
-    Batch mail; // one tenant, so one shard and one lock, whatever the number of keys
+    Batch mail; // a single-tenant batch locks only one shard, however many keys it has
     mail.put("ann/inbox/1", "hello");
     mail.put("ann/unread", "1");
     mailboxes.apply(mail).value();
     expect(mailboxes.get("ann/inbox/1").value() == "hello" && mailboxes.stats().shards == 7, "a store uses the policy");
     static_assert(!Mailboxes::has<Capability::ordered_placement>); // so mailboxes.scan() does not compile
 
-    std::puts(describe<Mailboxes>().c_str()); // a line for each slot: the policy, and what it provides
-    constexpr auto broken_rules = explain<memtable::Cache<>, log::Mapped>(); // any policies, in any order
+    std::puts(describe<Mailboxes>().c_str()); // one line per slot: the policy and its capabilities
+    constexpr auto broken_rules = explain<memtable::Cache<>, log::Mapped>(); // takes policies in any order
     static_assert(broken_rules[0].name == "evicting_memtable_stands_alone");
 }

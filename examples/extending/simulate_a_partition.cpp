@@ -1,5 +1,5 @@
-// Simulates two rings in virtual time and isolates one node of each for a while. Prints what the clients of one key
-// were answered, and checks whether the answers are linearizable.
+// Simulates a network partition in virtual time, isolating one node in each of two rings. Prints the history of
+// operations on one key and checks whether it is linearizable.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/testing/sim/ring/ring_of.hpp>
@@ -18,8 +18,8 @@ using LinearizableRing = Ring<replication::Quorum<3, 2, 2, Mode::linearizable>>;
 using SingleReplyRing = Ring<replication::Quorum<3, 1, 1>>;
 
 struct SimulationResult {
-    std::uint64_t refused = 0; // operations that failed, and had no effect
-    std::string violation{};   // what is wrong with the history; empty if nothing
+    std::uint64_t refused = 0; // operations that failed without taking effect
+    std::string violation{};   // why the history is not linearizable; empty if it is
 };
 
 template <class Ring>
@@ -33,7 +33,7 @@ SimulationResult simulate(const char* name, std::uint64_t seed) {
         {.kind = sim::Fault::Kind::split, .start_us = 20'000, .end_us = 90'000, .node = no_node, .group = 0b001}};
     sim::RingSimulation<Ring> simulation(options);
     const sim::RingVerdict verdict = sim::RingChecker<Ring>().check(simulation);
-    expect(verdict.failed.empty() && verdict.diverged.empty(), "after the cut is healed all replicas are equal");
+    expect(verdict.failed.empty() && verdict.diverged.empty(), "all replicas converge after the partition heals");
 
     std::printf("%s, seed %llu, %s", name, static_cast<unsigned long long>(seed), text_of(options.faults).c_str());
     for (const auto& [key, operations] : simulation.clients().histories())
@@ -49,9 +49,9 @@ SimulationResult simulate(const char* name, std::uint64_t seed) {
 
 int main() {
     const SimulationResult linearizable_run = simulate<LinearizableRing>("Quorum<3, 2, 2, linearizable>", 2);
-    expect(linearizable_run.refused > 0, "an isolated node refuses requests");
+    expect(linearizable_run.refused > 0, "an isolated node rejects requests");
     expect(linearizable_run.violation.empty(), "with majority quorums the history is linearizable");
     const SimulationResult single_reply_run = simulate<SingleReplyRing>("Quorum<3, 1, 1>", 2);
-    expect(single_reply_run.refused == 0, "with quorums of one node no request is refused");
+    expect(single_reply_run.refused == 0, "with R = W = 1, no request is rejected");
     expect(!single_reply_run.violation.empty(), "but the history is not linearizable");
 }

@@ -1,5 +1,5 @@
-// Four versions of a program share a map of links, with a rollback and two migrations.
-// docs/guides/schema_migrations.md
+// Schema evolution: four versions of a program share one map, with an added field, a rollback and two migrations. See
+// docs/guides/schema_migrations.md.
 #include <kvilt/kvilt.hpp>
 
 #include "../expect.hpp"
@@ -26,23 +26,23 @@ namespace second {
 
 struct Link {
     std::string url;
-    std::string owner = "nobody"; // new: older links get this owner
+    std::string owner = "nobody"; // new field: existing links get this default
     std::int32_t hits = 0;
 };
 
 void run(Shop& shop) {
     auto links = kvilt::Map<std::string, Link>::open(shop, "links").value();
     const std::optional<Link> docs = links.get("docs").value();
-    expect(docs->owner == "nobody" && docs->hits == 12, "an older link is read as a new one");
+    expect(docs->owner == "nobody" && docs->hits == 12, "an old link is read with the new field's default");
     links.put("news", {"https://example.org/news", "ann"}).value();
 }
 
 } // namespace second
 
-// The first version is started again after the second one.
+// Rolls back to the first version after the second version has written data.
 void roll_back(Shop& shop) {
     auto links = kvilt::Map<std::string, first::Link>::open(shop, "links").value();
-    links.put("news", {"https://example.org/today"}).value(); // keeps the owner, which first::Link lacks
+    links.put("news", {"https://example.org/today"}).value(); // preserves `owner`, which first::Link lacks
 }
 
 namespace third {
@@ -50,7 +50,7 @@ namespace third {
 using OldLink = second::Link;
 
 struct Link {
-    std::string target; // was called url
+    std::string target; // renamed from `url`
     std::string owner;
     std::int64_t hits = 0;
 };
@@ -59,9 +59,10 @@ const auto rename_url = kvilt::migration<1>([](const OldLink& old) { return Link
 
 void run(Shop& shop) {
     auto links = kvilt::Map<std::string, Link>::open(shop, "links", rename_url).value();
-    for (const auto& [name, link] : links.scan()) expect(!link.target.empty(), "links of both versions have a target");
-    expect(links.get("news").value()->owner == "ann", "the rollback has lost nothing");
-    expect(!kvilt::Map<std::string, OldLink>::open(shop, "links"), "older versions are refused from now on");
+    for (const auto& [name, link] : links.scan())
+        expect(!link.target.empty(), "links from both versions were migrated");
+    expect(links.get("news").value()->owner == "ann", "the rollback lost no data");
+    expect(!kvilt::Map<std::string, OldLink>::open(shop, "links"), "older versions can no longer open the map");
 }
 
 } // namespace third
@@ -78,12 +79,12 @@ const auto drop_scheme = kvilt::migration<2>([](Link link) {
 
 void run(Shop& shop) {
     auto links = kvilt::Map<std::string, Link>::open(shop, "links", rename_url, drop_scheme).value();
-    expect(links.get("docs").value()->target == "example.org/docs", "each link has passed each migration once");
+    expect(links.get("docs").value()->target == "example.org/docs", "each migration is applied exactly once");
 }
 
 } // namespace fourth
 
-// A value may contain itself.
+// Value types can be recursive.
 struct Json {
     std::variant<std::monostate, bool, double, std::string, std::vector<Json>, std::map<std::string, Json>> value;
 };
@@ -92,7 +93,7 @@ void store_documents(Shop& shop) {
     auto pages = kvilt::Map<std::string, Json>::open(shop, "pages").value();
     const std::map<std::string, Json> tea{{"name", {"tea"}}, {"prices", {std::vector<Json>{{2.5}, {3.0}}}}};
     pages.put("tea", {tea}).value();
-    expect(pages.get("tea").value()->value.index() == 5, "a document comes back as it was put");
+    expect(pages.get("tea").value()->value.index() == 5, "a nested document survives a round trip");
 }
 
 int main() {

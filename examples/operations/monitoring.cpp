@@ -1,5 +1,7 @@
-// Shows when and why a store was slow: while a service stores orders, an import writes much. docs/guides/monitoring.md
-// reads the output. Arguments: how many seconds to run, and `bulk` to import with a kvilt::BulkLoad.
+// Uses metrics and events to show when and why writes stall: a service stores orders while a large import runs.
+// docs/guides/monitoring.md explains the output.
+//
+// Arguments: the number of seconds to run, optionally followed by `bulk` to import with kvilt::BulkLoad.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/monitoring.hpp>
@@ -17,7 +19,7 @@ using namespace kvilt;
 using namespace std::chrono_literals;
 using Time = std::chrono::steady_clock;
 
-// A store that measures its calls, and calls a function for each event.
+// A store that records the latency of its operations and reports events to a callback.
 using Orders =
     Monitored<Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>, std::function<void(const Event&)>>;
 
@@ -34,7 +36,7 @@ void import_orders(Orders& orders, int count, bool in_bulk) {
     }
 }
 
-// What has happened between two looks at the metrics, in a line.
+// Prints one line of latencies and stall times for the interval between two samples of the metrics.
 void print(std::int64_t ms, const Metrics& before, const Metrics& now) {
     const Histogram puts = now[StoreCall::put].since(before[StoreCall::put]);
     const auto waited_ms = [&](StallCause cause) { return (now[cause].sum - before[cause].sum) / 1ms; };
@@ -73,8 +75,8 @@ int main(int count, char** arguments) {
     orders.flush().value();
     const Metrics all = metrics_of(orders);
     std::cout << all;
-    expect(all[Task::flush].count() == all.stats.flushes, "the monitor has seen each flush");
+    expect(all[Task::flush].count() == all.stats.flushes, "the monitor recorded every flush");
 
     std::ofstream("orders.prom.new") << all.prometheus();
-    std::filesystem::rename("orders.prom.new", "orders.prom"); // so that nobody reads half of it
+    std::filesystem::rename("orders.prom.new", "orders.prom"); // atomic, so a scraper never reads a partial file
 }

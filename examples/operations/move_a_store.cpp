@@ -1,4 +1,5 @@
-// A shop moves to another store while it sells. The old store keeps a history of changes, so the copy can follow it.
+// Moves a shop's data to another store while the shop keeps writing. The old store retains a history of changes, which
+// the copy replays to catch up.
 #include <kvilt/copy.hpp>
 #include <kvilt/kvilt.hpp>
 
@@ -18,7 +19,7 @@ int main() {
     std::filesystem::remove_all("old shop");
     std::filesystem::remove_all("new shop");
     auto old_shop = OldShop::open("old shop").value();
-    auto new_shop = NewShop::open("new shop").value(); // has eight shards; it may as well be on other machines
+    auto new_shop = NewShop::open("new shop").value(); // eight shards; a remote store would also work
 
     std::atomic<bool> open = true;
     std::atomic<int> sold = 0;
@@ -26,20 +27,20 @@ int main() {
         auto sales = kvilt::Map<int, std::string>::open(old_shop, "sales").value();
         while (open) {
             sales.put(sold, "an apple").value();
-            if (++sold > 1'000) std::this_thread::sleep_for(50us); // customers take their time
+            if (++sold > 1'000) std::this_thread::sleep_for(50us); // throttles the writer
         }
     });
     while (sold < 1'100) std::this_thread::yield();
 
     kvilt::LiveCopy move(old_shop, new_shop);
-    move.catch_up().value(); // copies everything, and what was sold meanwhile
+    move.catch_up().value(); // copies the existing data, then the writes made during the copy
 
-    open = false; // the shop closes for a moment
+    open = false; // stop writing for the cutover
     seller.join();
-    move.finish().value(); // copies the last sales
+    move.finish().value(); // copies the last few writes
 
     const auto moved = kvilt::Map<int, std::string>::open(new_shop, "sales").value();
     int count = 0;
     for (const auto& [number, what] : moved.scan()) count += number == count && what == "an apple";
-    expect(count == sold, "the new shop knows all sales");
+    expect(count == sold, "the new store has every sale");
 }

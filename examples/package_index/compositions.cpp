@@ -1,4 +1,4 @@
-// Step 4: change one alias, and the same code uses another kind of store.
+// Step 4 of the demo: runs the same code on three kinds of store, which differ only in a type alias.
 #include <kvilt/kvilt.hpp>
 
 #include "../expect.hpp"
@@ -15,7 +15,8 @@ using InMemory = Store<memtable::Hash<>>;
 using Bitcask = Store<memtable::Hash<>, log::Mapped>;
 using Shards = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::HashMod>;
 
-// Puts all packages into a map, reads them in another order, and prints a line of figures. Returns how many were right.
+// Writes all packages to a map, reads them back in a different order, and prints the throughput and the disk usage.
+// Returns the number of packages that were read back correctly.
 template <class Store>
 std::size_t measure(const char* name, Store store, const std::vector<Entry>& entries, std::size_t writers = 1) {
     auto packages = Map<std::string, Package>::open(store, "packages").value();
@@ -48,11 +49,11 @@ std::size_t measure(const char* name, Store store, const std::vector<Entry>& ent
 } // namespace
 
 void compare_compositions(const Dump& dump) {
-    std::cout << "\n4. Change one alias\n"
+    std::cout << "\n4. Change one type alias to get a different store\n"
               << "       " << std::setw(46) << "puts/s" << std::setw(12) << "gets/s" << std::setw(12) << "on disk\n";
-    std::size_t equal = measure("a hash table in memory", InMemory(), dump.entries);
-    equal += measure("the same with a log (Bitcask)", Bitcask::open("stores/bitcask").value(), dump.entries);
+    std::size_t equal = measure("in-memory hash table", InMemory(), dump.entries);
+    equal += measure("hash table with a log (Bitcask)", Bitcask::open("stores/bitcask").value(), dump.entries);
     Shards shards = Shards::open("stores/shards", {.partition = {.shards = 4}}).value();
     equal += measure("four LSM trees, four threads", std::move(shards), dump.entries, 4);
-    expect(equal == 3 * dump.entries.size(), "each store returns all packages as they were put");
+    expect(equal == 3 * dump.entries.size(), "every store returns every package unchanged");
 }

@@ -1,4 +1,4 @@
-// Reads a package index, or generates one. An index has a paragraph for each package, with lines "Field: value".
+// Reads or generates a Debian package index, which has one paragraph of "Field: value" lines per package.
 #include "package.hpp"
 #include <algorithm>
 #include <cstdlib>
@@ -9,7 +9,7 @@
 
 namespace {
 
-// Adds the packages of a line such as "libc6 (>= 2.34), awk | mawk:any", alternatives included.
+// Adds the dependencies from a line such as "libc6 (>= 2.34), awk | mawk:any", including alternatives.
 void add_dependencies(Entry& entry, std::string line) {
     std::replace(line.begin(), line.end(), '|', ',');
     std::istringstream parts(line);
@@ -27,7 +27,7 @@ void add_dependencies(Entry& entry, std::string line) {
 
 std::vector<Entry> parse(std::istream& text) {
     std::vector<Entry> entries;
-    std::set<std::string> names; // an index may list several versions of a package: the first one counts
+    std::set<std::string> names; // if the index lists several versions of a package, the first one wins
     Entry entry;
     const auto finish = [&] {
         if (!entry.package.name.empty() && names.insert(entry.package.name).second) entries.push_back(entry);
@@ -50,7 +50,7 @@ std::vector<Entry> parse(std::istream& text) {
     return entries;
 }
 
-// Many packages depend on a few popular ones, as in Debian.
+// Generates a synthetic index in which, as in Debian, many packages depend on a few popular ones.
 std::vector<Entry> generate(std::size_t packages) {
     std::mt19937_64 random(1);
     std::vector<Entry> entries;
@@ -71,13 +71,13 @@ std::vector<Entry> generate(std::size_t packages) {
 } // namespace
 
 Dump read_dump(const std::string& source) {
-    constexpr std::size_t few = 1'000; // without `apt-get update`, apt knows only the installed packages
+    constexpr std::size_t few = 1'000; // before `apt-get update`, apt lists only the installed packages
     if (source.empty()) {
         const int status = std::system("apt-cache dumpavail > stores/packages 2> /dev/null");
         std::ifstream file("stores/packages");
         Dump dump{"`apt-cache dumpavail`", parse(file)};
         if (status == 0 && dump.entries.size() >= few) return dump;
-        return {"a generator, because apt knows no more (run `apt-get update`)", generate(60'000)};
+        return {"a generator (run `apt-get update` to use real packages)", generate(60'000)};
     }
     if (source.find_first_not_of("0123456789") == std::string::npos)
         return {"a generator", generate(std::strtoull(source.c_str(), nullptr, 10))};

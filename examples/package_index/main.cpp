@@ -1,5 +1,5 @@
-// Puts the Debian package index into a store with two tables, asks questions, and kills a process that writes. Then the
-// packages go into stores of other kinds.
+// The demo. It loads the Debian package index into two indexed tables, queries them, and recovers from a crash. It then
+// loads the same packages into other kinds of store, including a ring.
 #include <kvilt/kvilt.hpp>
 
 #include "../expect.hpp"
@@ -22,12 +22,12 @@ using Dependencies = kvilt::Table<Dependency, kvilt::PrimaryKey<&Dependency::pac
                                   kvilt::Index<&Dependency::needs>, Store>;
 
 struct PackageIndex {
-    // A small index in memory, so that opening after a crash is quick.
+    // A small memtable keeps crash recovery fast.
     Store store = Store::open("stores/index", {.memtable = {.bytes_max = 8 << 20}}).value();
     Packages packages = Packages::open(store, "packages").value();
     Dependencies dependencies = Dependencies::open(store, "dependencies").value();
 
-    // No package is ever there without its dependencies.
+    // Writes a package and its dependencies atomically.
     void put(const Entry& entry) {
         const auto put_all = [&](auto& t) {
             t.in(packages).put(entry.package);
@@ -38,7 +38,7 @@ struct PackageIndex {
 };
 
 void load(const Dump& dump) {
-    std::cout << "\n1. Load: a transaction for each package\n";
+    std::cout << "\n1. Load the packages, one transaction each\n";
     const Stopwatch watch;
     PackageIndex index;
     std::size_t rows = 0;
@@ -47,13 +47,13 @@ void load(const Dump& dump) {
         rows += 1 + entry.dependencies.size();
     }
     index.store.sync().value();
-    std::cout << "       " << rows << " rows and their index entries in " << watch.seconds() << " s, safe on disk\n";
+    std::cout << "       " << rows << " rows written, indexed and synced in " << watch.seconds() << " s\n";
     expect(index.packages.verify().value() + index.dependencies.verify().value() == rows,
-           "the tables have all rows, and the indexes agree with them");
+           "the tables contain every row, and the indexes are consistent");
 }
 
 void query(const Dump& dump) {
-    std::cout << "\n2. Ask\n";
+    std::cout << "\n2. Query the secondary indexes\n";
     const PackageIndex index;
     std::cout << "       The largest games:\n";
     for (const Package& game : index.packages.by<&Package::section>("games").reverse().limit(3))
@@ -63,17 +63,18 @@ void query(const Dump& dump) {
     const Stopwatch watch;
     std::vector<Dependency> found;
     for (const Dependency& each : index.dependencies.by<&Dependency::needs>("zlib1g")) found.push_back(each);
-    std::cout << "       " << found.size() << " packages need zlib1g, found in " << watch.seconds() * 1000 << " ms:\n";
+    std::cout << "       " << found.size() << " packages depend on zlib1g, found in " << watch.seconds() * 1000
+              << " ms:\n";
     for (std::size_t n = 0; n < std::min<std::size_t>(found.size(), 3); ++n)
         std::cout << "         " << found[n].package << " (" << found[n].versions << ")\n";
 
     std::size_t expected = 0;
     for (const Entry& entry : dump.entries)
         for (const Dependency& each : entry.dependencies) expected += each.needs == "zlib1g";
-    expect(found.size() == expected, "the index has found each of them");
+    expect(found.size() == expected, "the index query found all of them");
 }
 
-// Adds packages with two dependencies until the process is killed, and reports each to the parent process.
+// Adds packages with two dependencies each until the process is killed, and reports every commit to the parent.
 [[noreturn]] void write_for_ever(int parent) {
     PackageIndex index;
     for (std::uint64_t number = 1;; ++number) {
@@ -84,7 +85,7 @@ void query(const Dump& dump) {
 }
 
 void crash(const Dump& dump) {
-    std::cout << "\n3. Kill a process that writes\n";
+    std::cout << "\n3. Kill a writer and recover\n";
     int pipe[2];
     if (::pipe(pipe) != 0) std::abort();
     const pid_t child = ::fork();
@@ -92,13 +93,13 @@ void crash(const Dump& dump) {
     ::close(pipe[1]);
     const std::uint64_t enough = 5'000 + std::random_device()() % 5'000;
     std::uint64_t written = 0;
-    while (::read(pipe[0], &written, sizeof written) > 0) // until the child is dead
+    while (::read(pipe[0], &written, sizeof written) > 0) // until the child dies
         if (written == enough) ::kill(child, SIGKILL);
     ::waitpid(child, nullptr, 0);
 
     const Stopwatch watch;
     const PackageIndex index;
-    std::cout << "       Killed after " << written << " transactions, opened again in " << watch.seconds() * 1000
+    std::cout << "       Killed after " << written << " transactions, recovered in " << watch.seconds() * 1000
               << " ms\n";
     std::uint64_t found = 0;
     bool complete = true;
@@ -108,12 +109,12 @@ void crash(const Dump& dump) {
             dependencies += each.package == package.name;
         complete = complete && package.installed_kib == ++found && dependencies == 2;
     }
-    expect(written >= enough && found >= written, "no transaction is lost");
-    expect(complete, "each of them is complete");
-    expect(index.packages.verify().value() == dump.entries.size() + found, "all other packages are still there");
+    expect(written >= enough && found >= written, "no committed transaction was lost");
+    expect(complete, "every recovered transaction is complete");
+    expect(index.packages.verify().value() == dump.entries.size() + found, "all other packages are intact");
 }
 
-struct Grouped : std::numpunct<char> { // 1,234,567
+struct Grouped : std::numpunct<char> { // prints thousands separators: 1,234,567
     char do_thousands_sep() const override { return ','; }
     std::string do_grouping() const override { return "\3"; }
 };
@@ -130,7 +131,7 @@ int main(int count, char** words) {
     const Dump dump = read_dump(count > 1 ? words[1] : "");
     std::cout << dump.entries.size() << " packages from " << dump.source << '\n';
     if (dump.entries.empty()) {
-        std::cerr << "usage: example_package_index [NUMBER OF PACKAGES | OUTPUT OF apt-cache dumpavail]\n";
+        std::cerr << "usage: example_package_index [NUMBER OF PACKAGES | FILE WRITTEN BY apt-cache dumpavail]\n";
         return EXIT_FAILURE;
     }
     load(dump);
@@ -140,7 +141,7 @@ int main(int count, char** words) {
     use_replicas(dump);
     std::filesystem::rename("stores/index", "index");
     std::filesystem::remove_all("stores");
-    std::cout << "\nThe store of the first steps is in " << std::filesystem::absolute("index").string()
-              << ".\nLook into it with the tool kvilt: see docs/reference/tool.md.\n"
-              << "\nRead on: README.md, then docs/guides/maps.md. This program is in examples/package_index.\n";
+    std::cout << "\nThe store from steps 1 to 3 is in " << std::filesystem::absolute("index").string()
+              << ".\nYou can inspect it with the kvilt command-line tool; see docs/reference/tool.md.\n"
+              << "\nNext, try docs/tutorial/first_store.md. The source of this demo is in examples/package_index.\n";
 }

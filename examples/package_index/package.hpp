@@ -1,4 +1,4 @@
-// What a Debian package index says, and the steps of the demo that need it.
+// The records of a Debian package index, and the functions that the demo's source files share.
 #pragma once
 
 #include <chrono>
@@ -18,28 +18,28 @@ struct Package {
 
 struct Dependency {
     std::string package;
-    std::string needs;      // the name of another package
+    std::string needs;      // the name of the required package
     std::string versions{}; // ">= 1.2"; empty if any version will do
 };
 
 struct Entry {
     Package package;
-    std::vector<Dependency> dependencies; // each package once
+    std::vector<Dependency> dependencies; // no duplicates
 };
 
 struct Dump {
-    std::string source; // where the entries come from, for the output
+    std::string source; // describes where the entries came from
     std::vector<Entry> entries{};
 };
 
-// Asks apt if `source` is empty. Otherwise this is a number of packages to generate, or a file with the output of
-// `apt-cache dumpavail`.
+// Loads the package index. `source` is a file written by `apt-cache dumpavail`, a number of packages to generate, or
+// empty to run apt-cache.
 Dump read_dump(const std::string& source);
 
-// Puts the same packages into stores with other parts.
+// Step 4: loads the packages into stores with different policies and compares their speed.
 void compare_compositions(const Dump& dump);
 
-// Puts the packages on three nodes, which become five, replaces one of them, and levels out their load.
+// Step 5: loads the packages into a three-node ring, grows it to five nodes, replaces a node and rebalances the load.
 void use_replicas(const Dump& dump);
 
 class Stopwatch {

@@ -1,5 +1,5 @@
-// Step 5: a ring with three replicas of each package gets more nodes, and loses one, while a thread writes to it. Then
-// it shares the requests for a hot prefix among its nodes.
+// Step 5 of the demo: a ring with three replicas per package adds nodes and replaces a failed one while a thread keeps
+// writing. It then spreads the load of a hot key prefix across its nodes.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/rebalancer.hpp>
 
@@ -20,7 +20,7 @@ using Ring = kvilt::Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<
 
 namespace {
 
-// Prints a bar for each node: for how many of the requests it has the package.
+// Prints one bar per node, showing the fraction of `requests` for which the node holds a replica.
 void print_load(const char* event, Ring& ring, const std::vector<std::string>& requests) {
     std::map<std::uint32_t, std::size_t> load;
     for (const std::string& package : requests)
@@ -31,41 +31,41 @@ void print_load(const char* event, Ring& ring, const std::vector<std::string>& r
     std::cout << std::right << std::endl;
 }
 
-// Nine of ten requests are for packages with the same prefix, until the nodes share them.
+// Sends nine out of ten requests to a single key prefix, and lets the rebalancer spread that load.
 void ask_for_a_prefix(Ring& ring, std::vector<std::string> packages) {
     const auto is_hot = [](const std::string& package) { return package.starts_with("python3-"); };
     const auto end = std::partition(packages.begin(), packages.end(), is_hot);
     const auto hot = static_cast<std::size_t>(end - packages.begin());
-    if (hot < 50) return; // a small index of your own: the nodes could not share so few
+    if (hot < 50) return; // a small custom index may have too few hot keys to spread
     std::vector<std::string> requests;
     for (std::size_t n = 0; n < 60'000; ++n)
         requests.push_back(packages[n * 7'919 % (n % 10 == 0 ? packages.size() : hot)]);
 
-    std::cout << "       Most users want python3-*, and now a # is an eighth of all requests:\n";
+    std::cout << "       Now most requests are for python3-*, and each # is an eighth of the requests:\n";
     print_load("one hot prefix", ring, requests);
     Rebalancer<Ring> rebalancer(ring);
     RebalancingReport report;
     for (int minute = 0; minute < 6; ++minute) {
         for (const std::string& package : requests) ring.get(package).value();
         report = rebalancer.step().value();
-        if (!report.splits.empty()) print_load("  it is split", ring, requests);
-        if (report.exchanges != 0) print_load("  its parts move", ring, requests);
+        if (!report.splits.empty()) print_load("  shards split", ring, requests);
+        if (report.exchanges != 0) print_load("  shards move", ring, requests);
     }
-    expect(report.imbalance < 1.4, "the nodes share the requests");
+    expect(report.imbalance < 1.4, "the load is balanced across the nodes");
 }
 
 } // namespace
 
 void use_replicas(const Dump& dump) {
-    std::cout << "\n5. Let a store grow while it is in use, with three replicas of each package\n"
-              << "       Behind the number of each node, a # is an eighth of all packages:\n";
+    std::cout << "\n5. Grow a live ring that keeps three replicas of each package\n"
+              << "       Each bar follows a node's number, and each # is an eighth of the packages:\n";
     Ring ring = Ring::open("stores/ring", {.partition = {.nodes = 3}}).value();
     std::vector<std::string> packages;
     for (const Entry& entry : dump.entries) {
         ring.put(entry.package.name, "not described yet").value();
         packages.push_back(entry.package.name);
     }
-    // Makes some 40 shards of one, so that nodes can share them.
+    // Split the single initial shard into about 40, so that they can be spread across nodes.
     Rebalancer<Ring>(ring, {.bytes_per_shard = 2 * packages.size()}).step().value();
     print_load("three nodes", ring, packages);
 
@@ -78,14 +78,14 @@ void use_replicas(const Dump& dump) {
     const auto see = [&](const MoveReport& report) {
         if (report.remaining != 0) print_load("  packages move", ring, packages);
     };
-    for (const char* event : {"a node has joined", "another one"}) {
+    for (const char* event : {"four nodes", "five nodes"}) {
         ring.cluster().join({}, see).value();
         print_load(event, ring, packages);
     }
     ring.cluster().crash(NodeId{1}).value();
     std::filesystem::remove_all("stores/ring/node-1");
     ring.cluster().replace(NodeId{1}, {.directory = "stores/new disk"}).value();
-    std::cout << "       The disk of node 1 was lost, and is replaced\n";
+    std::cout << "       Node 1 lost its disk and was rebuilt on a new one\n";
     writer.request_stop();
     writer.join();
     ask_for_a_prefix(ring, packages);
@@ -93,7 +93,7 @@ void use_replicas(const Dump& dump) {
     std::size_t equal = 0;
     for (const auto& [package, dependencies] : dump.entries)
         equal += ring.get(package.name).value() == package.description;
-    expect(equal == dump.entries.size(), "all packages are found, as they were written meanwhile");
+    expect(equal == dump.entries.size(), "every package has the value that was written during these changes");
     ring.cluster().repair().value();
-    expect(ring.cluster().differences().value() == 0, "no replica differs");
+    expect(ring.cluster().differences().value() == 0, "all replicas match");
 }

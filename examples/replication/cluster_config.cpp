@@ -1,5 +1,5 @@
-// A setting on three disks. A leader puts all writes in one order. Losing one node loses no data, and a node that is
-// cut off from the majority reports an error instead of returning an old value.
+// Configuration data on three nodes with leader-follower replication. The leader orders all writes. The store survives
+// the loss of one node, and a node that cannot reach a majority returns an error rather than a stale value.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 
@@ -23,17 +23,16 @@ int main() {
         config.cluster().cut(node.node, leader);
     }
     expect(config.via(leader).get("limit").error() == Errc::unavailable,
-           "a leader that is cut off does not return an old value");
-    expect(config.via(leader).put("limit", "30").error() == Errc::unavailable,
-           "and does not accept a write that it could not keep");
+           "an isolated leader does not serve stale reads");
+    expect(config.via(leader).put("limit", "30").error() == Errc::unavailable, "an isolated leader rejects writes");
     config.via(other).put("limit", "40").value();
     config.cluster().heal_all();
     expect(config.via(leader).get("limit").value() == "40",
-           "the other nodes have elected a new leader, and the old one follows it");
+           "the majority elected a new leader, and the old leader now follows it");
 
     config.cluster().crash(other).value();
-    expect(config.get("limit").value() == "40", "a crashed node loses no data");
+    expect(config.get("limit").value() == "40", "no data is lost when a node crashes");
     config.cluster().start(other).value();
     config.cluster().repair().value();
-    expect(config.cluster().differences().value() == 0, "after a repair all replicas are equal");
+    expect(config.cluster().differences().value() == 0, "all replicas match after a repair");
 }

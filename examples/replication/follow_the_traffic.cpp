@@ -1,5 +1,5 @@
-// A shop with ten times more visitors in the evening than at night. Nodes join its ring when they are needed, and leave
-// it again.
+// Autoscaling a ring. A shop has ten times as much traffic in the evening as in the early morning, and the autoscaler
+// adds and removes nodes to match.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/autoscaler.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -13,7 +13,7 @@ using Shop = Store<memtable::Art<>, log::Mapped, table::None, partition::Slots<2
                    conflict::LastWriteWins<>>;
 
 int main() {
-    MemoryWorld world; // disks and a clock in memory, so that a day takes a moment
+    MemoryWorld world; // simulated disks and clock, so that a whole day runs quickly
     Shop shop = Shop::open("shop", {}, world.environment()).value();
     for (int item = 0; item < 1'000; ++item) shop.put(std::to_string(item), "in stock").value();
 
@@ -21,7 +21,7 @@ int main() {
         shop, {.requests_per_second_per_node = 1, .nodes_max = 8, .steps_to_grow = 1, .steps_to_shrink = 2});
     std::size_t nodes_max = 0;
     for (int hour = 7; hour < 31; ++hour) {
-        const double rate = 3.3 - 2.7 * std::cos((hour - 7) * 3.14159 / 12); // from 0.6 at 7 to 6 at 19 o'clock
+        const double rate = 3.3 - 2.7 * std::cos((hour - 7) * 3.14159 / 12); // from 0.6 at 07:00 to 6 at 19:00
         for (int n = 0; n < rate * 3'600; ++n) shop.get(std::to_string(n % 1'000)).value();
         world.clock().sleep_for(1h);
 
@@ -31,8 +31,8 @@ int main() {
         nodes_max = std::max(nodes_max, nodes);
     }
     expect(nodes_max == 6, "the ring grows with the traffic");
-    expect(shop.cluster().nodes().size() == 3, "and shrinks again");
+    expect(shop.cluster().nodes().size() == 3, "it shrinks when the traffic drops");
     for (int item = 0; item < 1'000; ++item)
         if (shop.get(std::to_string(item)).value() != "in stock") expect(false, "no item is lost");
-    expect(shop.cluster().differences().value() == 0, "and all replicas are equal");
+    expect(shop.cluster().differences().value() == 0, "all replicas match");
 }

@@ -1,5 +1,5 @@
-// Orders on three disks. The ring fills a disk that was replaced. It gets a fourth disk while it is in use, loses a
-// node for ever, and gives up another.
+// Membership changes on a live ring. The ring starts on three disks and rebuilds a replaced disk. It then adds two
+// nodes, removes a dead node and decommissions a healthy one.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 
@@ -11,8 +11,8 @@
 
 using namespace kvilt;
 
-// Three copies of each order, on different disks. If one of these fails, the program gets no signal, as it would with
-// mapped files, and the others answer.
+// Keeps three replicas of each order on different disks. These policies avoid memory-mapped files, so a failing disk
+// causes an I/O error rather than SIGBUS, and the other replicas keep serving requests.
 using Orders = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Slots<>,
                      replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 
@@ -23,34 +23,34 @@ int main() {
     Orders::Options options;
     options.partition.nodes = {
         {.directory = "disks/1/orders"}, {.directory = "disks/2/orders"}, {.directory = "disks/3/orders"}};
-    Orders orders = Orders::open("disks/1/ring", options).value(); // this directory has the list of the nodes
-    // Ten times a second. In earnest, give a lost disk some minutes to come back.
+    Orders orders = Orders::open("disks/1/ring", options).value(); // this directory holds the member list
+    // Run maintenance every 100 ms. In production, give a missing disk a few minutes to come back before rebuilding it.
     orders.cluster().maintain_every(100ms, {.rebuild_after = 100ms});
     for (int order = 0; order < 10'000; ++order) orders.put("order " + std::to_string(order), "open").value();
 
-    std::filesystem::remove_all("disks/2/orders"); // somebody replaces the disk by an empty one
+    std::filesystem::remove_all("disks/2/orders"); // simulates swapping in an empty disk
     orders.put("order 8", "paid", {.sync = true}).value();
     while (!std::filesystem::exists("disks/2/orders") || !orders.cluster().health().empty())
         std::this_thread::sleep_for(std::chrono::milliseconds(10));
-    expect(orders.cluster().differences().value() == 0, "the new disk has all orders");
+    expect(orders.cluster().differences().value() == 0, "the replaced disk has been rebuilt");
 
-    // The function is called after each batch of shards. Reads and writes go on as usual.
+    // join() calls the callback after moving each batch of shards. Reads and writes continue throughout.
     const MoveReport joined =
         orders.cluster()
             .join({.directory = "disks/4/orders"}, [&](const MoveReport&) { orders.put("order 7", "paid").value(); })
             .value();
-    expect(joined.cells > 7'000 && joined.cells < 8'000, "the new node gets its share: three quarters of all keys");
-    expect(orders.get("order 7").value() == "paid", "a write during the change is there");
+    expect(joined.cells > 7'000 && joined.cells < 8'000, "the new node receives three quarters of the keys");
+    expect(orders.get("order 7").value() == "paid", "a write made during the join is preserved");
 
-    orders.cluster().join().value(); // below the ring's own directory
+    orders.cluster().join().value(); // by default, a node lives in a subdirectory of the ring's directory
     orders.cluster().stop(NodeId{1}).value();
     orders.cluster().remove(NodeId{1}).value();
-    expect(orders.cluster().nodes().size() == 4, "a dead node is removed, and others have its shards");
+    expect(orders.cluster().nodes().size() == 4, "the dead node is removed, and other nodes take over its shards");
     orders.cluster().leave(NodeId{0}).value();
     expect(orders.get("order 9999").value() == "open", "no key is lost when a node leaves");
 
     orders.close().value();
-    orders = Orders::open("disks/1/ring", options).value(); // the options that it was made with
-    expect(orders.cluster().nodes().size() == 3, "the ring remembers its nodes");
-    expect(orders.get("order 7").value() == "paid", "and their directories");
+    orders = Orders::open("disks/1/ring", options).value(); // the original options, which list the first three nodes
+    expect(orders.cluster().nodes().size() == 3, "the ring remembers its current members");
+    expect(orders.get("order 7").value() == "paid", "it also remembers their directories");
 }

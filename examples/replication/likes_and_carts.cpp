@@ -1,5 +1,5 @@
-// Likes and shopping carts on a ring whose nodes accept writes while they are cut off from each other. No like is lost
-// or counted twice, and no item that was removed comes back.
+// CRDT counters and sets on a ring that accepts writes on both sides of a network partition. After the partition heals,
+// every like is counted exactly once, and removed items stay removed.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/crdt.hpp>
 
@@ -24,7 +24,7 @@ void cut_in_two(Shop& shop) {
 
 int main() {
     Shop shop{{.partition = {.nodes = 5}}};
-    Counters likes(shop, "likes/"); // all counters whose keys begin with this
+    Counters likes(shop, "likes/"); // the counters are stored under this key prefix
     Sets carts(shop, "carts/");
 
     likes.add("tea").value();
@@ -35,13 +35,14 @@ int main() {
     Counters likes_here(shop.via(NodeId{0}), "likes/"), likes_there(shop.via(NodeId{4}), "likes/");
     Sets carts_here(shop.via(NodeId{0}), "carts/"), carts_there(shop.via(NodeId{4}), "carts/");
 
-    likes_here.add("tea", 2).value(); // on one side of the network cut
+    likes_here.add("tea", 2).value(); // on one side of the partition
     likes_there.add("tea").value();   // on the other side
     carts_here.insert("ann", "jam").value();
     carts_there.remove("ann", "milk").value();
 
     shop.cluster().heal_all();
     shop.cluster().repair().value();
-    expect(likes.get("tea").value() == 4, "every like counts once");
-    expect(carts.get("ann").value() == Items{"eggs", "jam"}, "no item is lost, and none comes back");
+    expect(likes.get("tea").value() == 4, "every like is counted exactly once");
+    expect(carts.get("ann").value() == Items{"eggs", "jam"},
+           "added items are kept, and the removed item stays removed");
 }

@@ -1,4 +1,4 @@
-// Sessions that end by themselves, on three nodes of which one may be down.
+// Web sessions with a TTL, replicated on three nodes so that they stay available while one node is down.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 
@@ -17,11 +17,11 @@ int main() {
     std::this_thread::sleep_for(100ms);
 
     sessions.cluster().stop(NodeId{2}).value();
-    expect(sessions.get("ann").value() == "token 1", "a session is there for half an hour");
-    expect(*sessions.ttl("ann").value() <= 30min, "but not longer");
-    expect(!sessions.get("bob").value(), "the other one has ended");
+    expect(sessions.get("ann").value() == "token 1", "a live session is readable with one node down");
+    expect(*sessions.ttl("ann").value() <= 30min, "its TTL is at most 30 minutes");
+    expect(!sessions.get("bob").value(), "the short session has expired");
 
-    sessions.cluster().rebuild(NodeId{2}).value(); // it was only in memory
+    sessions.cluster().rebuild(NodeId{2}).value(); // an in-memory node loses its data when it stops
     const RepairReport report = sessions.cluster().repair().value();
-    expect(report.purged_keys == 1, "a repair frees the space of what has ended");
+    expect(report.purged_keys == 1, "repair purges the expired session");
 }

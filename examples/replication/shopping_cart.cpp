@@ -1,5 +1,5 @@
-// A shopping cart that loses no item. Vector clocks keep concurrent versions of a cart, and a merge function of our own
-// makes one cart of them.
+// A Dynamo-style shopping cart that never loses an item. Vector clocks keep concurrent versions of a cart as siblings,
+// and a custom merge function combines them.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 
@@ -25,7 +25,7 @@ std::string write(const Items& items) {
     return cart;
 }
 
-// A merge function must be commutative, associative and idempotent; laws::check_merge() tests that.
+// A merge function must be commutative, associative and idempotent. You can test yours with laws::check_merge().
 struct Union {
     static std::string merge(std::span<const Bytes> siblings) {
         Items all;
@@ -38,10 +38,10 @@ using Carts = assemble<partition::Ring<>, replication::Quorum<3, 2, 2, Mode::slo
 
 template <class Side>
 void add(Side side, const std::string& item) {
-    const auto cart = side.fetch("ann").value(); // all values, and a context that stands for them
+    const auto cart = side.fetch("ann").value(); // the current values and their causal context
     Items items = cart.values.empty() ? Items{} : read(cart.values.front());
     items.insert(item);
-    (void)side.put("ann", write(items), {.context = cart.context}).value(); // replaces exactly what was read
+    (void)side.put("ann", write(items), {.context = cart.context}).value(); // supersedes only the versions read
 }
 
 } // namespace
@@ -54,13 +54,13 @@ int main() {
             carts.cluster().cut(NodeId{left}, NodeId{right});
             carts.cluster().cut(NodeId{right}, NodeId{left});
         }
-    add(carts.via(NodeId{0}), "milk"); // on one side of the network cut
+    add(carts.via(NodeId{0}), "milk"); // on one side of the partition
     add(carts.via(NodeId{4}), "jam");  // on the other side
     carts.cluster().heal_all();
     carts.cluster().repair().value();
     expect(read(*carts.get("ann").value()) == Items{"eggs", "jam", "milk"},
            "the two carts are merged, and no item is lost");
-    expect(carts.cluster().differences().value() == 0, "all replicas are equal");
+    expect(carts.cluster().differences().value() == 0, "all replicas match");
     add(carts.via(NodeId{2}), "tea");
     expect(read(*carts.get("ann").value()) == Items{"eggs", "jam", "milk", "tea"},
            "the next item goes into the merged cart");

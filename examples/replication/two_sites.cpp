@@ -1,4 +1,4 @@
-// A shop at two sites. Each of them goes on selling while the line between them is down.
+// Multi-leader replication across two sites. Both sites keep accepting writes while the link between them is down.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/multi_leader.hpp>
 
@@ -8,7 +8,7 @@ using namespace kvilt;
 
 namespace {
 
-// Three copies of each key at each of two sites.
+// Two sites, each with three replicas of every key.
 using Shop = assemble<partition::Slots<>, replication::MultiLeader<2, 3>, conflict::LastWriteWins<>>;
 
 void cut_the_line(Shop& shop) {
@@ -27,21 +27,20 @@ int main() {
     auto bern = shop.via(NodeId{0});
     auto oslo = shop.via(NodeId{3});
 
-    bern.put("tea", "4.50").value(); // returns when two of the three copies in Bern have it
-    expect(oslo.get("tea").value() == "4.50", "Oslo gets it, too");
+    bern.put("tea", "4.50").value(); // returns once two of Bern's three replicas have the write
+    expect(oslo.get("tea").value() == "4.50", "the write is replicated to Oslo");
 
     cut_the_line(shop);
     bern.put("tea", "4.80").value();
     oslo.put("coffee", "3.20").value();
-    expect(oslo.get("tea").value() == "4.50", "Oslo does not know the new price yet");
-    expect(oslo.get("tea", level::quorum).error() == Errc::unavailable,
-           "this level asks all sites, and gets no answer");
+    expect(oslo.get("tea").value() == "4.50", "Oslo still has the old price");
+    expect(oslo.get("tea", level::quorum).error() == Errc::unavailable, "a quorum read needs both sites, so it fails");
 
     shop.cluster().heal_all();
-    shop.cluster().repair().value(); // or let maintain() deliver what each site has missed
-    expect(oslo.get("tea").value() == "4.80", "Oslo knows the price from Bern");
-    expect(bern.get("coffee").value() == "3.20", "and Bern that from Oslo");
+    shop.cluster().repair().value(); // maintain() would also deliver the missed writes
+    expect(oslo.get("tea").value() == "4.80", "Oslo has received Bern's write");
+    expect(bern.get("coffee").value() == "3.20", "Bern has received Oslo's write");
 
-    bern.put("tea", "5.00", level::quorum).value(); // returns when two copies at each site have it
-    expect(oslo.get("tea").value() == "5.00", "so no site can miss it any more");
+    bern.put("tea", "5.00", level::quorum).value(); // returns once two replicas at each site have the write
+    expect(oslo.get("tea").value() == "5.00", "a quorum write is immediately visible at both sites");
 }

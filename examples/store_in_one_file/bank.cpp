@@ -1,10 +1,10 @@
-// The only file that compiles a store. To choose other policies, edit this file alone.
+// The only file that instantiates a store. To change the policies, you edit and recompile just this file.
 #include "bank.hpp"
 
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 
-// The default store, but with a log that calls write() instead of mapping its files.
+// Like the default store, but its WAL calls write() instead of memory-mapping its files.
 using MyStore = kvilt::assemble<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Written, kvilt::table::Lsm<>,
                                 kvilt::conflict::Expiring>;
 

@@ -1,4 +1,4 @@
-// The type that all files of the program share. It names no policy and no store type.
+// The declarations that the rest of the program uses. They mention neither a policy nor a store type.
 #pragma once
 
 #include <kvilt/database.hpp>

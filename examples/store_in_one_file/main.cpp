@@ -1,4 +1,4 @@
-// Uses maps and transactions without compiling a store: bank.cpp does that.
+// Uses maps and transactions without instantiating a store, which only bank.cpp does.
 #include <kvilt/transaction.hpp>
 
 #include "../expect.hpp"
@@ -19,14 +19,14 @@ kvilt::Result<void> pay(Bank& bank, int from, int to, std::int64_t cents) {
 } // namespace
 
 int main() {
-    std::filesystem::remove_all("bank"); // of an earlier run
+    std::filesystem::remove_all("bank"); // left over from an earlier run
     Bank bank = open_bank("bank");
     bank.accounts.put(1, {"ann", 12'000}).value();
     bank.accounts.put(2, {"bob", 0}).value();
 
     pay(bank, 1, 2, 2'000).value();
-    expect(pay(bank, 1, 3, 500).error() == kvilt::Errc::not_found, "a payment to nobody fails");
-    expect(bank.accounts.get(1).value()->cents == 10'000, "and takes nothing");
-    expect(bank.accounts.get(2).value()->cents == 2'000, "the other payment has arrived");
+    expect(pay(bank, 1, 3, 500).error() == kvilt::Errc::not_found, "a payment to a missing account fails");
+    expect(bank.accounts.get(1).value()->cents == 10'000, "the failed payment was rolled back");
+    expect(bank.accounts.get(2).value()->cents == 2'000, "the first payment was credited");
     bank.db.close().value();
 }
