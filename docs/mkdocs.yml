@@ -1,0 +1,116 @@
+# The documentation site. From the root of the repository:
+#
+#     sudo apt-get install -y mkdocs mkdocs-material doxygen
+#     mkdocs build -f docs/mkdocs.yml
+#     python3 -m http.server -d build/site
+#
+# The build fails on a broken link or anchor, a page that is missing from `nav`, or an undocumented public entity.
+site_name: kvilt
+site_description: A header-only C++23 key-value store, composed from policies at compile time
+copyright: Distributed under the Boost Software License 1.0
+site_dir: ../build/site
+docs_dir: site # MkDocs rejects "." here, so site/pages.py substitutes it
+use_directory_urls: false
+strict: true
+
+hooks: [site/pages.py, site/api.py, site/search.py, site/links.py]
+
+theme:
+  name: material
+  font: false # system fonts: the site makes no requests to other hosts
+  logo: site/logo.svg
+  favicon: site/logo.svg
+  features: [navigation.tabs, navigation.indexes, navigation.top]
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      toggle: {icon: material/weather-night, name: Switch to dark mode}
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      toggle: {icon: material/weather-sunny, name: Switch to light mode}
+extra_css: [site/site.css]
+
+plugins:
+  - search:
+      separator: '[\s\-,:;!?=\[\]()<>{}"/&*]+|\.(?!\d)'
+
+markdown_extensions:
+  - admonition
+  - attr_list
+  - md_in_html
+  - tables
+  - toc: {permalink: true, toc_depth: 3}
+  - pymdownx.highlight
+  - pymdownx.superfences
+
+extra:
+  generator: false
+
+# A name that ends in a slash stands for all pages of that folder.
+nav:
+  - Home:
+      - index.md
+      - Install: guides/install.md
+      - Comparison: comparison.md
+      - Benchmarks: benchmarks.md
+      - Changelog: CHANGELOG.md
+      - Contributing: CONTRIBUTING.md
+      - Security: SECURITY.md
+  - Tutorial:
+      - tutorial/first_store.md
+      - tutorial/ring.md
+  - Guides:
+      - Keys and values: guides/key_value.md
+      - Maps and queues: guides/maps.md
+      - Tables and indexes: guides/tables.md
+      - Transactions: guides/transactions.md
+      - TTL: guides/ttl.md
+      - Durability: guides/durability.md
+      - Schema migrations: guides/schema_migrations.md
+      - Bulk loading: guides/bulk_load.md
+      - Change feed (CDC): guides/change_feed.md
+      - The Database class: guides/database.md
+      - Choosing policies: guides/choosing_policies.md
+      - Examples: guides/examples.md
+      - Operations:
+          - Backup and restore: guides/backup.md
+          - Monitoring: guides/monitoring.md
+          - Disk space: guides/disk_space.md
+          - Moving data: guides/moving_data.md
+          - Corruption and salvage: guides/salvage.md
+      - Replication:
+          - Operating a ring: guides/replication.md
+          - Conflict resolution: guides/conflict_resolution.md
+          - etcd and Redis: guides/etcd_and_redis.md
+      - Coming from another store:
+          - RocksDB: guides/from_rocksdb.md
+          - LevelDB: guides/from_leveldb.md
+          - LMDB: guides/from_lmdb.md
+          - SQLite: guides/from_sqlite.md
+  - Reference:
+      - Maps and tables: reference/collections.md
+      - Composition rules: reference/composition.md
+      - Presets: reference/presets.md
+      - Errors: reference/errors.md
+      - Thread safety: reference/threads.md
+      - Consistency: reference/consistency.md
+      - Command-line tool: reference/tool.md
+      - Glossary: reference/glossary.md
+      - Policies:
+          - Memtable: policies/memtable.md
+          - Log (WAL): policies/log.md
+          - Table (SSTables): policies/table.md
+          - Partition: policies/partition.md
+          - Replication: policies/replication.md
+          - Conflict: policies/conflict.md
+      - File formats: formats/
+  - Design:
+      - Architecture: design/architecture.md
+      - Write path: design/write_path.md
+      - Read path: design/read_path.md
+      - Quorum write: design/quorum_write.md
+      - Backends: design/backend.md
+      - Testing: design/testing.md
+      - Scaling: design/scaling.md
+      - Decision records: decisions/
+  - API: api/index.html

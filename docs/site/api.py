@@ -1,0 +1,39 @@
+"""MkDocs hook that runs Doxygen to build the API reference into api/. Each Doxygen warning fails the build."""
+
+import logging
+import os
+import pathlib
+import re
+import subprocess
+
+log = logging.getLogger("mkdocs.kvilt")
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PAGE = re.compile(r"<a\b.*?</a>|<[^>]*>|\bdocs/(?P<page>[\w/-]+)\.md\b")
+
+
+def link_page(match):
+    """Turns the name of a documentation page in a comment into a link."""
+    if not match["page"]:
+        return match[0]
+    return f'<a href="../{match["page"].replace("README", "index")}.html">{match[0]}</a>'
+
+
+def on_post_build(config):
+    api = pathlib.Path(config["site_dir"], "api")
+    header = (ROOT / "include/kvilt/version.hpp").read_text(encoding="utf-8")
+    version = ".".join(re.findall(r"define KVILT_VERSION_(?:MAJOR|MINOR|PATCH) (\d+)", header))
+    api.mkdir(exist_ok=True)
+    doxygen = subprocess.run(["doxygen", "docs/site/Doxyfile"], cwd=ROOT, check=True, stderr=subprocess.PIPE,
+                             text=True, env={**os.environ, "KVILT_API_DIR": str(api), "KVILT_VERSION": version})
+    for warning in doxygen.stderr.splitlines():
+        log.warning(warning.replace(f"{ROOT}/", ""))
+    for page in api.glob("*.html"):
+        html = page.read_text(encoding="utf-8")
+        if "docs/" in html:
+            html = PAGE.sub(link_page, html)
+        # Doxygen 1.9 links to these sections even if all their entries are excluded.
+        for section in ("nested-classes", "concepts", "namespaces"):
+            if f'name="{section}"' not in html:
+                html = re.sub(rf'<a href="#{section}">[^<]*</a>( &#124;)?', "", html)
+        page.write_text(html, encoding="utf-8")
