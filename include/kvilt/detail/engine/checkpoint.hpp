@@ -1,6 +1,7 @@
 // Checkpoints: copies of a running store, which open as stores.
 #pragma once
 
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
@@ -84,7 +85,7 @@ private:
 
     // The maintainer lock guards the manifest: the maintainer edits it when it frees segments.
     ManifestState empty_copy() const {
-        const std::lock_guard lock(state_.maintainer);
+        const detail::MutexLock lock(state_.maintainer);
         const ManifestState& own = state_.disk.manifest->state();
         return {.identity = own.identity, .formats = own.formats};
     }
@@ -97,7 +98,7 @@ private:
             return scan.status();
         } else {
             Result<void> result;
-            const std::lock_guard lock(state_.writer);
+            const detail::MutexLock lock(state_.writer);
             state_.active->index.for_each([&](const LogRecord* head) {
                 if (!result || head->kind() != Kind::put) return;
                 Record record = head->record();

@@ -4,6 +4,7 @@
 
 #include <kvilt/core/stats.hpp>
 #include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/checkpoint.hpp>
 #include <kvilt/detail/engine/compaction/maintenance_scheduler.hpp>
 #include <kvilt/detail/engine/read/reader.hpp>
@@ -313,7 +314,7 @@ public:
         const auto entered = state_->exclusive_use.enter();
         KVILT_TRY(state_->health.check_no_failure());
         {
-            const std::lock_guard lock(state_->maintainer);
+            const detail::MutexLock lock(state_->maintainer);
             KVILT_TRY(flush_under_lock());
             maintenance_.maintainer().release_spare_segments();
         }
@@ -349,7 +350,7 @@ public:
         const auto entered = state_->exclusive_use.enter();
         std::uint64_t bytes = 0;
         {
-            const std::lock_guard lock(state_->maintainer); // its holder may replace the manifest file
+            const detail::MutexLock lock(state_->maintainer); // its holder may replace the manifest file
             KVILT_TRY_ASSIGN(manifest, Manifest::read(state_->disk.environment, state_->disk.directory));
             bytes += manifest.bytes();
         }
@@ -372,7 +373,7 @@ public:
         Stats result;
         const Pin pin(state_->epochs);
         {
-            const std::lock_guard lock(state_->writer);
+            const detail::MutexLock lock(state_->writer);
             const SuperVersion<P>& view = state_->current_view();
             for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable)) {
                 result.memtable_keys += memtable->index.count();
@@ -420,7 +421,7 @@ public:
     {
         const auto entered = state_->exclusive_use.enter();
         if (state_->options.read_only) return state_->health.check_writable();
-        if (const std::lock_guard lock(state_->maintainer); !state_->health.check_no_failure()) {
+        if (const detail::MutexLock lock(state_->maintainer); !state_->health.check_no_failure()) {
             KVILT_TRY(state_->check_present());
             KVILT_TRY(rewrite_log());
             state_->health.clear_failure(); // last, because nothing may be appended to the old log
@@ -480,6 +481,7 @@ public:
     MaintenanceScheduler<P>& maintenance() noexcept { return maintenance_; }
     Expiry<P>& expiry() noexcept { return expiry_; }
 
+    KVILT_EXCLUDES(state_->writer)
     Result<void> sync_to(LogPosition end)
         requires P::durable
     {
@@ -492,7 +494,8 @@ public:
     }
 
     // Does what follows a commit that ends at `end`. The caller has released the writer lock.
-    [[gnu::always_inline]] Result<void> after_commit(LogPosition end, std::size_t bytes, const WriteOptions& options) {
+    [[gnu::always_inline]] Result<void> after_commit(LogPosition end, std::size_t bytes, const WriteOptions& options)
+        KVILT_EXCLUDES(state_->writer) {
         maintenance_.after_commit(bytes);
         if constexpr (P::durable)
             if (syncs(options)) return sync_to(end);
@@ -570,7 +573,7 @@ public:
         KVILT_TRY(check_sync(options));
         for (;;) {
             {
-                std::unique_lock lock(state_->writer);
+                detail::UniqueLock lock(state_->writer);
                 KVILT_TRY_ASSIGN(ready, prepare());
                 if (ready) {
                     if constexpr (!std::same_as<Check, Always>) { // keeps a put small enough to be inlined
@@ -631,7 +634,7 @@ private:
                                [[maybe_unused]] Append append) {
         if constexpr (P::tables && P::durable) {
             if (ended || (ended.error() != Errc::full && ended.error() != Errc::read_only)) return ended;
-            std::unique_lock lock(state_->writer);
+            detail::UniqueLock lock(state_->writer);
             if (!writer_.prepare_in_reserve(body_bytes)) return ended;
             KVILT_TRY_ASSIGN(end, append());
             lock.unlock();
@@ -653,7 +656,7 @@ private:
         KVILT_TRY(state_->health.check_writable());
         if constexpr (P::tables) {
             {
-                const std::lock_guard lock(state_->maintainer);
+                const detail::MutexLock lock(state_->maintainer);
                 KVILT_TRY(flush_under_lock());
                 KVILT_TRY(maintenance_.maintainer().compact_all());
                 maintenance_.maintainer().release_spare_segments();
@@ -661,7 +664,7 @@ private:
             maintenance_.wake(); // the worker checks the new tables
             return {};
         } else {
-            const std::lock_guard lock(state_->maintainer);
+            const detail::MutexLock lock(state_->maintainer);
             return maintenance_.clean_all();
         }
     }
@@ -670,7 +673,7 @@ private:
         requires P::on_disk
     {
         if constexpr (P::tables) {
-            const std::lock_guard lock(state_->maintainer);
+            const detail::MutexLock lock(state_->maintainer);
             if (!state_->options.read_only) KVILT_TRY(flush_under_lock());
             return checkpoint_tables(*state_, state_->disk.resolve_user_path(directory));
         } else
@@ -686,22 +689,23 @@ private:
         return state_->check_present();
     }
 
+    KVILT_REQUIRES(state_->maintainer)
     Result<void> flush_under_lock()
         requires P::tables
     {
         KVILT_TRY(maintenance_.maintainer().flush_all()); // first: only a few memtables may be frozen at a time
         {
-            const std::lock_guard lock(state_->writer);
+            const detail::MutexLock lock(state_->writer);
             KVILT_TRY(writer_.freeze());
         }
         return maintenance_.maintainer().flush_all();
     }
 
-    Result<void> rewrite_log() {
+    Result<void> rewrite_log() KVILT_REQUIRES(state_->maintainer) {
         KVILT_TRY(state_->disk.manifest->rewrite(state_->disk.manifest->state()));
         if constexpr (P::durable) {
-            const std::lock_guard syncing(state_->syncer);
-            const std::lock_guard writing(state_->writer);
+            const detail::MutexLock syncing(state_->syncer);
+            const detail::MutexLock writing(state_->writer);
             KVILT_TRY(state_->log->rewrite_to_new_file());
             return writer_.begin_segment();
         } else {
@@ -712,7 +716,7 @@ private:
     // Seals the log and lists its segments in the manifest: if one is missing later it was lost, not torn by a crash.
     Result<void> seal_on_close() {
         if constexpr (P::durable) {
-            const std::lock_guard lock(state_->writer);
+            const detail::MutexLock lock(state_->writer);
             state_->epochs.collect();
             state_->free_ready(); // a freed segment must not be listed
             auto& log = *state_->log;

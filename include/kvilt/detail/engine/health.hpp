@@ -5,8 +5,8 @@
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 
-#include <mutex>
 #include <new>
 #include <utility>
 
@@ -29,11 +29,11 @@ public:
 
     // The two halves of check_writable().
     Result<void> check_no_failure() const {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return failure_;
     }
     Result<void> check_no_damage() const {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return damage_;
     }
 
@@ -48,11 +48,11 @@ public:
         refuse_writes(refusal("this failed: ", error, "; remove the cause, then call resume() or reopen the store"));
     }
 
-    void refuse_writes(Error refusal) noexcept { refuse(failure_, std::move(refusal)); }
+    void refuse_writes(Error refusal) noexcept { refuse(&failure_, std::move(refusal)); }
 
     // For maintenance that cannot read its input.
     void note_damage(const Error& error) noexcept {
-        refuse(damage_,
+        refuse(&damage_,
                refusal("damage keeps it from reclaiming space: ", error, error == Errc::corruption ? "" : damage_cure));
     }
 
@@ -62,14 +62,14 @@ public:
         return std::unexpected(std::move(error));
     }
 
-    void clear_failure() { clear(failure_); }
-    void clear_damage() { clear(damage_); }
+    void clear_failure() { clear(&failure_); }
+    void clear_damage() { clear(&damage_); }
 
     bool healthy() const noexcept { return !refusing_.load(std::memory_order_acquire); }
 
 private:
     [[gnu::noinline, gnu::cold]] Result<void> first_refusal() const {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return failure_.has_value() ? damage_ : failure_;
     }
 
@@ -81,22 +81,22 @@ private:
         return made;
     }
 
-    void refuse(Result<void>& reason, Error error) noexcept {
-        const std::lock_guard lock(mutex_);
-        if (reason) reason = std::unexpected(std::move(error));
+    void refuse(Result<void>* reason, Error error) noexcept {
+        const detail::MutexLock lock(mutex_);
+        if (*reason) *reason = std::unexpected(std::move(error));
         refusing_.store(true, std::memory_order_release);
     }
 
-    void clear(Result<void>& reason) {
-        const std::lock_guard lock(mutex_);
-        reason = {};
+    void clear(Result<void>* reason) {
+        const detail::MutexLock lock(mutex_);
+        *reason = {};
         refusing_.store(!failure_ || !damage_, std::memory_order_release);
     }
 
-    mutable typename Threads::Mutex mutex_;
+    mutable detail::CheckedMutex<typename Threads::Mutex> mutex_;
     typename Threads::template Atomic<bool> refusing_{false}; // one of the next two holds an error
-    Result<void> failure_{};
-    Result<void> damage_{};
+    Result<void> failure_ KVILT_GUARDED_BY(mutex_){};
+    Result<void> damage_ KVILT_GUARDED_BY(mutex_){};
 };
 
 KVILT_PRECOMPILED(Health<threads::One>);

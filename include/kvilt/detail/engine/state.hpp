@@ -4,6 +4,7 @@
 #include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/gc/reserved_space.hpp>
 #include <kvilt/detail/engine/health.hpp>
 #include <kvilt/detail/engine/policies.hpp>
@@ -19,7 +20,6 @@
 #include <kvilt/detail/env/fork_guard.hpp>
 
 #include <memory>
-#include <mutex>
 #include <new>
 #include <optional>
 #include <string>
@@ -127,7 +127,7 @@ struct Counters {
 template <class P>
 struct State {
     using Threads = typename P::Threads;
-    using Mutex = typename Threads::Mutex;
+    using Mutex = detail::CheckedMutex<typename Threads::Mutex>;
     template <class T>
     using Atomic = typename Threads::template Atomic<T>;
 
@@ -163,15 +163,15 @@ struct State {
     std::unique_ptr<typename P::Log> log{};
     std::unique_ptr<typename TablesOf<P>::type> tables{};
     [[no_unique_address]] Mutex freeing{};
-    std::vector<SegmentNumber> ready_segments{};
-    std::size_t retired_segments = 0; // retired but not in ready_segments yet
-    int segment_readers = 0;          // guarded by `freeing`, as the one before
+    std::vector<SegmentNumber> ready_segments KVILT_GUARDED_BY(freeing){};
+    std::size_t retired_segments KVILT_GUARDED_BY(freeing) = 0; // retired but not in ready_segments yet
+    int segment_readers KVILT_GUARDED_BY(freeing) = 0;
     HazardPointers<Threads> hazard_pointers{};
     Epochs<Threads> epochs{}; // destroyed before the objects that its retired items refer to
     VersionCopies<Threads> copies{epochs};
 
-    [[no_unique_address]] WaiterCountingMutex<Threads> maintainer{};
-    [[no_unique_address]] GroupCommitLock<Threads> syncer{};
+    [[no_unique_address]] detail::CheckedMutex<WaiterCountingMutex<Threads>> maintainer{};
+    [[no_unique_address]] detail::CheckedMutex<GroupCommitLock<Threads>> syncer{};
     [[no_unique_address]] Mutex writer{};
     WriteGate<Threads> gate{};
 
@@ -214,12 +214,13 @@ struct State {
 
     // Makes durable what was committed before the call in segment `from` and later ones, and marks in the log how far
     // it is synced. The caller does not hold the writer lock.
+    KVILT_EXCLUDES(writer)
     Result<void> sync_log(SegmentNumber from = 0)
         requires P::durable
     {
         auto synced = log->sync(from);
         if (!synced) return health.enter_read_only(std::move(synced).error());
-        const std::lock_guard lock(writer);
+        const detail::MutexLock lock(writer);
         log->mark_synced();
         return {};
     }
@@ -253,10 +254,10 @@ struct State {
 
     // Allocates memory for that many calls of retire_segment() and `others` of epochs.retire(), so that these do not
     // throw. It allocates more, because other threads may use some of it meanwhile.
-    void reserve_to_retire(std::size_t segments, std::size_t others = 0) {
+    void reserve_to_retire(std::size_t segments, std::size_t others = 0) KVILT_EXCLUDES(freeing) {
         constexpr std::size_t taken_meanwhile = Threads::many ? 64 : 0;
         epochs.reserve(segments + others + taken_meanwhile);
-        const std::lock_guard lock(freeing);
+        const detail::MutexLock lock(freeing);
         ready_segments.reserve(ready_segments.size() + retired_segments + segments);
     }
 
@@ -268,15 +269,15 @@ struct State {
     }
 
     // Frees the segment when the last reader that may see its records has left.
-    void retire_segment(SegmentNumber number, ReclaimEpoch birth_epoch = 0) {
+    void retire_segment(SegmentNumber number, ReclaimEpoch birth_epoch = 0) KVILT_EXCLUDES(freeing) {
         {
-            const std::lock_guard lock(freeing);
+            const detail::MutexLock lock(freeing);
             ++retired_segments;
         }
         epochs.retire(
             birth_epoch, this, reinterpret_cast<void*>(std::uintptr_t{number}), [](void* context, void* which) {
                 auto& owner = *static_cast<State*>(context);
-                const std::lock_guard lock(owner.freeing);
+                const detail::MutexLock lock(owner.freeing);
                 --owner.retired_segments;
                 owner.ready_segments.push_back(static_cast<SegmentNumber>(reinterpret_cast<std::uintptr_t>(which)));
             });
@@ -285,8 +286,8 @@ struct State {
     // Returns segments to the log that no reader sees any more, except those that a scan still needs. The caller holds
     // the writer lock. The worker removes the files later, if there is one; but a store that is cleaned removes them at
     // once, to stay within twice its live data.
-    void free_ready() {
-        const std::lock_guard lock(freeing);
+    void free_ready() KVILT_EXCLUDES(freeing) {
+        const detail::MutexLock lock(freeing);
         if (segment_readers != 0 || ready_segments.empty()) return;
         erase_where(ready_segments, [this](SegmentNumber number) {
             if constexpr (!P::tables) {
@@ -306,11 +307,11 @@ struct State {
     }
 
     // Frees what a scan has kept until now: without writers, nothing else would free it. The caller holds no lock.
-    void free_after_scan() noexcept {
+    void free_after_scan() noexcept KVILT_EXCLUDES(writer, freeing) {
         KVILT_TRY_BLOCK {
             epochs.collect();
-            if (std::unique_lock lock(freeing); ready_segments.empty()) return;
-            const std::lock_guard lock(writer);
+            if (detail::UniqueLock lock(freeing); ready_segments.empty()) return;
+            const detail::MutexLock lock(writer);
             free_ready();
             if constexpr (P::durable) log->remove_freed();
         }
@@ -328,7 +329,7 @@ struct State {
 
     private:
         void add(int by) noexcept {
-            const std::lock_guard lock(state_.freeing);
+            const detail::MutexLock lock(state_.freeing);
             state_.segment_readers += by;
         }
         State& state_;

@@ -3,11 +3,11 @@
 #pragma once
 
 #include <kvilt/detail/core/erase.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
 
 #include <algorithm>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
@@ -46,7 +46,7 @@ public:
     // process has prepared before it ended.
     Result<void> load(const LogState& log) {
         KVILT_TRY_ASSIGN(names, files().list(context_.directory));
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         kept_.clear();
         premature_.clear();
         for (const std::string& name : names) {
@@ -64,7 +64,7 @@ public:
 
     // Call it before the manifest forgets which segments counted, and sync the directory afterwards.
     void remove_premature() {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         for (const std::string& path : premature_) static_cast<void>(files().remove(path));
         premature_.clear();
         truncate_last();
@@ -73,7 +73,7 @@ public:
 
     // Begins a timeline, which is durable when the call returns.
     Result<void> begin_timeline(Sequence recovered) {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         if (timelines_.size() >= timelines_max) timelines_.erase(timelines_.begin());
         timelines_.push_back({context_.environment.random->next(), recovered});
         auto written = write_timelines();
@@ -83,13 +83,13 @@ public:
 
     // The present timeline; its id is 0 if the store was opened read-only.
     Timeline timeline() const {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         return timelines_.empty() ? Timeline{} : timelines_.back();
     }
 
     // Whether this store has, or had, the commit `last` that a follower has seen in a timeline.
     bool contains(std::uint64_t timeline, Sequence last) const {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         auto later =
             std::find_if(timelines_.begin(), timelines_.end(), [&](const Timeline& one) { return one.id == timeline; });
         if (later == timelines_.end()) return false;
@@ -103,7 +103,7 @@ public:
         if (bytes.size() > bytes_max_) return;
         const auto linked = files().link(path, path_of(segment));
         if (!linked && linked.error() != Errc::exists && !copy(path_of(segment), bytes)) return;
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         if (find(number) != kept_.end()) return; // an earlier attempt to free the segment has failed
         kept_.push_back(segment);
         trim(bytes_max_);
@@ -117,7 +117,7 @@ public:
 
     // Removes the older half of the history, at least one segment. Returns false if there is none.
     bool drop_half() {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         if (kept_.empty()) return false;
         trim(bytes(lock) / 2);
         return true;
@@ -125,7 +125,7 @@ public:
 
     // The first segment with this or a higher number; its number is 0 if there is none.
     SealedSegment find_from(SegmentNumber number) const {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         SealedSegment first;
         for (const SealedSegment& one : kept_)
             if (one.number >= number && (first.number == 0 || one.number < first.number)) first = one;
@@ -138,11 +138,13 @@ public:
     }
 
     std::size_t bytes() const noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         return bytes(lock);
     }
 
 private:
+    using Mutex = kvilt::detail::CheckedMutex<typename Threads::Mutex>;
+
     static constexpr std::size_t timelines_max = 4096; // a follower may miss so many openings
     static constexpr std::uint32_t version = 1;
 
@@ -150,17 +152,17 @@ private:
     std::string path_of(const std::string& name) const { return context_.directory + "/" + name; }
     std::string path_of(const SealedSegment& one) const { return path_of(history_file_name(one.number, one.end)); }
 
-    auto find(SegmentNumber number) const noexcept {
+    auto find(SegmentNumber number) const noexcept KVILT_REQUIRES(mutex_) {
         return std::find_if(kept_.begin(), kept_.end(), [&](const auto& one) { return one.number == number; });
     }
-    std::size_t bytes(const std::lock_guard<typename Threads::Mutex>&) const noexcept {
+    std::size_t bytes(const kvilt::detail::MutexLock<Mutex>&) const noexcept KVILT_REQUIRES(mutex_) {
         std::size_t sum = 0;
         for (const SealedSegment& one : kept_) sum += one.end;
         return sum;
     }
 
-    // Removes the oldest segments that are too many. The caller holds mutex_.
-    void trim(std::size_t bytes_max) {
+    // Removes the oldest segments that are too many.
+    void trim(std::size_t bytes_max) KVILT_REQUIRES(mutex_) {
         std::size_t sum = 0;
         for (const SealedSegment& one : kept_) sum += one.end;
         while (sum > bytes_max) {
@@ -173,7 +175,7 @@ private:
     }
 
     // A process that was killed may have left the unused ends of the last segments.
-    void truncate_last() {
+    void truncate_last() KVILT_REQUIRES(mutex_) {
         for (auto one = kept_.rbegin(); one != kept_.rend() && truncate(*one);) ++one;
     }
 
@@ -187,7 +189,7 @@ private:
     }
 
     // A damaged or missing file means that the store knows no former timeline, so each follower finds a gap.
-    void read_timelines() {
+    void read_timelines() KVILT_REQUIRES(mutex_) {
         timelines_.clear();
         auto file = files().open(path_of(std::string(timelines_file)), OpenMode::read);
         if (!file) return;
@@ -205,7 +207,7 @@ private:
                 {coding::load<std::uint64_t>(body.data() + at), coding::load<std::uint64_t>(body.data() + at + 8)});
     }
 
-    Result<void> write_timelines() const {
+    Result<void> write_timelines() const KVILT_REQUIRES(mutex_) {
         std::string text(FileHeader::bytes, '\0');
         FileHeader{.version = version, .identity = context_.identity}.write(text.data(), "his");
         for (const Timeline& one : timelines_) {
@@ -225,10 +227,10 @@ private:
 
     const LogContext context_;
     const std::size_t bytes_max_;
-    mutable typename Threads::Mutex mutex_{}; // guards the rest
-    std::vector<SealedSegment> kept_{};
-    std::vector<std::string> premature_{};
-    std::vector<Timeline> timelines_{}; // the oldest first
+    mutable Mutex mutex_{};
+    std::vector<SealedSegment> kept_ KVILT_GUARDED_BY(mutex_){};
+    std::vector<std::string> premature_ KVILT_GUARDED_BY(mutex_){};
+    std::vector<Timeline> timelines_ KVILT_GUARDED_BY(mutex_){}; // the oldest first
 };
 
 } // namespace detail

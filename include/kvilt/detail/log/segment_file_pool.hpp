@@ -2,6 +2,7 @@
 // docs/formats/log.md
 #pragma once
 
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/log/log_segment.hpp>
 #include <kvilt/detail/log/recovery_analysis.hpp>
 #include <kvilt/env/posix.hpp> // where a store opens by default
@@ -15,7 +16,7 @@ class SegmentFilePool {
 public:
     using Segment = LogSegment<Threads, Memory>;
     using SegmentPtr = std::shared_ptr<Segment>;
-    using Mutex = typename Threads::Mutex;
+    using Mutex = kvilt::detail::CheckedMutex<typename Threads::Mutex>;
 
     SegmentFilePool(const LogContext& context, const Options& options)
         : context_(context), spare_bytes_max_(options.spare_bytes_max),
@@ -23,19 +24,19 @@ public:
 
     const LogContext& context() const noexcept { return context_; }
     void limit(std::size_t cap) noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         sizes_.limit(cap);
     }
     void grow(std::size_t used, std::size_t capacity) noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         sizes_.grow(used, capacity);
     }
     void continue_after(std::size_t bytes) noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         sizes_.continue_after(bytes);
     }
     bool too_many(std::size_t count, std::size_t bytes) const noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         return sizes_.too_many(count, bytes);
     }
     ~SegmentFilePool() { remove_freed(); }
@@ -86,12 +87,13 @@ public:
     // The caller calls its begin().
     Result<SegmentPtr> take(std::size_t needed, SegmentNumber number) {
         if (auto spare = take_spare(needed, number)) return spare;
-        const std::lock_guard creating(creating_); // only one thread creates the next file, the other waits for it
+        const kvilt::detail::MutexLock creating(
+            creating_); // only one thread creates the next file, the other waits for it
         if (auto spare = take_spare(needed, number)) return spare;
         auto created = create(named(needed));
         if (!created && remove_freed() != 0) created = create(named(needed)); // that has freed space on the device
         if (!created) return created;
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         last_ = number;
         return created;
     }
@@ -105,10 +107,10 @@ public:
     // It does not keep a file that is too small by now; otherwise the speed of the worker would decide how large
     // segments get.
     void prepare_spare(SegmentNumber last) {
-        const std::lock_guard creating(creating_);
+        const kvilt::detail::MutexLock creating(creating_);
         SegmentPtr segment;
         {
-            const std::lock_guard lock(mutex_);
+            const kvilt::detail::MutexLock lock(mutex_);
             const auto reusable = [this](const SegmentPtr& spare) { return sizes_.reusable(spare->capacity); };
             if (last_ != last || std::any_of(spares_.begin(), spares_.end(), reusable) ||
                 !has_spare_room(sizes_.wanted()))
@@ -134,7 +136,7 @@ public:
 
     // Keeps at most `keep_bytes` of free files; the others wait for remove_freed().
     void drop_spares(std::size_t keep_bytes) {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         while (spare_bytes_.load(std::memory_order_relaxed) > keep_bytes) {
             defer_removal(spares_.back(), lock);
             spare_bytes_.fetch_sub(spares_.back()->capacity);
@@ -147,7 +149,7 @@ public:
     [[gnu::noinline]] std::size_t remove_freed() {
         std::vector<SegmentPtr> freed;
         {
-            const std::lock_guard lock(mutex_);
+            const kvilt::detail::MutexLock lock(mutex_);
             freed.swap(freed_);
         }
         for (SegmentPtr& segment : freed) {
@@ -249,10 +251,10 @@ private:
 
     // Returns a file that is to be created. No name is used twice, even if creating it fails.
     SegmentPtr named(std::size_t needed) {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         return named(needed, lock);
     }
-    SegmentPtr named(std::size_t needed, const std::lock_guard<Mutex>&) {
+    SegmentPtr named(std::size_t needed, const kvilt::detail::MutexLock<Mutex>&) KVILT_REQUIRES(mutex_) {
         auto segment = std::make_shared<Segment>();
         segment->path = context_.directory + "/" + segment_file_name(next_file_++);
         segment->capacity = sizes_.capacity(needed);
@@ -282,7 +284,7 @@ private:
 
     template <class Fits>
     bool keep(const SegmentPtr& segment, Fits fits) {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         if (!has_spare_room(segment->capacity) || !fits(segment->capacity)) return false;
         spares_.push_back(segment);
         spare_bytes_.fetch_add(segment->capacity);
@@ -290,25 +292,24 @@ private:
     }
 
     bool defer_removal(const SegmentPtr& segment) {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         if (freed_bytes_.load(std::memory_order_relaxed) + segment->capacity > spare_bytes_max_ / 2) return false;
         defer_removal(segment, lock);
         return true;
     }
-    void defer_removal(const SegmentPtr& segment, const std::lock_guard<Mutex>&) {
+    void defer_removal(const SegmentPtr& segment, const kvilt::detail::MutexLock<Mutex>&) KVILT_REQUIRES(mutex_) {
         freed_.push_back(segment);
         freed_bytes_.fetch_add(segment->capacity);
     }
 
-    // The caller holds mutex_.
-    bool has_spare_room(std::size_t capacity) const noexcept {
+    bool has_spare_room(std::size_t capacity) const noexcept KVILT_REQUIRES(mutex_) {
         return spare_bytes_.load(std::memory_order_relaxed) + capacity <=
                std::min(spare_bytes_max_, 2 * sizes_.wanted());
     }
 
     // Returns null if no spare file has the right size.
     SegmentPtr take_spare(std::size_t needed, SegmentNumber number) {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         for (auto spare = spares_.begin(); spare != spares_.end(); ++spare) {
             if ((*spare)->capacity < needed || !sizes_.reusable((*spare)->capacity)) continue;
             SegmentPtr taken = std::move(*spare);
@@ -327,8 +328,8 @@ private:
     SegmentSizes sizes_;
     SegmentNumber last_ = 0; // the last segment that got a file
     std::uint32_t next_file_ = 1;
-    std::vector<SegmentPtr> spares_{};
-    std::vector<SegmentPtr> freed_{}; // they wait for remove_freed()
+    std::vector<SegmentPtr> spares_ KVILT_GUARDED_BY(mutex_){};
+    std::vector<SegmentPtr> freed_ KVILT_GUARDED_BY(mutex_){}; // they wait for remove_freed()
     typename Threads::template Atomic<std::size_t> spare_bytes_{0};
     typename Threads::template Atomic<std::size_t> freed_bytes_{0};
     std::vector<std::string> leftovers_{};

@@ -2,12 +2,12 @@
 // docs/policies/log.md
 #pragma once
 
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/log/prefault.hpp>
 #include <kvilt/detail/log/segment_file_pool.hpp>
 #include <kvilt/detail/log/verify_frames.hpp>
 
 #include <cassert>
-#include <mutex>
 #include <utility>
 
 namespace kvilt::log::detail {
@@ -71,7 +71,7 @@ public:
     [[gnu::noinline]] LogPosition reopen_last() {
         Segment* const last = find(next_ - 1);
         if (last == nullptr || !last->reopen(*context().environment.files)) return {};
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         active_ = last;
         return reopened_at_ = end();
     }
@@ -118,7 +118,7 @@ public:
         KVILT_TRY(flush_active());
         store_.remove_leftovers();
         {
-            const std::lock_guard lock(mutex_);
+            const kvilt::detail::MutexLock lock(mutex_);
             segments_.reserve_one();
         }
         KVILT_TRY_ASSIGN(segment, store_.take(FileHeader::bytes + overhead + body_bytes, next_));
@@ -132,7 +132,7 @@ public:
             store_.discard(*segment);
             return begun;
         }
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         ended_ = false;
         active_ = &segments_.add(std::move(segment));
         end_.store(LogPosition{next_, FileHeader::bytes}.packed(), std::memory_order_release);
@@ -144,7 +144,7 @@ public:
         std::shared_ptr<Segment> segment;
         LogPosition end{};
         {
-            const std::lock_guard lock(mutex_);
+            const kvilt::detail::MutexLock lock(mutex_);
             if (active_ == nullptr) return;
             segment = segments_.last();
             end = {active_->number, active_->end.load(std::memory_order_relaxed)};
@@ -164,7 +164,7 @@ public:
     // Only one sync runs at a time. The kernel reports lost pages to one caller only, and the next sync succeeds. A
     // thread that has waited here finds the file marked as failed.
     [[gnu::noinline]] Result<void> sync(SegmentNumber from = 0, SegmentNumber to = ~SegmentNumber{0}) {
-        const std::lock_guard syncing(syncing_);
+        const kvilt::detail::MutexLock syncing(syncing_);
         const SegmentNumber last = std::min(to, end().number); // later ones were begun after the call
         for (std::size_t bytes = 0;;) {
             const SegmentRange one = next_unsynced(from);
@@ -179,7 +179,7 @@ public:
                 one.segment->memory.will_sync(one.begin, one.end);
                 done = without_throwing([&] { return one.segment->sync(); });
             }
-            const std::lock_guard lock(mutex_);
+            const kvilt::detail::MutexLock lock(mutex_);
             Segment* segment = segments_.find(one.number);
             if (!done) one.segment->fail(done.error());
             if (segment == nullptr) continue; // freed meanwhile: no longer needed
@@ -192,7 +192,7 @@ public:
     [[gnu::noinline]] void mark_synced() {
         std::shared_ptr<Segment> last;
         {
-            const std::lock_guard lock(mutex_);
+            const kvilt::detail::MutexLock lock(mutex_);
             last = segments_.last();
             if (last == nullptr || last->listed || !last->written) return;
         }
@@ -201,7 +201,7 @@ public:
     }
 
     void roll_back(LogPosition from, const Error& error) noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         active_->end.store(from.offset, std::memory_order_release);
         active_->synced_end = std::min(active_->synced_end, from.offset);
         active_->fail(error);
@@ -216,7 +216,7 @@ public:
             if (one.segment == nullptr) return {};
             KVILT_TRY(one.segment->rewrite_to_new_file(files, one.end));
             KVILT_TRY(files.sync_directory(context().directory));
-            const std::lock_guard lock(mutex_);
+            const kvilt::detail::MutexLock lock(mutex_);
             one.segment->written = {};
             segments_.find(one.number)->synced_end = one.end;
             advance_synced();
@@ -238,7 +238,7 @@ public:
     SegmentNumber next_number() const noexcept { return next_; }
 
     std::vector<SegmentNumber> segments() const {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         std::vector<SegmentNumber> numbers;
         for (const auto& segment : segments_)
             if (segment->end.load(std::memory_order_relaxed) > FileHeader::bytes) numbers.push_back(segment->number);
@@ -246,7 +246,7 @@ public:
     }
 
     SegmentNumber segment_of(const LogRecord* record) const noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         const Segment* segment = segments_.find_address(record);
         return segment == nullptr ? 0 : segment->number;
     }
@@ -289,7 +289,7 @@ public:
     [[gnu::noinline]] void free(SegmentNumber number) {
         std::shared_ptr<Segment> gone;
         {
-            const std::lock_guard lock(mutex_);
+            const kvilt::detail::MutexLock lock(mutex_);
             gone = segments_.take(number);
             if (gone == nullptr) return;
             if (gone.get() == active_) active_ = nullptr;
@@ -302,7 +302,7 @@ public:
 
     std::size_t memory_bytes() const noexcept { return disk_bytes(); }
     std::size_t disk_bytes() const noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         std::size_t bytes = store_.idle_bytes();
         for (const auto& segment : segments_) bytes += segment->capacity;
         return bytes;
@@ -338,7 +338,7 @@ public:
     Result<Bytes> verify_at(const char* address) const {
         const Segment* segment = nullptr;
         {
-            const std::lock_guard lock(mutex_);
+            const kvilt::detail::MutexLock lock(mutex_);
             segment = segments_.find_address(address);
         }
         if (segment == nullptr) return Bytes();
@@ -370,13 +370,12 @@ protected: // for WithHistory
     }
 
     std::unexpected<Error> fail(Segment& segment, Error error) noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         segment.fail(error);
         return std::unexpected(std::move(error));
     }
 
-    // The caller holds syncing_.
-    void note_sync(std::size_t bytes) noexcept {
+    void note_sync(std::size_t bytes) noexcept KVILT_REQUIRES(syncing_) {
         const unsigned before = large_syncs_.load(std::memory_order_relaxed);
         large_syncs_.store(bytes < 256_KiB ? 0 : std::min(before + 1, 2U), std::memory_order_relaxed);
     }
@@ -397,18 +396,18 @@ protected: // for WithHistory
     }
 
     std::size_t used_bytes() const noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         std::size_t bytes = 0;
         for (const auto& segment : segments_) bytes += segment->end.load(std::memory_order_relaxed);
         return bytes;
     }
 
     Segment* find(SegmentNumber number) const noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         return segments_.find(number);
     }
     Segment* find_from(SegmentNumber number) const noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         return segments_.find_from(number);
     }
 
@@ -426,7 +425,7 @@ protected: // for WithHistory
     }
 
     void close_active() noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         if (!std::exchange(ended_, true))
             store_.grow(active_ == nullptr ? 0 : active_->end.load(), active_ == nullptr ? 0 : active_->capacity);
         active_ = nullptr;
@@ -439,13 +438,13 @@ protected: // for WithHistory
     }
 
     bool has_failed(const Segment& segment) const noexcept {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         return !segment.written;
     }
 
     // The first segment from `from` on with bytes that are not durable; without a segment if there is none.
     SegmentRange next_unsynced(SegmentNumber from) const {
-        const std::lock_guard lock(mutex_);
+        const kvilt::detail::MutexLock lock(mutex_);
         for (const auto& segment : segments_) {
             const std::uint32_t end = segment->end.load(std::memory_order_acquire);
             if (segment->number >= from && segment->synced_end < end && !segment->listed)
@@ -454,8 +453,8 @@ protected: // for WithHistory
         return {};
     }
 
-    // Moves synced_ to the first byte that may not be durable. Freed segments do not matter. The caller holds mutex_.
-    void advance_synced() noexcept {
+    // Moves synced_ to the first byte that may not be durable. Freed segments do not matter.
+    void advance_synced() noexcept KVILT_REQUIRES(mutex_) {
         LogPosition durable = LogPosition::unpack(synced_.load(std::memory_order_relaxed));
         for (const auto& segment : segments_) {
             durable = std::max(durable, LogPosition{segment->number, segment->synced_end});
@@ -465,8 +464,9 @@ protected: // for WithHistory
     }
 
     SegmentFilePool<Threads, Memory> store_; // for the writer only, except where its members say otherwise
-    typename Threads::Mutex syncing_;        // held during a sync; taken before the next one
-    mutable typename Threads::Mutex mutex_;  // guards segments_, their synced_end and the failures of their files
+    kvilt::detail::CheckedMutex<typename Threads::Mutex> syncing_; // held during a sync; taken before the next one
+    mutable kvilt::detail::CheckedMutex<typename Threads::Mutex>
+        mutex_; // guards segments_, their synced_end and the failures of their files
     SegmentTable<std::shared_ptr<Segment>> segments_; // only the writer changes it
     Segment* active_ = nullptr;                       // for the writer only, as the next one
     bool ended_ = false;                              // active_ was ended, and store_ already knows how full it was

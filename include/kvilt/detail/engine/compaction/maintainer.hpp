@@ -204,7 +204,7 @@ private:
         if constexpr (counts_reads<P>) reads_at_last_change_ = state_.epochs.reads();
     }
 
-    void release_spare_segments(std::unique_lock<typename P::Threads::Mutex> lock) {
+    void release_spare_segments(std::unique_lock<typename State<P>::Mutex> lock) {
         if (state_.log->active() != 0) return;
         state_.free_ready();
         state_.log->limit_spare_bytes(std::max<std::size_t>(spare_bytes_least, table_bytes() / 8));

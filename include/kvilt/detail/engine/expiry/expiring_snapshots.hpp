@@ -2,12 +2,12 @@
 // docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/expiry/expiry_clock.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
 
 #include <algorithm>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <vector>
 
@@ -59,27 +59,27 @@ public:
     }
 
     Mark take(const typename Threads::template Atomic<Sequence>& published) {
-        const std::lock_guard lock(times_mutex_);
+        const detail::MutexLock lock(times_mutex_);
         times_.reserve(times_.size() + 1);
         const Mark mark{Base::take(published), now()};
         times_.push_back(mark.now); // time only grows, so this stays sorted
         return mark;
     }
     void add(const Mark& mark) {
-        const std::lock_guard lock(times_mutex_);
+        const detail::MutexLock lock(times_mutex_);
         times_.reserve(times_.size() + 1);
         Base::add(mark);
         times_.insert(std::lower_bound(times_.begin(), times_.end(), mark.now), mark.now);
     }
     void release(const Mark& mark) noexcept {
-        const std::lock_guard lock(times_mutex_);
+        const detail::MutexLock lock(times_mutex_);
         Base::release(mark);
         times_.erase(std::lower_bound(times_.begin(), times_.end(), mark.now));
     }
 
     // Lets a mark read at a later time. So marks in several engines can have the same one.
     void move(Mark& mark, Deadline now) noexcept {
-        const std::lock_guard lock(times_mutex_);
+        const detail::MutexLock lock(times_mutex_);
         times_.erase(std::lower_bound(times_.begin(), times_.end(), mark.now));
         times_.insert(std::lower_bound(times_.begin(), times_.end(), now), now); // where there was room before
         mark.now = now;
@@ -88,14 +88,14 @@ public:
     // Whether a snapshot may have reached `older` but not `newer`.
     bool any_between(const Moment& older, const Moment& newer) const {
         if (Base::any_between(older, newer)) return true;
-        const std::lock_guard lock(times_mutex_);
+        const detail::MutexLock lock(times_mutex_);
         const auto first = std::lower_bound(times_.begin(), times_.end(), older.time);
         return first != times_.end() && *first < newer.time;
     }
 
     // What has expired at this time is absent for every reader, present or later.
     Deadline expired_until() const {
-        const std::lock_guard lock(times_mutex_);
+        const detail::MutexLock lock(times_mutex_);
         return times_.empty() ? now() : times_.front();
     }
 
@@ -108,14 +108,14 @@ public:
     class TimeHold {
     public:
         explicit TimeHold(ExpiringSnapshots& snapshots) : snapshots_(snapshots) {
-            const std::lock_guard lock(snapshots_.times_mutex_);
+            const detail::MutexLock lock(snapshots_.times_mutex_);
             time_ = snapshots_.now();
             snapshots_.times_.push_back(time_);
         }
         TimeHold(const TimeHold&) = delete;
         TimeHold& operator=(const TimeHold&) = delete;
         ~TimeHold() {
-            const std::lock_guard lock(snapshots_.times_mutex_);
+            const detail::MutexLock lock(snapshots_.times_mutex_);
             auto& times = snapshots_.times_;
             times.erase(std::lower_bound(times.begin(), times.end(), time_));
         }
@@ -127,8 +127,8 @@ public:
 
 private:
     std::shared_ptr<ExpiryClock<Threads>> clock_{};
-    [[no_unique_address]] mutable typename Threads::Mutex times_mutex_{};
-    std::vector<Deadline> times_{}; // of all registered marks, sorted
+    [[no_unique_address]] mutable detail::CheckedMutex<typename Threads::Mutex> times_mutex_{};
+    std::vector<Deadline> times_ KVILT_GUARDED_BY(times_mutex_){}; // of all registered marks, sorted
 };
 
 } // namespace kvilt::engine

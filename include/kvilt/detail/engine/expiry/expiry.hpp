@@ -4,6 +4,7 @@
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/expiry/expiring_snapshots.hpp>
 #include <kvilt/detail/engine/expiry/expiry_sweeper.hpp>
@@ -11,7 +12,6 @@
 
 #include <algorithm>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 
@@ -78,7 +78,7 @@ public:
     Result<void> enable() {
         if constexpr (P::on_disk) {
             KVILT_TRY(state_.health.check_writable());
-            const std::lock_guard lock(state_.maintainer);
+            const detail::MutexLock lock(state_.maintainer);
             if (enabled()) return {};
             KVILT_TRY(clock().create_file(*state_.disk.environment.files, state_.disk.directory));
             ManifestState next = state_.disk.manifest->state();
@@ -148,7 +148,7 @@ private:
         std::size_t dropped = 0;
         for (bool more = true; more && bytes > 0;) {
             const std::size_t slice = std::min(bytes, slice_bytes);
-            const std::lock_guard lock(state_.writer);
+            const detail::MutexLock lock(state_.writer);
             more = sweeper_.sweep(slice);
             dropped += sweeper_.take_dropped_bytes();
             bytes -= slice;
@@ -162,7 +162,7 @@ private:
     {
         const CleaningSizes<P> sizes(state_);
         for (std::size_t left = state_.log->memory_bytes(); left > 0; left -= std::min(left, slice_bytes)) {
-            const std::lock_guard lock(state_.writer);
+            const detail::MutexLock lock(state_.writer);
             if (!sizes.over(sizes.limit()) || !writer_.cleaner().step(slice_bytes)) return;
         }
     }

@@ -7,11 +7,11 @@
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <algorithm>
 #include <memory>
-#include <mutex>
 #include <string>
 
 namespace kvilt::engine {
@@ -54,7 +54,7 @@ public:
 
     // Creates the file, which is durable when the call returns.
     Result<void> create_file(FileSystem& files, const std::string& directory) {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         KVILT_TRY_ASSIGN(file, write_new_file(files, directory, stored_.time));
         file_ = std::move(file);
         boot_id_ = clock_->boot_id();
@@ -63,7 +63,7 @@ public:
 
     // For a checkpoint, which has no file yet.
     Result<void> copy_to(FileSystem& files, const std::string& directory) const {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         KVILT_TRY(write_new_file(files, directory, exact_));
         return {};
     }
@@ -79,7 +79,7 @@ public:
 
     // Call it at a clean close: the next start then goes on from the present time.
     void settle() {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (file_ != nullptr) (void)write(*file_, {.time = read_clocks()});
     }
 
@@ -102,7 +102,7 @@ private:
     // While the clock of the system is behind, time goes on with the monotonic clock, but slower. So it never goes
     // back, and the two meet again. The monotonic clock is read last: a pause between them must not look as if the
     // other one had been set forwards.
-    Deadline read_clocks() noexcept {
+    Deadline read_clocks() noexcept KVILT_REQUIRES(mutex_) {
         const Deadline wall = to_us(clock_->wall_time());
         const std::uint64_t ticks = to_us(clock_->monotonic_time());
         const std::uint64_t passed = ticks - ticks_;
@@ -113,7 +113,7 @@ private:
     }
 
     [[gnu::noinline]] Deadline advance() {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         read_clocks();
         const Deadline bound = stored_.at_boot + ticks_;
         const bool leaped = stored_.boot_id != 0 && exact_ > bound;
@@ -187,7 +187,7 @@ private:
 
     const Clock* clock_;
     typename Threads::template Atomic<Deadline> last_{0};
-    [[no_unique_address]] mutable typename Threads::Mutex mutex_{}; // guards all below
+    [[no_unique_address]] mutable detail::CheckedMutex<typename Threads::Mutex> mutex_{}; // guards all below
     Deadline exact_ = 0;
     std::uint64_t ticks_; // of the monotonic clock at `exact_`
     Stored stored_{};

@@ -3,6 +3,7 @@
 // segment first, so that a tombstone is freed later than every version that it hides.
 #pragma once
 
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/gc/cleaning_order.hpp>
 #include <kvilt/detail/engine/gc/cleaning_sizes.hpp>
 #include <kvilt/detail/engine/gc/range_sweeper.hpp>
@@ -79,7 +80,7 @@ public:
         std::vector<SegmentNumber> numbers;
         std::vector<SealedSegment> sealed;
         {
-            const std::lock_guard lock(state_.writer);
+            const detail::MutexLock lock(state_.writer);
             if (scanned_.empty()) return {};
             numbers = scanned_;
             // Scanned segments need no sync. All others need it: recovery cuts the log at the first gap, and would lose
@@ -101,7 +102,7 @@ public:
             return state_.health.enter_read_only(std::move(edited).error());
         }
         {
-            const std::lock_guard lock(state_.writer); // meanwhile the writer has only appended
+            const detail::MutexLock lock(state_.writer); // meanwhile the writer has only appended
             scanned_.erase(scanned_.begin(), scanned_.begin() + static_cast<std::ptrdiff_t>(numbers.size()));
         }
         for (const SegmentNumber number : numbers) state_.retire_segment(number);

@@ -5,6 +5,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/state.hpp>
 #include <kvilt/detail/monitoring/call_sampler.hpp>
 #include <kvilt/monitoring/metrics.hpp>
@@ -13,7 +14,6 @@
 #include <array>
 #include <chrono>
 #include <memory>
-#include <mutex>
 #include <sched.h>
 #include <string>
 #include <utility>
@@ -68,7 +68,7 @@ public:
             KVILT_TRY_BLOCK {
                 describe(event);
                 event.time = clock_ != nullptr ? clock_->wall_time() : WallTime(from_us(system_time()));
-                const std::lock_guard lock(mutex_);
+                const detail::MutexLock lock(mutex_);
                 if (waiting_.size() < waiting_max) {
                     waiting_.push_back(std::move(event));
                     return;
@@ -87,7 +87,7 @@ public:
             using kvilt::detail::HookDeferral;
             if (HookDeferral::is_active()) return HookDeferral::defer(this->weak_from_this(), later);
             std::vector<Event> events;
-            for (std::unique_lock lock(mutex_); !delivering_ && !stopped_ && !waiting_.empty();) {
+            for (detail::UniqueLock lock(mutex_); !delivering_ && !stopped_ && !waiting_.empty();) {
                 delivering_ = true;
                 events.swap(waiting_);
                 lock.unlock();
@@ -101,7 +101,7 @@ public:
 
     // Returns when the hook has ended. It is not called again before resume_events().
     void stop_events() noexcept {
-        for (std::unique_lock lock(mutex_);; lock.lock()) {
+        for (detail::UniqueLock lock(mutex_);; lock.lock()) {
             stopped_ = true;
             if (!delivering_ || in_hook()) return;
             lock.unlock();
@@ -110,7 +110,7 @@ public:
     }
 
     void resume_events() noexcept {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         stopped_ = false;
     }
 
@@ -145,10 +145,10 @@ private:
     std::array<Count, task_names.size()> task_bytes_{};
     std::array<Count, error_codes> errors_{};
     Count lost_events_{0};
-    Mutex mutex_{};
-    std::vector<Event> waiting_{};
-    bool delivering_ = false;
-    bool stopped_ = false;
+    detail::CheckedMutex<Mutex> mutex_{};
+    std::vector<Event> waiting_ KVILT_GUARDED_BY(mutex_){};
+    bool delivering_ KVILT_GUARDED_BY(mutex_) = false;
+    bool stopped_ KVILT_GUARDED_BY(mutex_) = false;
 };
 
 // What one engine adds.
@@ -266,20 +266,20 @@ public:
     void use_monitor(const Monitor& monitor) noexcept { monitor_ = &monitor; }
 
     Mark take(const auto& published) {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         begun_.reserve(begun_.size() + 1);
         const Mark mark = Snapshots::take(published);
         begun_.push_back({mark, monitor_->now_us()});
         return mark;
     }
     void add(const Mark& mark) {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         begun_.reserve(begun_.size() + 1);
         Snapshots::add(mark);
         begun_.push_back({mark, monitor_->now_us()});
     }
     void release(const Mark& mark) noexcept {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         Snapshots::release(mark);
         const auto same = [&](const Begun& one) { return one.at == Sequence{mark}; };
         begun_.erase(std::find_if(begun_.begin(), begun_.end(), same));
@@ -287,7 +287,7 @@ public:
 
     // The age of the oldest one, or 0 if there is none.
     std::uint64_t oldest_us() const {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return begun_.empty() ? 0 : monitor_->now_us() - begun_.front().time_us;
     }
 
@@ -297,8 +297,8 @@ private:
         std::uint64_t time_us;
     };
     const Monitor* monitor_ = nullptr;
-    [[no_unique_address]] mutable typename Monitor::Mutex mutex_{};
-    std::vector<Begun> begun_{}; // in the order of their times
+    [[no_unique_address]] mutable detail::CheckedMutex<typename Monitor::Mutex> mutex_{};
+    std::vector<Begun> begun_ KVILT_GUARDED_BY(mutex_){}; // in the order of their times
 };
 
 template <Monitored P, class Snapshots>

@@ -5,12 +5,12 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
 
 #include <algorithm>
 #include <functional>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
@@ -31,7 +31,7 @@ public:
     // The writer calls this before it publishes a put of `key`. If there is no memory to split a range, all ranges are
     // dropped.
     void note_put(Bytes key) noexcept {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (++puts_unused_ > ranges_max) ranges_.clear();
         KVILT_TRY_BLOCK {
             for (Watch* watch = watches_; watch != nullptr; watch = watch->next_) watch->exclude(key);
@@ -43,7 +43,7 @@ public:
 
     // The same before many keys appear at once: drops all ranges.
     void note_load() noexcept {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         drop_all();
         update_any();
     }
@@ -51,20 +51,20 @@ public:
     // The writer calls this when it erases `key`.
     void note_erase(Bytes key) noexcept {
         if (++erased_ % erased_per_note != 0) return;
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         KVILT_TRY_BLOCK { last_erased_.emplace(key); }
         KVILT_CATCH(...) { last_erased_.reset(); }
     }
     // Returns a key that was erased since the last call, if there is one. Keys near it may be erased, too.
     std::optional<std::string> take_erased_key() noexcept {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return std::exchange(last_erased_, std::nullopt);
     }
 
     // If `key` is in an empty range for readers at `at`: returns the end of the range, from which a scan can go on. In
     // reverse it returns the start: the scan goes on with keys below it.
     std::optional<std::string> skip(Bytes key, const Moment& at, bool reverse) {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         std::optional<std::string> bound;
         auto range = containing(key);
         while (range != ranges_.end() && range->second.since.reached_by(at)) {
@@ -78,7 +78,7 @@ public:
     // A reader at `now`, which has the newest sequence, has found no key from `from` up to but not including `to`. The
     // caller holds the writer lock.
     [[gnu::noinline]] void extend(const std::string& from, const std::string& to, const Moment& now) {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         const Place first = first_ending_above(from);
         Place behind = first;
         Moment oldest = now;
@@ -105,7 +105,7 @@ public:
 
     // Forgets all ranges, because one of them was not committed.
     void forget() noexcept {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         ranges_.clear();
         update_any();
     }
@@ -115,14 +115,14 @@ public:
     public:
         Watch(EmptyRanges& ranges, Range range, bool reverse)
             : ranges_(ranges), range_(std::move(range)), reverse_(reverse) {
-            const std::lock_guard lock(ranges_.mutex_);
+            const detail::MutexLock lock(ranges_.mutex_);
             next_ = std::exchange(ranges_.watches_, this);
             ranges_.update_any();
         }
         Watch(const Watch&) = delete;
         Watch& operator=(const Watch&) = delete;
         ~Watch() {
-            const std::lock_guard lock(ranges_.mutex_);
+            const detail::MutexLock lock(ranges_.mutex_);
             Watch** place = &ranges_.watches_;
             while (*place != this) place = &(*place)->next_;
             *place = next_;
@@ -132,7 +132,7 @@ public:
         // A reader at `since` has found no key from the start of the range to `reached` or, in reverse, from its end
         // down to `reached`. Adds this as an empty range, without the part into which a key was put meanwhile.
         void add_range(const std::string& reached, const Moment& since) {
-            const std::lock_guard lock(ranges_.mutex_);
+            const detail::MutexLock lock(ranges_.mutex_);
             if (broken_) return;
             if (reverse_)
                 ranges_.add(std::max(range_.from, reached), *range_.to, since);
@@ -182,24 +182,26 @@ private:
     using Place = typename Ranges::iterator;
 
     // Also what the present watches would add.
-    void drop_all() noexcept {
+    void drop_all() noexcept KVILT_REQUIRES(mutex_) {
         ranges_.clear();
         for (Watch* watch = watches_; watch != nullptr; watch = watch->next_) watch->broken_ = true;
     }
 
-    Place first_ending_above(Bytes key) {
+    Place first_ending_above(Bytes key) KVILT_REQUIRES(mutex_) {
         const auto next = ranges_.upper_bound(key);
         if (next == ranges_.begin() || std::prev(next)->second.to <= key) return next;
         return std::prev(next);
     }
-    Place containing(Bytes key) {
+    Place containing(Bytes key) KVILT_REQUIRES(mutex_) {
         const auto range = first_ending_above(key);
         return range != ranges_.end() && range->first <= key ? range : ranges_.end();
     }
 
-    [[gnu::noinline]] void insert(std::string from, End end) { ranges_.emplace(std::move(from), std::move(end)); }
+    [[gnu::noinline]] void insert(std::string from, End end) KVILT_REQUIRES(mutex_) {
+        ranges_.emplace(std::move(from), std::move(end));
+    }
 
-    [[gnu::noinline]] void split(Place range, Bytes key) {
+    [[gnu::noinline]] void split(Place range, Bytes key) KVILT_REQUIRES(mutex_) {
         std::string next = after(key);
         if (next < range->second.to) insert(std::move(next), range->second);
         if (range->first == key)
@@ -210,7 +212,7 @@ private:
 
     // Returns the range that begins where this one ends or, in reverse, that ends where this one begins; end() if there
     // is none. Merges the two if no reader needs them apart.
-    Place next_touching(Place range, bool reverse) {
+    Place next_touching(Place range, bool reverse) KVILT_REQUIRES(mutex_) {
         if (reverse && range == ranges_.begin()) return ranges_.end();
         const Place lower = reverse ? std::prev(range) : range;
         const Place upper = std::next(lower);
@@ -224,7 +226,7 @@ private:
     }
 
     // Ranges that exist already stay as they are: they may serve older readers.
-    [[gnu::noinline]] void add(std::string from, const std::string& to, const Moment& since) {
+    [[gnu::noinline]] void add(std::string from, const std::string& to, const Moment& since) KVILT_REQUIRES(mutex_) {
         if (ranges_.size() >= ranges_max) ranges_.clear();
         for (auto next = first_ending_above(from); from < to; ++next) {
             const bool last = next == ranges_.end() || next->first >= to;
@@ -234,15 +236,17 @@ private:
         }
     }
 
-    void update_any() noexcept { any_.store(!ranges_.empty() || watches_ != nullptr, std::memory_order_relaxed); }
+    void update_any() noexcept KVILT_REQUIRES(mutex_) {
+        any_.store(!ranges_.empty() || watches_ != nullptr, std::memory_order_relaxed);
+    }
 
     const Readers& snapshots_;
-    typename Threads::Mutex mutex_{};
+    detail::CheckedMutex<typename Threads::Mutex> mutex_{};
     typename Threads::template Atomic<bool> any_{false};
-    Ranges ranges_{};
-    Watch* watches_ = nullptr;    // all that exist, linked
-    std::size_t puts_unused_ = 0; // since a scan last skipped a range
-    std::optional<std::string> last_erased_{};
+    Ranges ranges_ KVILT_GUARDED_BY(mutex_){};
+    Watch* watches_ KVILT_GUARDED_BY(mutex_) = nullptr;    // all that exist, linked
+    std::size_t puts_unused_ KVILT_GUARDED_BY(mutex_) = 0; // since a scan last skipped a range
+    std::optional<std::string> last_erased_ KVILT_GUARDED_BY(mutex_){};
     std::size_t erased_ = 0; // only the writer uses it
 };
 

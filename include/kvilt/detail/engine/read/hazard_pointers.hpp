@@ -5,12 +5,12 @@
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 
 #include <algorithm>
 #include <array>
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <utility>
 #include <vector>
 
@@ -27,7 +27,7 @@ public:
     class HazardPointer {
     public:
         explicit HazardPointer(HazardPointers& owner) : owner_(&owner), slots_(std::make_unique<Slots>()) {
-            const std::lock_guard lock(owner.mutex_);
+            const detail::MutexLock lock(owner.mutex_);
             owner.all_.push_back(slots_.get());
         }
         HazardPointer(HazardPointer&& other) noexcept = default;
@@ -39,7 +39,7 @@ public:
         }
         ~HazardPointer() {
             if (slots_ == nullptr) return;
-            const std::lock_guard lock(owner_->mutex_);
+            const detail::MutexLock lock(owner_->mutex_);
             std::erase(owner_->all_, slots_.get());
         }
 
@@ -57,7 +57,7 @@ public:
     // Whether holds(record) is true for any protected record.
     template <class Holds>
     bool any(Holds holds) const {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         for (const Slots* slots : all_)
             for (const auto& slot : *slots)
                 if (const LogRecord* record = slot.load(std::memory_order_acquire); record != nullptr && holds(record))
@@ -66,8 +66,8 @@ public:
     }
 
 private:
-    mutable typename Threads::Mutex mutex_;
-    std::vector<const Slots*> all_;
+    mutable detail::CheckedMutex<typename Threads::Mutex> mutex_;
+    std::vector<const Slots*> all_ KVILT_GUARDED_BY(mutex_);
 };
 
 KVILT_PRECOMPILED(HazardPointers<threads::One>);

@@ -1,6 +1,7 @@
 // Reads and checks the files of an engine one after the other, because all at once may take hours.
 #pragma once
 
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 
 #include <cstdint>
@@ -25,7 +26,7 @@ public:
                 const typename Epochs<typename P::Threads>::Pin pin(state.epochs);
                 return state.tables->verify_next(*state.current_view().tables, table_);
             }
-            const std::lock_guard lock(state.maintainer); // its holder may replace the manifest file
+            const detail::MutexLock lock(state.maintainer); // its holder may replace the manifest file
             KVILT_TRY(Manifest::read(state.disk.environment, state.disk.directory));
             if constexpr (P::durable) {
                 const typename State<P>::SegmentPin reader(state);

@@ -5,6 +5,7 @@
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 
 #include <algorithm>
 #include <optional>
@@ -47,7 +48,7 @@ public:
     // publishes before it loads `newest_`. So if a writer does not see our mark, we see what it has published, and need
     // none of the versions that it then removes.
     Sequence take(const typename Threads::template Atomic<Sequence>& published) {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         newest_.store(taking, std::memory_order_seq_cst);
         const Sequence at = published.load(std::memory_order_seq_cst);
         live_.push_back(at); // published only grows, so this stays sorted
@@ -57,12 +58,12 @@ public:
 
     // Registers once more a sequence that is already registered.
     void add(Sequence at) {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         live_.insert(std::lower_bound(live_.begin(), live_.end(), at), at);
     }
 
     void release(Sequence at) noexcept {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         live_.erase(std::lower_bound(live_.begin(), live_.end(), at));
         newest_.store(live_.empty() ? 0 : live_.back(), std::memory_order_seq_cst);
     }
@@ -71,7 +72,7 @@ public:
     // in [older, newer).
     bool needed(Sequence older, Sequence newer) const {
         if (newest_.load(std::memory_order_seq_cst) < older) return false;
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         const auto first = std::lower_bound(live_.begin(), live_.end(), older);
         return first != live_.end() && *first < newer;
     }
@@ -81,13 +82,13 @@ public:
 
     // The lowest registered sequence, or the highest possible number if there is none.
     Sequence oldest() const {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return live_.empty() ? ~Sequence{0} : live_.front();
     }
 
     // Sorted and without duplicates. Later snapshots read at or above every sequence that is published now.
     std::vector<Sequence> list() const {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         std::vector<Sequence> unique;
         for (const Sequence at : live_)
             if (unique.empty() || unique.back() != at) unique.push_back(at);
@@ -96,16 +97,16 @@ public:
 
     bool any() const noexcept { return newest_.load(std::memory_order_seq_cst) != 0; }
     std::size_t count() const {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return live_.size();
     }
 
 private:
     static constexpr Sequence taking = ~Sequence{0};
 
-    mutable typename Threads::Mutex mutex_;
+    mutable detail::CheckedMutex<typename Threads::Mutex> mutex_;
     typename Threads::template Atomic<Sequence> newest_{0};
-    std::vector<Sequence> live_; // sorted
+    std::vector<Sequence> live_ KVILT_GUARDED_BY(mutex_); // sorted
 };
 
 // What an engine has as its snapshots. If records may expire, <kvilt/expiry.hpp> gives it others.

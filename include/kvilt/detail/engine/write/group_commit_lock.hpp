@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 
 #include <condition_variable>
 #include <mutex>
@@ -29,7 +30,7 @@ public:
     }
     void unlock() {
         {
-            const std::lock_guard lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             taken_ = false;
         }
         changed_.notify_all();
@@ -37,7 +38,7 @@ public:
 
     template <class Needless>
     bool lock_unless(Needless needless) {
-        std::unique_lock lock(mutex_);
+        detail::UniqueLock lock(mutex_);
         for (;; changed_.wait(lock)) {
             if (needless()) return false;
             if (!taken_) return taken_ = true;
@@ -45,9 +46,9 @@ public:
     }
 
 private:
-    std::mutex mutex_;
+    detail::CheckedMutex<std::mutex> mutex_;
     std::condition_variable changed_;
-    bool taken_ = false;
+    bool taken_ KVILT_GUARDED_BY(mutex_) = false;
 };
 
 } // namespace kvilt::engine

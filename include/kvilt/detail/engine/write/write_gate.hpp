@@ -5,6 +5,7 @@
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 
 #include <algorithm>
 #include <atomic>
@@ -45,7 +46,7 @@ public:
     bool wait_if_turned_away() {
         if constexpr (Threads::many)
             if (std::exchange(turned_away_, false)) {
-                std::unique_lock lock(mutex_);
+                detail::UniqueLock lock(mutex_);
                 while (closed_.load()) wait_for_change(lock);
                 return true;
             }
@@ -54,7 +55,7 @@ public:
 
     // Waits for this thread's turn, then closes the gate until open() is called or the lease has run out.
     Turn close(LeaseClock::duration lease) {
-        std::unique_lock lock(mutex_);
+        detail::UniqueLock lock(mutex_);
         const Turn turn = next_turn_++;
         while (turn_ != turn) wait_for_change(lock);
         owner_ = &turned_away_;
@@ -67,24 +68,24 @@ public:
 
     // Does nothing if another thread has already ended this turn.
     void open(Turn turn) noexcept {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (turn_ == turn) end_turn();
     }
 
     // Whether the gate has been closed without interruption since close() returned `turn`.
     bool is_closed_for(Turn turn) {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return turn_ == turn;
     }
 
 private:
     [[gnu::cold, gnu::noinline]] bool admits_while_closed() {
-        const std::lock_guard lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         turned_away_ = closed_.load() && owner_ != &turned_away_;
         return !turned_away_;
     }
 
-    void wait_for_change(std::unique_lock<std::mutex>& lock) {
+    void wait_for_change(std::unique_lock<std::mutex>& lock) KVILT_REQUIRES(mutex_) {
         const LeaseClock::time_point end = lease_end_;
         if (!closed_.load()) {
             changed_.wait(lock);
@@ -96,7 +97,7 @@ private:
         }
     }
 
-    void end_turn() noexcept {
+    void end_turn() noexcept KVILT_REQUIRES(mutex_) {
         ++turn_;
         closed_.store(false);
         changed_.notify_all();
@@ -105,13 +106,13 @@ private:
     static inline constinit thread_local bool turned_away_ = false; // its address identifies the thread
 
     std::atomic<bool> closed_{false}; // changed with mutex_ held
-    std::mutex mutex_{};              // guards the members below
+    detail::CheckedMutex<std::mutex> mutex_{};
     std::condition_variable changed_{};
-    Turn turn_ = 0; // of the thread that has closed the gate, or will close it next
-    Turn next_turn_ = 0;
-    const void* owner_ = nullptr;
-    LeaseClock::duration lease_{};
-    LeaseClock::time_point lease_end_{};
+    Turn turn_ KVILT_GUARDED_BY(mutex_) = 0; // of the thread that has closed the gate, or will close it next
+    Turn next_turn_ KVILT_GUARDED_BY(mutex_) = 0;
+    const void* owner_ KVILT_GUARDED_BY(mutex_) = nullptr;
+    LeaseClock::duration lease_ KVILT_GUARDED_BY(mutex_){};
+    LeaseClock::time_point lease_end_ KVILT_GUARDED_BY(mutex_){};
 };
 
 KVILT_PRECOMPILED(WriteGate<threads::One>);
