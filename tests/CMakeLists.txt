@@ -8,7 +8,8 @@
 #   remote/**/*_test.cpp        the same, with real servers; what needs a component is left out where that is missing
 #   fuzz/*_fuzz.cpp             libFuzzer targets; the test replays the corpus of each
 #   refusals/**/*.cpp           must not compile, and must say why
-#   tidy/                       the rules of the house, on the source text
+#   tidy/                       checks of the source text, and the target `lint`
+#   coverage/                   the target `coverage`
 #   objects/                    what a composition compiles to
 #   instructions/               what a call takes
 #   compile_cost/               what a program with a store takes to compile
@@ -235,7 +236,7 @@ endforeach()
 
 include(fuzz/fuzz.cmake)
 
-# ---- The house itself.
+# ---- Checks of the sources, the compiler output and the packages.
 
 add_executable(tidy tidy/tidy_test.cpp)
 target_link_libraries(tidy PRIVATE kvilt_test_main kvilt_warnings)
@@ -246,6 +247,8 @@ add_test(NAME tidy COMMAND tidy)
 set_tests_properties(tidy PROPERTIES LABELS house)
 
 include(headers_alone.cmake)
+include(tidy/lint.cmake)
+include(coverage/coverage.cmake)
 
 # The sanitizers' presets use clang. With g++, -fsanitize=undefined changes what is a constant expression.
 file(CONFIGURE OUTPUT nested_structs.cpp CONTENT [[

@@ -17,10 +17,9 @@ inline Violations check_ipp(Text path, Text text, Text header, Text sources) {
 
     // A program that mixes both forms would have two copies of a static variable, and a helper with internal linkage
     // would make the inline functions that use it differ between files.
-    const Blanked blanked(text);
-    const std::vector<Text> lines = lines_of(blanked.code());
+    const std::vector<Text> lines = lines_of(text);
     for (std::size_t i = 0; i < lines.size(); ++i) {
-        const Text line = lines[i];
+        const Text line = without_comment(lines[i]);
         const bool local = line.contains("static ") || (line.contains("thread_local ") && !line.starts_with("inline"));
         if ((local && !line.contains("static constexpr ")) || line.contains("namespace {"))
             violations.push_back(at(path, i + 1, "use an inline variable or function, or keep this in the header"));

@@ -17,7 +17,6 @@ namespace tidy {
 using Text = std::string_view;
 using Violations = std::vector<std::string>; // "path:line: what is wrong", or "path: what is wrong"
 
-inline constexpr std::size_t function_lines_max = 60;
 inline constexpr std::size_t columns_max = 120;
 inline constexpr std::size_t folder_sources_max = 25;
 
@@ -34,6 +33,8 @@ inline std::vector<Text> lines_of(Text text) {
 inline std::string at(Text path, std::size_t line, Text what) {
     return std::string(path).append(":").append(std::to_string(line)).append(": ").append(what);
 }
+
+inline Text without_comment(Text line) { return line.substr(0, line.find("//")); }
 
 inline bool one_of(Text text, std::initializer_list<Text> set) {
     return std::find(set.begin(), set.end(), text) != set.end();
@@ -258,123 +259,6 @@ inline Violations check_lines(Text path, Text text) {
     return violations;
 }
 
-// The text with comments, literals and preprocessor lines replaced by spaces. Line breaks stay.
-class Blanked {
-public:
-    explicit Blanked(Text text) : text_(text), code_(text) {
-        while (at_ < text_.size()) step();
-    }
-    const std::string& code() const { return code_; }
-
-private:
-    void step() {
-        const Text rest = text_.substr(at_);
-        const bool line_start = at_ == 0 || text_[at_ - 1] == '\n';
-        if (line_start && rest.substr(std::min(rest.find_first_not_of(" "), rest.size())).starts_with('#'))
-            directive();
-        else if (rest.starts_with("//"))
-            blank(rest.find('\n'));
-        else if (rest.starts_with("/*"))
-            blank(past(rest, "*/", 2));
-        else if (rest.starts_with("R\"") && !in_word())
-            blank(past(rest, std::string(")").append(rest.substr(2, rest.find('(') - 2)).append("\""), 2));
-        else if (rest.starts_with('"') || (rest.starts_with('\'') && !in_word()))
-            literal(rest.front());
-        else
-            ++at_;
-    }
-
-    // Whether the previous character is part of a word. Then ' separates digits, and R" is the end of an identifier.
-    bool in_word() const {
-        if (at_ == 0) return false;
-        const char c = text_[at_ - 1];
-        return c == '_' || (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-    }
-
-    static std::size_t past(Text rest, Text close, std::size_t from) {
-        const std::size_t found = rest.find(close, from);
-        return found == Text::npos ? rest.size() : found + close.size();
-    }
-
-    void directive() {
-        for (bool more = true; more && at_ < text_.size();) {
-            const std::size_t end = std::min(text_.find('\n', at_), text_.size());
-            more = end > at_ && text_[end - 1] == '\\';
-            blank(std::min(end + 1, text_.size()) - at_);
-        }
-    }
-
-    void literal(char quote) {
-        std::size_t end = at_ + 1;
-        while (end < text_.size() && text_[end] != quote) end += text_[end] == '\\' ? 2 : 1;
-        blank(end + 1 - at_);
-    }
-
-    void blank(std::size_t count) {
-        for (count = std::min(count, text_.size() - at_); count > 0; --count, ++at_)
-            if (text_[at_] != '\n') code_[at_] = ' ';
-    }
-
-    Text text_;
-    std::string code_;
-    std::size_t at_ = 0;
-};
-
-// Whether a brace at namespace or class scope, after the text `head`, opens a namespace or a type. Every other brace
-// there opens a function, or the initializer of a variable, which is checked like a function.
-inline bool opens_scope(Text head) {
-    std::vector<std::string> words;
-    std::string word;
-    int angles = 0;
-    for (const char c : head) {
-        if (c == '<') ++angles;
-        const bool letter = c == '_' || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-        if (letter && angles == 0) word += c;
-        if (!letter && !word.empty()) words.push_back(std::exchange(word, {}));
-        if (c == '>' && angles > 0) --angles;
-        if (c == ')') words.emplace_back(")");
-    }
-    if (!word.empty()) words.push_back(word);
-    if (words.empty() || one_of(words.back(), {")", "const", "noexcept", "override"})) return false;
-    return std::any_of(words.begin(), words.end(), [](const std::string& each) {
-        return one_of(each, {"namespace", "class", "struct", "union", "enum", "extern"});
-    });
-}
-
-// A function counts from the first line of its head to its closing brace; its lambdas count as part of it.
-inline Violations check_functions(Text path, Text text) {
-    const std::string code = Blanked(text).code();
-    Violations violations;
-    std::vector<bool> scopes; // for each open brace: whether it opened a namespace or type
-    std::size_t inside = 0;   // number of open braces that did not
-    std::string head;
-    std::size_t line = 1;
-    std::size_t first_line = 1;
-    for (const char c : code) {
-        if (c == '{') {
-            const bool scope = inside == 0 && opens_scope(head);
-            scopes.push_back(scope);
-            if (!scope) ++inside;
-        } else if (c == '}' && !scopes.empty()) {
-            if (!scopes.back() && --inside == 0 && line - first_line + 1 > function_lines_max)
-                violations.push_back(
-                    at(path, first_line,
-                       "a function of " + std::to_string(line - first_line + 1) + " lines; at most 60 fit on a page"));
-            scopes.pop_back();
-        }
-        if (c == '\n') ++line;
-        if (inside > 0) continue;
-        const bool label = c == ':' && one_of(head, {"public", "private", "protected"});
-        if (c == '{' || c == '}' || c == ';' || label)
-            head.clear();
-        else if (!head.empty() || (c != ' ' && c != '\n')) {
-            if (head.empty()) first_line = line;
-            head += c;
-        }
-    }
-    return violations;
-}
-
 // ---- Comments and pages.
 
 inline Violations check_purpose(Text path, Text text) {
@@ -464,7 +348,8 @@ inline Violations check_paths(Text path, Text text) {
 inline std::vector<std::string> pages_named(Text text) {
     std::vector<std::string> pages;
     for (std::size_t from = text.find("docs/"); from != Text::npos; from = text.find("docs/", from + 1)) {
-        const std::size_t end = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_-/.", from);
+        const std::size_t end =
+            text.find_first_not_of("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-/.", from);
         Text page = text.substr(from, end == Text::npos ? end : end - from);
         while (page.ends_with('.')) page.remove_suffix(1);
         if (page.ends_with(".md")) pages.emplace_back(page);

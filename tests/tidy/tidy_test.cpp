@@ -1,7 +1,7 @@
 // Checks the rules of docs/CONTRIBUTING.md, first each rule on a text that breaks it, then the whole repository.
 #include <doctest/doctest.h>
 
-#include "moves.hpp"
+#include "lifetimes.hpp"
 #include "separate_compilation.hpp"
 #include "tidy.hpp"
 #include <filesystem>
@@ -75,24 +75,9 @@ std::size_t including(const char* header, const char* other) {
     return tidy::check_includes(header, std::string("#include <kvilt/") + other + ">\n").size();
 }
 
-// The number of functions that are too long when `lines` lines stand between `before` and `after`.
-std::size_t long_functions(const std::string& before, std::size_t lines, const std::string& after) {
-    return tidy::check_functions("x.hpp", before + repeated("    a();\n", lines) + after).size();
-}
-
 } // namespace
 
 TEST_SUITE("the checks find what they look for") {
-    TEST_CASE("a call may not move an argument and use it in another one") {
-        const auto moves = [](const char* code) { return tidy::check_moves("x.cpp", code).size(); };
-        CHECK(moves("return Scan(node.scan(range, at), std::move(range));") == 1);
-        CHECK(moves("f(std::move(name), g(name.size()));") == 1);
-        CHECK(moves("f(g(std::move(name)), name);") == 1);
-        CHECK(moves("f(std::move(name), other.name, names);") == 0);
-        CHECK(moves("if (!name.empty()) f(std::move(name));") == 0);
-        CHECK(moves("f([name = std::move(name)] { g(name); });") == 0);
-    }
-
     TEST_CASE("a loop may not go over a part of a temporary") {
         const auto loops = [](const char* code) { return tidy::check_loops("x.cpp", code).size(); };
         CHECK(loops("for (auto& name : files.list(path).value()) use(name);") == 1);
@@ -197,29 +182,6 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_includes("codec/a.hpp", "#include <boost/hana.hpp>\n").empty());
     }
 
-    TEST_CASE("a function over 60 lines is found") {
-        CHECK(long_functions("void f() {\n", 58, "}\n") == 0);
-        CHECK(long_functions("void f() {\n", 59, "}\n") == 1);
-        CHECK(long_functions("void f()\n{\n", 58, "}\n") == 1);
-        CHECK(long_functions("namespace n {\nclass C final : B<int> {\npublic:\n    void f() const {\n", 59,
-                             "}\n};\n}\n") == 1);
-        CHECK(long_functions("template <class T>\n    requires A<T>\nclass C<T> {\npublic:\n    T f() {\n", 59,
-                             "}\n};\n") == 1);
-        CHECK(long_functions("struct S {\n    S() : a{1}, b{2} {\n", 59, "}\n};\n") == 1);
-        CHECK(long_functions("inline constexpr auto f = [](int a) {\n", 59, "};\n") == 1);
-        CHECK(long_functions("auto f(struct stat s) noexcept {\n    if (x) {\n", 58, "}\n}\n") == 1);
-    }
-
-    TEST_CASE("namespaces, classes and macros do not count as long functions") {
-        CHECK(long_functions("namespace n {\n", 100, "}\n") == 0);
-        CHECK(long_functions("struct alignas(64) S {\n", 100, "};\n") == 0);
-        CHECK(long_functions("enum class E : int {\n", 100, "};\n") == 0);
-        CHECK(long_functions("void f() {}\n", 100, "void g() {}\n") == 0);
-        CHECK(long_functions("class C {\n    void f() { g(\"{\", '{'); } // {\n", 100, "};\n") == 0);
-        CHECK(long_functions("struct S {\n    const char* s = R\"({)\"; int n = 1'000;\n", 100, "};\n") == 0);
-        CHECK(long_functions("#define X(a) { \\\n    {\nnamespace n {\n", 100, "}\n") == 0);
-    }
-
     TEST_CASE("lines that are too long, ragged or unfinished are found") {
         CHECK(tidy::check_lines("x", std::string(120, 'x') + "\n").empty());
         CHECK(tidy::check_lines("x", std::string(121, 'x') + "\n").size() == 1);
@@ -312,7 +274,7 @@ TEST_SUITE("the checks find what they look for") {
 
     TEST_CASE("the pages that a text names are found") {
         CHECK(tidy::pages_named("// docs/formats/frame.md\n(docs/CONTRIBUTING.md). docs/decisions/") ==
-              std::vector<std::string>{"docs/formats/frame.md", "docs/index.md"});
+              std::vector<std::string>{"docs/formats/frame.md", "docs/CONTRIBUTING.md"});
     }
 }
 
@@ -371,23 +333,11 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("functions have at most 60 lines") {
-        expect_none([](const File& file, std::size_t& checked) {
-            const bool ours = file.is_header() || file.path.starts_with("examples/") || file.path.starts_with("bench/");
-            if (!ours || !file.is_cpp()) return tidy::Violations{};
-            ++checked;
-            return tidy::check_functions(file.path, file.text);
-        });
-    }
-
-    TEST_CASE("no call moves an argument and uses it in another one, and no loop goes over a part of a temporary") {
+    TEST_CASE("no loop refers into a temporary") {
         expect_none([](const File& file, std::size_t& checked) {
             if (!file.is_cpp()) return tidy::Violations{};
             ++checked;
-            tidy::Violations violations = tidy::check_moves(file.path, file.text);
-            for (std::string& violation : tidy::check_loops(file.path, file.text))
-                violations.push_back(std::move(violation));
-            return violations;
+            return tidy::check_loops(file.path, file.text);
         });
     }
 
@@ -464,6 +414,7 @@ TEST_SUITE("the repository follows the rules") {
             "CMakeLists.txt", "CMakePresets.json", "README.md",     "include",      "tests",
             "bench",          "examples",          "docs",          "conanfile.py", "vcpkg.json",
             "LICENSE",        "CHANGELOG.md",      ".clang-format", ".gitignore",   ".ci",
+            ".clang-tidy",    ".github",
         };
         for (const std::string& name : allowed) CHECK_MESSAGE(fs::exists(root / name), name, " is missing");
         for (const auto& entry : fs::directory_iterator(root)) {
