@@ -1,5 +1,5 @@
-// The interface of the conflict slot: the stamp of a cell, the join of two cells of one key, and the result of a write.
-// A conflict policy only computes; it does no I/O. docs/policies/conflict.md
+// The contract for conflict policies.
+// See docs/policies/conflict.md.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -11,62 +11,73 @@
 
 namespace kvilt {
 
-// What a node passes to the policy when it stamps a write. `time` comes from the policy's clock, if it has a `Clock`
-// (core/hybrid_clock.hpp), otherwise it is the last sequence number of the engine that receives the write.
-// `incarnation` counts the starts of the node. A crash may have lost stamps of an earlier incarnation, and they must
-// not be used again. After a clean shutdown with everything synced a node may keep its incarnation. `fence_epoch` is
-// that of a replica that makes a cell from the present one.
+/// Identifies a write's origin and time. A node passes it to the conflict policy, which builds the cell's stamp from
+/// it.
 struct WriteStamp {
+    /// The node that is stamping the write.
     NodeId node{};
+
+    /// Distinguishes the node's restarts, so that a stamp lost in a crash is never issued again. A node may keep its
+    /// incarnation after a clean shutdown with all data synced.
     std::uint32_t incarnation = 0;
+
+    /// A reading of the policy's `Clock` if it defines one. Otherwise, the last sequence number of the engine that
+    /// receives the write.
     std::uint64_t time = 0;
+
+    /// The fence epoch of the replica that applies the write, for policies that build on the current cell.
     std::uint64_t fence_epoch = 0;
 };
 
-// Replicas that accept writes independently agree by a join. Between nodes a cell always has Kind::put; its stamp says
-// whether it has one value, several, or none. A cell without a value is a tombstone of the ring, which must survive
-// local compactions.
-//
-//   static constexpr bool total_order          of two cells, one always wins
-//   static constexpr std::size_t stamp_bytes   minimum size of the stamp in each record; 0: no stamp, because the
-//                                              sequence numbers of the only engine order the writes
-//   Required if stamp_bytes != 0:
-//   Cell join(const Cell& a, const Cell& b, std::string& scratch)
-//       Commutative, associative and idempotent. Reads, writes, read repair and anti-entropy all use this function. The
-//       bytes of the result lie in `a`, in `b` or in `scratch`, which is overwritten. The arguments must be well formed
-//       and must not lie in `scratch`.
-//   bool covers(const Cell& a, const Cell& b)  join(a, b) equals `a`
-//   std::size_t values(const Cell&)            0: erased; more than 1: siblings. Policies with siblings provide the
-//                                              capability `siblings`, or have a function for readers:
-//                                              Bytes merged(const Cell&, std::string& scratch)
-//   void for_each_value(const Cell&, visit)    calls visit(Bytes), in the same order on every node
-//   std::string context(const Cell&)           what a client passes to the write that replaces this cell
-//   bool well_formed(const Cell&)              checks a cell that comes from a disk or a network
-//   static constexpr bool needs_current_value        write() needs the current cell, so it runs at a replica, under its
-//   lock Result<Cell> write(const Cell* present, Bytes context, const WriteStamp&, Kind, Bytes value, std::string&
-//   scratch)
-//       Returns the cell after the write. `present` is the current cell, or null if there is none. The bytes of the
-//       result lie in `present`, in `value` or in `scratch`. Errc::conflict if the policy refuses the write.
-//   std::uint64_t time(const Cell&)            the time in its stamp, for the clock to observe; 0 if it has none
-//   Required if a stamp grows because it remembers replaced writes:
-//   bool needs_pruning(const Cell&)            the stamp is so long that a purge should shorten it
-//   Cell pruned(const Cell&, std::string& scratch)  the same value without that memory, for use once all replicas agree
-//       It may take a third argument, a fence epoch that all nodes have entered: none stamps a cell in an earlier one
-//
-// If a join may drop an acknowledged write, the policy also has a function that is used to count such losses:
-//   bool drops_incoming(const Cell& present, const Cell& incoming)
-// A policy that provides the capability `expires` has in addition:
-//   PutOptions           options of a write: `sync`, has_deadline(), and deadline(Deadline now)
-//   ttl(Deadline, Deadline now)    the same for a reader
-// If stamp_bytes == 0, the stamp is the deadline (core/storage/deadline.hpp), and the policy also has:
-//   Options::clock, system_clock()       the time of a store in memory
-// Otherwise replicas store deadlines in their cells, and a write gets its deadline (u64) as its context:
-//   Deadline deadline(const Cell&)       no_deadline if the cell has none
-//   Cell expired(const Cell&, std::string& scratch)   a tombstone that covers the cell and nothing later, and that has
-//                                        the same bytes wherever it is made
-//
-// Laws: testing/laws/conflict.hpp. Models: Overwrite, Expiring, LastWriteWins, ExpiringLastWriteWins, Version,
-// VectorClock.
+/// A policy for the conflict slot, which decides the outcome of concurrent writes to a key. It performs no I/O.
+///
+/// A replica stores one Cell per key, consisting of a value and a *stamp* of policy-defined metadata. Replicas converge
+/// by *joining* their cells. Cells exchanged between nodes always have `Kind::put`, and the stamp says whether the cell
+/// holds no value, one value or several. A cell with no value is a ring-level tombstone, which must survive local
+/// compactions.
+///
+/// All members are static. In addition to the members of Policy, every conflict policy defines:
+///
+/// - `constexpr bool total_order`, which is true if one of any two cells always wins.
+/// - `constexpr std::size_t stamp_bytes`, the minimum size of a stamp. It is 0 for a policy that relies on the sequence
+///   numbers of a single engine to order writes.
+///
+/// **Policies with stamps** (`stamp_bytes != 0`)
+///
+/// - `Cell join(const Cell& a, const Cell& b, std::string& scratch)` merges two cells of the same key. It must be
+///   commutative, associative and idempotent, because reads, writes, read repair and anti-entropy all rely on it. The
+///   result may point into `a`, `b` or `scratch`, which is overwritten. The arguments must be well formed and must not
+///   point into `scratch`.
+/// - `bool covers(const Cell& a, const Cell& b)` returns whether `join(a, b)` equals `a`.
+/// - `std::size_t values(const Cell&)` returns 0 for a tombstone and more than 1 if there are siblings. A policy that
+///   keeps siblings must either provide `Capability::siblings` or define
+///   `Bytes merged(const Cell&, std::string& scratch)` to combine them for readers.
+/// - `void for_each_value(const Cell&, visit)` calls `visit(Bytes)` for each value, in the same order on every node.
+/// - `std::string context(const Cell&)` returns the context that a client passes to a write that replaces this cell.
+/// - `bool well_formed(const Cell&)` validates a cell that was read from disk or received from another node.
+/// - `std::uint64_t time(const Cell&)` returns the timestamp that the node's clock should observe, or 0 if there is
+///   none.
+/// - `Result<Cell> write(const Cell* present, Bytes context, const WriteStamp&, Kind, Bytes value, std::string&
+///   scratch)` returns the cell that a write produces, or `Errc::conflict` to reject the write. `present` is the
+///   current cell, or null if there is none. The result may point into `present`, `value` or `scratch`.
+/// - `constexpr bool needs_current_value` is true if `write()` needs the current cell. In that case, it runs on a
+///   replica under that replica's lock.
+///
+/// If a join can discard an acknowledged write, the policy also defines
+/// `bool drops_incoming(const Cell& present, const Cell& incoming)`, so that nodes can count such losses. If its stamps
+/// grow over time, it must satisfy kvilt::prunes.
+///
+/// **Policies with TTLs** (`Capability::expires`)
+///
+/// - `PutOptions` holds the options of a put, and has `sync`, `has_deadline()` and `deadline(Deadline now)`.
+/// - `ttl(Deadline deadline, Deadline now)` converts a deadline to the remaining TTL.
+///
+/// If `stamp_bytes` is 0, the stamp is the deadline itself, and the policy also defines `Options::clock` and
+/// `system_clock()`, which supply the time for in-memory stores. Otherwise the policy must satisfy
+/// kvilt::has_deadlines.
+///
+/// To test a policy, use the checks in `<kvilt/testing/laws/conflict.hpp>`. conflict::LastWriteWins is the simplest
+/// example of a policy with stamps.
 template <class C>
 concept ConflictPolicy = Policy<C> && C::slot == Slot::conflict && requires {
     { C::total_order } -> std::convertible_to<bool>;
@@ -83,14 +94,22 @@ concept ConflictPolicy = Policy<C> && C::slot == Slot::conflict && requires {
                              { C::time(cell) } -> std::same_as<std::uint64_t>;
                          });
 
-// Whether the stamps of the policy grow, so that a purge must shorten them.
+/// A conflict policy whose stamps grow as they record replaced writes, and must be pruned from time to time.
+///
+/// `needs_pruning(cell)` returns whether a stamp is long enough to be worth pruning. `pruned(cell, scratch)` returns
+/// the same values without that history, and is called only once all replicas agree. It may take a third argument: a
+/// fence epoch that every node has entered, so that no new cell can be stamped with an earlier epoch.
 template <class C>
 concept prunes = requires(const Cell& cell, std::string& scratch) {
     { C::needs_pruning(cell) } -> std::same_as<bool>;
     { C::pruned(cell, scratch) } -> std::same_as<Cell>;
 };
 
-// Whether replicas store values with deadlines.
+/// A conflict policy whose replicated cells can carry an expiry deadline.
+///
+/// `write()` receives the deadline as an 8-byte context. `deadline(cell)` returns it, or `no_deadline` if the cell has
+/// none. `expired(cell, scratch)` returns a tombstone that covers the cell but no later write; every node must produce
+/// exactly the same bytes for it.
 template <class C>
 concept has_deadlines = requires(const Cell& cell, std::string& scratch) {
     { C::deadline(cell) } -> std::same_as<Deadline>;

@@ -1,6 +1,5 @@
-// Counters and sets that several nodes may change at the same time: no change is lost, and none counts twice. Use them
-// through <kvilt/ring/crdt.hpp>.
-// docs/policies/conflict.md, docs/formats/stamps.md
+// The conflict policy for replicated counters and sets. Include <kvilt/ring/crdt.hpp> to use it.
+// See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
 #include <kvilt/conflict/vector_clock.hpp>
@@ -15,20 +14,29 @@
 
 namespace kvilt::conflict {
 
-// A write is an operation, such as "add 3", which one replica carries out on the cell that it has. Counters and sets
-// are stored as siblings of a VectorClock: one for each item of a set, and one for what each node has added to a
-// counter. So the join is that of VectorClock. A plain read returns the sum as a std::int64_t, or the items as a
-// std::vector<std::string>.
-// Provides: nothing. Needs: replicated.
-// Source: Shapiro et al. 2011 (PN-counter); Bieniusa et al. 2012 (observed-remove set without tombstones).
+/// Stores counters and sets as conflict-free replicated data types (CRDTs), so that concurrent updates are neither lost
+/// nor applied twice. Access them through kvilt::Counters and kvilt::Sets.
+///
+/// Each write is an operation, such as "add 3", which one replica applies to its current cell. The state is stored as
+/// the siblings of a VectorClock, whose join this policy inherits: a set has one sibling per item, and a counter has
+/// one *part* for each node's subtotal. A plain read returns a counter as a `std::int64_t` and a set as a
+/// `std::vector<std::string>`. Plain puts do not compile.
+///
+/// Sources: Shapiro et al., "Conflict-free Replicated Data Types", 2011 (PN-counter); Bieniusa et al., "An Optimized
+/// Conflict-free Replicated Set", 2012 (observed-remove set without tombstones).
 struct Crdt : VectorClock<> {
+    /// The underlying policy, whose siblings hold the set items and counter parts.
     using Siblings = VectorClock<>;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "conflict::Crdt";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "crdt/1";
+    /// Readers never see siblings, so this policy adds no capabilities.
     static constexpr Capabilities provides{};
 
-    // Makes a plain put an error at compile time.
+    /// Turns a plain `put()`, which would overwrite other nodes' updates, into a compile-time error.
     struct PutOptions {
+        /// Fails to compile, with a message that points to Counters and Sets.
         template <class None = void>
         PutOptions() {
             static_assert(
@@ -36,21 +44,27 @@ struct Crdt : VectorClock<> {
                 "kvilt: a store with conflict::Crdt has counters and sets, and a plain put would replace what "
                 "others have added. Include <kvilt/ring/crdt.hpp> and use kvilt::Counters or kvilt::Sets.");
         }
-        std::string context{};
-        ConsistencyLevel level = ConsistencyLevel::standard;
-        bool sync = false;
+        std::string context{};                               ///< Unused; mirrors RingWriteOptions::context.
+        ConsistencyLevel level = ConsistencyLevel::standard; ///< Unused; mirrors RingWriteOptions::level.
+        bool sync = false;                                   ///< Unused; mirrors RingWriteOptions::sync.
     };
 
-    // ---- operations, to be passed as the value of a write
+    // ---- Operations, which are passed as the value of a write
 
+    /// Encodes an operation that adds `amount` to a counter.
     static std::string add(std::int64_t amount) {
         std::string operation(1, '+');
         coding::append(operation, amount);
         return operation;
     }
+
+    /// Encodes an operation that inserts `item` into a set.
     static std::string insert(Bytes item) { return std::string(1, 'i').append(item); }
-    // Removes the item as far as the cell `seen` has it. `seen` must have been read after the ring was in
-    // `fence_epoch`. Errc::conflict if there was a fence since: read again.
+
+    /// Encodes an operation that removes the inserts of `item` observed in the cell `seen`.
+    ///
+    /// `fence_epoch` must have been obtained before `seen` was read. If the ring has since entered a later epoch, the
+    /// write fails with `Errc::conflict` and the set must be read again.
     static std::string remove(Bytes item, const Cell& seen, std::uint64_t fence_epoch) {
         std::string operation(1, 'r');
         coding::append_varint(operation, fence_epoch);
@@ -59,13 +73,17 @@ struct Crdt : VectorClock<> {
         return operation.append(seen.value);
     }
 
-    // ---- results
+    // ---- Reading
 
-    // Errc::incompatible: the cell is a set.
+    /// Checks that `cell` is empty or holds a counter.
+    /// @retval Errc::incompatible The cell holds a set.
     static Result<void> check_counter(const Cell& cell) { return check_type(cell, detail::CounterPart::type); }
-    // Errc::incompatible: the cell is a counter.
+
+    /// Checks that `cell` is empty or holds a set.
+    /// @retval Errc::incompatible The cell holds a counter.
     static Result<void> check_set(const Cell& cell) { return check_type(cell, detail::ItemPart::type); }
 
+    /// Returns the value of a counter, which is the sum of its parts modulo 2^64.
     static std::int64_t count(const Cell& cell) {
         std::uint64_t sum = 0;
         Siblings::for_each_value(cell, [&sum](Bytes sibling) {
@@ -73,19 +91,24 @@ struct Crdt : VectorClock<> {
         });
         return static_cast<std::int64_t>(sum);
     }
-    // In the order of their bytes, which lie in the cell.
+
+    /// Returns the distinct items of a set in byte order. The views point into `cell`.
     static std::vector<Bytes> items(const Cell& cell) {
         std::vector<Bytes> items;
         Siblings::for_each_value(cell, [&items](Bytes sibling) {
             if (const auto item = detail::ItemPart::read(sibling)) items.push_back(*item);
         });
         std::sort(items.begin(), items.end());
-        items.erase(std::unique(items.begin(), items.end()), items.end()); // inserted at several nodes
+        items.erase(std::unique(items.begin(), items.end()),
+                    items.end()); // several nodes may have inserted the same item
         return items;
     }
 
+    /// Returns 0 for an empty cell and 1 otherwise, because readers see a counter or set as a single value.
     static std::size_t values(const Cell& cell) noexcept { return Siblings::values(cell) == 0 ? 0 : 1; }
-    // Encodes the value as ValueCodec does.
+
+    /// Calls `visit(Bytes)` once with the counter or set, encoded as ValueCodec would encode it. Does nothing for an
+    /// empty cell.
     template <class Visit>
     static void for_each_value(const Cell& cell, Visit&& visit) {
         if (values(cell) == 0) return;
@@ -101,6 +124,13 @@ struct Crdt : VectorClock<> {
         visit(Bytes(value));
     }
 
+    /// Applies the operation encoded in `value` to the current cell. An erase is handled by VectorClock::write().
+    ///
+    /// @retval Errc::invalid_argument `value` is not a valid operation, or the context of an erase is malformed.
+    /// @retval Errc::incompatible The operation is for a counter but the key holds a set, or vice versa.
+    /// @retval Errc::conflict A removal is based on a read from before the last purge, or an erase has no valid
+    ///   context.
+    /// @retval Errc::full The set has too many items, or the counter has too many parts.
     static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
                               std::string& scratch) {
         if (kind == Kind::tombstone) return Siblings::write(present, context, by, kind, value, scratch);
@@ -114,15 +144,19 @@ struct Crdt : VectorClock<> {
                        "this is no operation on a counter or a set: use kvilt::Counters or kvilt::Sets");
     }
 
-    // ---- purges
+    // ---- Pruning
 
-    // A node begins a new part of a counter after each crash. If a counter has more parts than this, purges add them
-    // up, and nodes change no parts of earlier fence epochs.
+    /// The number of parts above which a purge consolidates a counter. Parts accumulate because a node starts a new one
+    /// after each crash. Above this limit, nodes stop updating parts from earlier fence epochs.
     static constexpr std::size_t counter_parts_max = 8;
 
+    /// Returns whether the cell is a counter with too many parts, or has a version vector that needs pruning.
     static bool needs_pruning(const Cell& cell) { return has_many_parts(cell) || Siblings::needs_pruning(cell); }
-    // Also replaces the parts of a counter that no node can change any more, since every node is in `fence_epoch` or a
-    // later one, by their sum. The sum is the same on each replica, and replaces these parts wherever they meet.
+
+    /// Prunes the version vector, and consolidates a counter that has too many parts.
+    ///
+    /// Every node must have reached `fence_epoch`, so that parts from earlier epochs can no longer change. These parts
+    /// are replaced by their sum, which is identical on every replica and supersedes them in any later join.
     static Cell pruned(const Cell& cell, std::string& scratch, std::uint64_t fence_epoch = 0) {
         const auto final_part = [fence_epoch](Bytes sibling) {
             const auto part = detail::CounterPart::read(sibling);
@@ -147,7 +181,7 @@ struct Crdt : VectorClock<> {
     }
 
 private:
-    static constexpr detail::Actor sums = 0; // the author of sums: no node, because incarnations begin with 1
+    static constexpr detail::Actor sums = 0; // the actor for consolidated parts; real incarnations start at 1
     static constexpr std::uint32_t integer_schema = 0x01d2b85f;
     static constexpr std::uint32_t strings_schema = 0x1bbf5bb7;
 
@@ -159,8 +193,9 @@ private:
 
     static Result<Cell> add(const Cell& there, std::uint64_t amount, const WriteStamp& by, std::string& scratch) {
         KVILT_TRY(check_type(there, detail::CounterPart::type));
-        // Adds to the part of this node, which no other node replaces, so nothing is lost. But a purge that is under
-        // way may have added up parts of earlier fence epochs, if there are many.
+        // Add to this node's own part. No other node replaces that part, so no update is lost. However, if there are
+        // many parts, a running purge may already have consolidated those from earlier fence epochs, so we leave them
+        // alone.
         const bool all_epochs = !has_many_parts(there);
         const detail::Actor own = detail::actor_of(by.node, by.incarnation);
         detail::CounterPart part{.fence_epoch = by.fence_epoch, .total = amount};
@@ -178,7 +213,7 @@ private:
         return replace(there, part.bytes(), by, is_own, scratch);
     }
 
-    // Replaces an item that is there, so that it survives a concurrent remove whose author has seen only the old one.
+    // Inserting an existing item gives it a new dot, so that it survives a concurrent remove that saw only the old dot.
     static Result<Cell> insert(const Cell& there, Bytes item, const WriteStamp& by, std::string& scratch) {
         KVILT_TRY(check_type(there, detail::ItemPart::type));
         const auto is_same = [item](const detail::JoinedSibling& old) {
@@ -187,7 +222,7 @@ private:
         return replace(there, detail::ItemPart::bytes(item), by, is_same, scratch);
     }
 
-    // This replica may lack some of what the client has seen, so it first joins that.
+    // Joins the cell that the client observed before removing the item, because this replica may be missing part of it.
     static Result<Cell> remove(const Cell& there, Bytes operation, const WriteStamp& by, std::string& scratch) {
         coding::Reader reader(operation);
         const std::uint64_t fence_epoch = reader.varint();
@@ -206,7 +241,7 @@ private:
                                             erased_stamp_bytes_max, value_bytes_max, scratch));
     }
 
-    // Writes a new sibling in the place of those for which replaces(JoinedSibling) is true.
+    // Adds a sibling that replaces every existing sibling for which replaces(JoinedSibling) returns true.
     template <class Replaces>
     static Result<Cell> replace(const Cell& there, const std::string& value, const WriteStamp& by,
                                 const Replaces& replaces, std::string& scratch) {

@@ -1,5 +1,5 @@
-// The later write wins, and a value may have a deadline. Include <kvilt/expiry.hpp>, which has all that it needs.
-// docs/policies/conflict.md, docs/formats/stamps.md
+// The conflict policy that adds TTLs to an unreplicated store. Include <kvilt/expiry.hpp> to use it.
+// See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -9,40 +9,58 @@
 #include <kvilt/detail/env/posix_clock.hpp>
 
 #include <algorithm>
-#include <condition_variable> // has the clocks, and takes less time to compile than <chrono>
+#include <condition_variable> // declares the clocks, and compiles faster than <chrono>
 #include <optional>
 
 namespace kvilt {
 
 namespace conflict {
 
+/// Options for conflict::Expiring. Set them through the `.conflict` field of the store's options.
 struct ExpiringOptions {
-    const Clock* clock = nullptr; // of a store in memory; null: that of the system. Others use their environment's
+    /// The clock that an in-memory store uses for TTLs, or null for the system clock. It must outlive the store.
+    /// On-disk stores ignore this option and use the clock of their Environment.
+    const Clock* clock = nullptr;
 };
 
-// As Overwrite, and a value that is written with a deadline is absent from then on. Its space returns by itself.
-// Stamp: u64 deadline, or nothing for a value without one.
-// Provides: total_order, expires. Needs: nothing; a rule refuses it for replicas.
+/// Adds a per-key time to live (TTL) to conflict::Overwrite.
+///
+/// A value that is written with a TTL or an expiry time reads as absent once its deadline has passed, and its space is
+/// reclaimed automatically. The deadline takes 8 bytes per record; values without one have no overhead. This policy
+/// cannot be used with replication; use conflict::ExpiringLastWriteWins on a ring.
 struct Expiring {
+    /// Selects the clock for an in-memory store.
     using Options = ExpiringOptions;
+    /// This policy fills the conflict slot.
     static constexpr Slot slot = Slot::conflict;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "conflict::Expiring";
-    // That of a store in which nothing has expired yet. From the first deadline on the store has one more format.
+
+    /// The same format as conflict::Overwrite, so you can add TTLs to an existing store. The store records an
+    /// additional format marker when the first value with a deadline is written.
     static constexpr std::string_view format = "overwrite";
+
+    /// Writes are totally ordered, and values can have a TTL.
     static constexpr Capabilities provides{Capability::total_order, Capability::expires};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// Of any two writes, the later one wins.
     static constexpr bool total_order = true;
-    static constexpr std::size_t stamp_bytes = 0; // at least
+    /// Records need no stamp unless they have a deadline.
+    static constexpr std::size_t stamp_bytes = 0;
+    /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 
+    /// The options of a put, which include the TTL.
     using PutOptions = ExpiringWriteOptions;
 
+    /// Returns the clock that an in-memory store uses if ExpiringOptions::clock is null.
     static const Clock& system_clock() {
         static const kvilt::detail::PosixClock clock;
         return clock;
     }
 
-    // `deadline` as the time that is left at `now`.
+    /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
     static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
         if (deadline == no_deadline) return forever;
         const Deadline left = deadline - std::min(deadline, now);

@@ -1,6 +1,5 @@
-// The write with the greatest time wins, on every replica, and a value may have a deadline. Include <kvilt/expiry.hpp>
-// and <kvilt/ring.hpp>.
-// docs/policies/conflict.md, docs/formats/stamps.md
+// Last-write-wins with TTLs, for replicated stores. Include <kvilt/expiry.hpp> and <kvilt/ring.hpp> to use it.
+// See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>
@@ -13,17 +12,22 @@
 
 namespace kvilt {
 
-// Options of each write of a value that may expire on a ring: {.expires_in = 30min}, or {.expires_at = time}. With
-// both, the earlier one counts. `level` and `sync` are those of RingWriteOptions.
+/// Options for a single put on a ring with conflict::ExpiringLastWriteWins, such as `{.expires_in = 30min}`. If both
+/// `expires_in` and `expires_at` are set, the earlier deadline applies.
 struct ExpiringRingWriteOptions {
+    /// The TTL of the value, measured from the coordinator's current time.
     std::optional<Ttl> expires_in{};
+    /// The wall-clock time at which the value expires.
     std::optional<ExpiryTime> expires_at{};
+    /// How many replicas must acknowledge the write; see RingWriteOptions::level.
     ConsistencyLevel level = ConsistencyLevel::standard;
+    /// If true, each replica syncs its log before acknowledging, so that the write survives a power loss.
     bool sync = false;
 
+    /// Returns whether `expires_in` or `expires_at` is set.
     bool has_deadline() const noexcept { return expires_in || expires_at; }
 
-    // `now` is the time of the node that coordinates the write.
+    /// Returns the deadline of the value, given the coordinator's current time, or `no_deadline` if it never expires.
     Deadline deadline(Deadline now) const noexcept {
         return ExpiringWriteOptions{.expires_in = expires_in, .expires_at = expires_at}.deadline(now);
     }
@@ -31,52 +35,70 @@ struct ExpiringRingWriteOptions {
 
 namespace conflict {
 
-// As LastWriteWins, and a value that is written with a deadline is absent from then on. The first node that finds an
-// expired value replaces it by a tombstone with the same time. This tombstone has the same bytes wherever it is made,
-// and wins over the value wherever they meet. So clocks may differ, and an expired value does not come back.
-// Stamp: u64 time | u32 node | u64 deadline, if there is one | u8 flags (1: erased). The context of a write is its
-// deadline; readers get none.
-// Provides: total_order, expires. Needs: replicated.
+/// Adds a per-key time to live (TTL) to conflict::LastWriteWins.
+///
+/// The first node that finds an expired value replaces it with a tombstone that has the same timestamp. Every node
+/// generates an identical tombstone, and the tombstone always wins over the value. An expired value therefore never
+/// reappears, even if the nodes' clocks disagree.
+///
+/// The stamp layout is `u64 time | u32 node | u64 deadline (optional) | u8 flags`, where flag 1 marks a tombstone.
+///
+/// @tparam Clock_ The source of timestamps, a hybrid logical clock by default.
 template <ClockPolicy Clock_ = clocks::Hybrid>
 struct ExpiringLastWriteWins : LastWriteWins<Clock_> {
+    /// The underlying policy, which orders the writes.
     using Base = LastWriteWins<Clock_>;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "conflict::ExpiringLastWriteWins";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "expiring_last_write_wins/1";
+    /// Writes are totally ordered, and values can have a TTL.
     static constexpr Capabilities provides{Capability::total_order, Capability::expires};
 
+    /// The options of a put, which include the TTL.
     using PutOptions = ExpiringRingWriteOptions;
 
+    /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
     static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
         return Expiring::ttl(deadline, now);
     }
 
+    /// Returns the deadline of `cell`, or `no_deadline` if it never expires.
     static Deadline deadline(const Cell& cell) noexcept {
         return cell.stamp.size() == Base::stamp_bytes ? no_deadline
                                                       : coding::load<Deadline>(cell.stamp.data() + deadline_offset);
     }
 
-    // The tombstone that takes the place of a cell after its deadline.
+    /// Returns the tombstone that replaces `cell` after its deadline. The result points into `scratch`.
     static Cell expired(const Cell& cell, std::string& scratch) {
         scratch.assign(cell.stamp.substr(0, deadline_offset));
         scratch.push_back('\1');
         return {Kind::put, scratch, {}};
     }
 
+    /// Returns the winner of the two cells.
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return covers(a, b) ? a : b; }
-    // Two cells that differ only in their deadlines exist only if a clock is wrong. Then the greater stamp wins.
+
+    /// Returns whether `a` wins over or equals `b`. If the cells differ only in their deadlines, which takes a faulty
+    /// clock, the stamp with the greater bytes wins.
     static bool covers(const Cell& a, const Cell& b) noexcept {
         return Base::covers(a, b) && (!Base::covers(b, a) || a.stamp >= b.stamp);
     }
+
+    /// Returns whether `incoming` loses to the stored cell `present` and is therefore discarded.
     static bool drops_incoming(const Cell& present, const Cell& incoming) noexcept {
         return !covers(incoming, present);
     }
 
+    /// Returns whether `cell` has a valid stamp and value. Only cells with a value may carry a deadline.
     static bool well_formed(const Cell& cell) noexcept {
         if (cell.stamp.size() != Base::stamp_bytes + sizeof(Deadline)) return Base::well_formed(cell);
         return cell.kind == Kind::put && cell.stamp.back() == 0 && deadline(cell) != no_deadline &&
                cell.value.size() <= value_bytes_max;
     }
 
+    /// Stamps a write. In place of a context, this policy takes an 8-byte deadline, or an empty string for no TTL.
+    /// @retval Errc::invalid_argument `deadline` is neither empty nor 8 bytes long.
     static Result<Cell> write(const Cell* present, Bytes deadline, const WriteStamp& by, Kind kind, Bytes value,
                               std::string& scratch) {
         if (deadline.size() != sizeof(Deadline)) return Base::write(present, deadline, by, kind, value, scratch);

@@ -1,4 +1,5 @@
-// The write with the greatest time wins, on every replica. docs/policies/conflict.md, docs/formats/stamps.md
+// Last-write-wins conflict resolution for replicated stores.
+// See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -9,51 +10,79 @@
 
 namespace kvilt::conflict {
 
-// Replicas converge to the greatest (time, node, erased, value). This is a total order, so ties are decided in the same
-// way everywhere. Of two concurrent writes one is lost, although it was acknowledged: use this policy only where that
-// is harmless.
-// Stamp: u64 time | u32 node | u8 flags (1: erased).
-// Provides: total_order. Needs: replicated.
-// Source: R. H. Thomas, 1979; time: HybridClock.
+/// Resolves conflicts by keeping the write with the highest timestamp (last write wins, LWW).
+///
+/// Cells are ordered by (time, node, tombstone flag, value), so every replica breaks ties in the same way. When two
+/// writes are concurrent, **one of them is silently lost even though it was acknowledged**. If that is not acceptable,
+/// use conflict::VectorClock or conflict::Crdt.
+///
+/// The stamp layout is `u64 time | u32 node | u8 flags`, where flag 1 marks a tombstone.
+///
+/// Source: R. H. Thomas, "A Majority Consensus Approach to Concurrency Control for Multiple Copy Databases", 1979.
+///
+/// @tparam Clock_ The source of timestamps, a hybrid logical clock by default.
 template <ClockPolicy Clock_ = clocks::Hybrid>
 struct LastWriteWins {
+    /// The source of timestamps.
     using Clock = Clock_;
+    /// The options of the clock, such as the maximum tolerated drift.
     using Options = typename Clock::Options;
+    /// This policy fills the conflict slot.
     static constexpr Slot slot = Slot::conflict;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "conflict::LastWriteWins";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "last_write_wins/1";
+    /// Writes are totally ordered, so reads never return siblings.
     static constexpr Capabilities provides{Capability::total_order};
+    /// This policy requires a replicated store.
     static constexpr Capabilities needs{Capability::replicated};
+    /// Of any two cells, one always wins.
     static constexpr bool total_order = true;
+    /// The size of the stamp in each record, in bytes.
     static constexpr std::size_t stamp_bytes = 13;
+    /// The coordinator can stamp a write without reading the current value.
     static constexpr bool needs_current_value = false;
+
+    /// Checks the options of the clock.
+    /// @retval Errc::invalid_option `drift_max` is out of range.
     static Result<void> validate(const Options& options) { return clocks::validate_options(options); }
 
+    /// Returns the winner of the two cells.
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return compare(a, b) < 0 ? b : a; }
+    /// Returns whether `a` wins over or equals `b`.
     static bool covers(const Cell& a, const Cell& b) noexcept { return compare(a, b) >= 0; }
 
-    // Whether the present cell wins over `incoming`. If a coordinator has just stamped `incoming`, the write is
-    // acknowledged and lost. If a repair brings an old cell, nothing is lost.
+    /// Returns whether `incoming` loses to the stored cell `present`. For a new write, this means that the write is
+    /// acknowledged but lost. For an old cell delivered by repair, it is harmless.
     static bool drops_incoming(const Cell& present, const Cell& incoming) noexcept {
         return compare(incoming, present) < 0;
     }
 
+    /// Returns 0 for a tombstone and 1 otherwise.
     static std::size_t values(const Cell& cell) noexcept { return erased(cell) ? 0 : 1; }
+    /// Calls `visit(Bytes)` with the cell's value, unless the cell is a tombstone.
     template <class Visit>
     static void for_each_value(const Cell& cell, Visit&& visit) {
         if (!erased(cell)) visit(cell.value);
     }
 
+    /// Returns an empty string, because this policy does not use contexts.
     static std::string context(const Cell&) { return {}; }
+    /// Returns the timestamp of the write.
     static std::uint64_t time(const Cell& cell) noexcept { return coding::load<std::uint64_t>(cell.stamp.data()); }
+    /// Returns the node that stamped the write.
     static NodeId node(const Cell& cell) noexcept { return {coding::load<std::uint32_t>(cell.stamp.data() + 8)}; }
 
+    /// Returns whether `cell` has a valid stamp and value.
     static bool well_formed(const Cell& cell) noexcept {
         if (cell.kind != Kind::put || cell.stamp.size() != stamp_bytes) return false;
         const auto flags = static_cast<std::uint8_t>(cell.stamp.back());
         return flags == 0 ? cell.value.size() <= value_bytes_max : flags == 1 && cell.value.empty();
     }
 
+    /// Stamps a write with the time and node in `by`. The result points into `scratch` and `value`.
+    /// @retval Errc::invalid_argument `context` is not empty.
     static Result<Cell> write(const Cell*, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
                               std::string& scratch) {
         if (!context.empty())

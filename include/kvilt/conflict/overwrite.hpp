@@ -1,21 +1,33 @@
-// The later write wins. The stamp is the sequence number that every record has, so it takes no extra byte.
+// The default conflict policy: each write replaces the previous value.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
 
 namespace kvilt::conflict {
 
-// Correct if a single node orders the writes of a key.
-// Provides: total_order. Needs: nothing; a rule refuses it for replicas that accept writes independently.
+/// Lets each write replace the previous value. This is the default conflict policy.
+///
+/// Writes are ordered by the sequence numbers that every record already has, so the policy adds no overhead. This is
+/// correct only if a single node orders the writes to each key, so it cannot be combined with replicas that accept
+/// writes independently.
 struct Overwrite {
+    /// This policy has no options.
     using Options = NoOptions;
+    /// This policy fills the conflict slot.
     static constexpr Slot slot = Slot::conflict;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "conflict::Overwrite";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "overwrite";
+    /// Writes are totally ordered, so reads never return siblings.
     static constexpr Capabilities provides{Capability::total_order};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// Of any two writes, the later one wins.
     static constexpr bool total_order = true;
+    /// Records carry no stamp.
     static constexpr std::size_t stamp_bytes = 0;
+    /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 };
 

@@ -1,5 +1,5 @@
-// Keeps all concurrent writes: a write replaces only the values that its context covers.
-// docs/policies/conflict.md, docs/formats/stamps.md
+// Vector clock conflict resolution, which keeps concurrent writes as siblings.
+// See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -11,53 +11,82 @@
 
 namespace kvilt::conflict {
 
-// Merges several concurrent values into one. Must be commutative, associative and idempotent; testing/laws/merge.hpp
-// tests it.
+/// A type whose static `merge()` function combines concurrent values into one, for use with VectorClock.
+///
+/// The merge must be commutative, associative and idempotent. `<kvilt/testing/laws/merge.hpp>` can test these
+/// properties.
 template <class M>
 concept MergeFunction = requires(std::span<const Bytes> siblings) {
     { M::merge(siblings) } -> std::same_as<std::string>;
 };
 
-// Dotted version vectors: the stamp holds a vector of all known writes and, for each value, the one write that created
-// it. An acknowledged value only vanishes if a write or erase whose context covers it replaces it. The vector has an
-// entry for each incarnation of each node that has coordinated a write of the key. Entries are pruned only when all
-// replicas are known to agree: see needs_pruning().
-// A write without a context is legal: if a value is present, it adds a sibling. With a Merge, readers get the merge of
-// all siblings, and a write with the context of that read stores it.
-// Provides: siblings, without Merge. Needs: replicated.
-// Source: Preguica, Baquero, Almeida, Fonte, Goncalves 2010 and 2012.
+/// Tracks causality with dotted version vectors and keeps concurrent writes as siblings, so that no acknowledged write
+/// is lost.
+///
+/// To update a key, read it with `fetch()` and pass the returned context to the write. The write replaces only the
+/// values that the fetch saw. A put without a context is allowed, and adds a sibling if the key already has a value.
+///
+/// Each stamp holds a version vector of all known writes, plus a *dot* for each value that identifies the write that
+/// created it. The vector has one entry for each incarnation of each node that has written the key. Entries are pruned
+/// only once all replicas are known to agree; see needs_pruning().
+///
+/// Source: Preguica, Baquero, Almeida, Fonte and Goncalves, "Dotted Version Vectors", 2010 and 2012.
+///
+/// @tparam Merge A MergeFunction, or `void`. With a merge function, reads return the merge of all siblings, and a write
+///   with that read's context replaces them. Without one, `get()` fails with `Errc::siblings` if a key has several
+///   values.
 template <class Merge = void>
 struct VectorClock {
     static_assert(std::is_void_v<Merge> || MergeFunction<Merge>,
                   "kvilt: the Merge of conflict::VectorClock<Merge> must have a function "
                   "`static std::string merge(std::span<const kvilt::Bytes> siblings)`");
 
+    /// This policy has no options.
     using Options = NoOptions;
+    /// This policy fills the conflict slot.
     static constexpr Slot slot = Slot::conflict;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "conflict::VectorClock";
-    static constexpr std::string_view format = "vector_clock/1"; // Merge does not affect the format
+    /// The identifier of the on-disk format. It does not depend on `Merge`, which can change between opens.
+    static constexpr std::string_view format = "vector_clock/1";
+    /// Whether siblings are merged for readers.
     static constexpr bool merges = !std::is_void_v<Merge>;
+    /// Reads can return siblings, unless there is a merge function.
     static constexpr Capabilities provides = merges ? Capabilities{} : Capabilities{Capability::siblings};
+    /// This policy requires a replicated store.
     static constexpr Capabilities needs{Capability::replicated};
+    /// Concurrent writes are not ordered; both are kept.
     static constexpr bool total_order = false;
+    /// The minimum size of a stamp in bytes. Stamps grow with the number of writers and siblings.
     static constexpr std::size_t stamp_bytes = 1;
+    /// A write must run on a replica, because it extends the stored version vector.
     static constexpr bool needs_current_value = true;
+    /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 
-    // A join cannot fail, so a write may use only a part of what a record can hold. Then the cells of eight nodes that
-    // accepted writes independently can always be joined.
+    /// The maximum number of siblings that a put may leave a key with.
+    ///
+    /// A join is not allowed to fail, so this limit and the following ones restrict each write to a fraction of what a
+    /// record can hold. That leaves room to join the cells of eight nodes that accepted writes independently.
     static constexpr std::size_t siblings_max = 100;
+
+    /// The maximum total size of a key's siblings after a put: 128 MiB.
     static constexpr std::size_t siblings_value_bytes_max = value_bytes_max / 8;
-    // After a join, dots may need longer varints.
+
+    /// The maximum size of a stamp after a put, in bytes. It leaves extra room because a join can lengthen the varints
+    /// that encode the dots.
     static constexpr std::size_t written_stamp_bytes_max = stamp_bytes_max / 16;
-    // Larger, so that a key over its limit can still be erased.
+
+    /// The maximum size of a stamp after an erase, in bytes. It is higher so that a key at its limit can still be
+    /// erased.
     static constexpr std::size_t erased_stamp_bytes_max = stamp_bytes_max / 2;
 
-    // If more entries than this belong to no sibling, a purge should prune them. Three nodes reach it after ten crashes
-    // each.
+    /// The number of vector entries without a sibling above which a stamp should be pruned. Three nodes reach this
+    /// limit after about ten crashes each.
     static constexpr std::size_t idle_entries_max = 32;
 
-    // Allocates only if neither side covers the other and `scratch` is too small for the result.
+    /// Merges two cells, keeping every sibling that neither cell has superseded. Allocates only if neither cell covers
+    /// the other and `scratch` is too small for the result.
     static Cell join(const Cell& a, const Cell& b, std::string& scratch) {
         if (a.stamp == b.stamp && a.value == b.value) return a;
         const detail::JoinInput left(a), right(b);
@@ -66,30 +95,44 @@ struct VectorClock {
         if (summary.equals_b) return b;
         return detail::write_join(left, right, {}, summary, scratch);
     }
+
+    /// Returns whether `a` already reflects every write in `b`.
     static bool covers(const Cell& a, const Cell& b) noexcept {
         return detail::summarize_join(detail::JoinInput(a), detail::JoinInput(b)).equals_a;
     }
 
+    /// Returns the number of siblings, which is 0 for a tombstone.
     static std::size_t values(const Cell& cell) noexcept {
         std::size_t count = 0;
         for_each_value(cell, [&count](Bytes) noexcept { ++count; });
         return count;
     }
+
+    /// Calls `visit(Bytes)` for each sibling, in the same order on every node.
     template <class Visit>
     static void for_each_value(const Cell& cell, Visit&& visit) {
         for (detail::SiblingCursor at(detail::StampParts(cell.stamp).dots, cell.value); !at.done(); at.next())
             visit(at.value());
     }
 
+    /// Returns the cell's version vector, which a write must present in order to replace the cell's values.
     static std::string context(const Cell& cell) { return std::string(detail::StampParts(cell.stamp).vector); }
+    /// Always returns 0, because vector clocks do not use physical time.
     static std::uint64_t time(const Cell&) noexcept { return 0; }
+    /// Returns whether `cell` has a valid version vector, dots and values.
     static bool well_formed(const Cell& cell) noexcept { return detail::well_formed_cell(cell); }
 
-    // `by.time` must not be below any counter that this incarnation of the node has used for the key, even if the node
-    // has forgotten the key since. The sequence number of its engine meets this; 0 is enough if tombstones are never
-    // dropped.
-    // An erase leaves only the vector, with an empty set of siblings. Without a context it is refused if a value is
-    // present: it would cover nothing, or values that nobody has read.
+    /// Applies a write to the current cell, replacing the siblings that `context` covers.
+    ///
+    /// A put adds one sibling, and an erase adds none. `by.time` must be at least as high as every counter that this
+    /// incarnation of the node has used for the key, even if the node has since forgotten the key. The engine's
+    /// sequence number meets this requirement, and 0 is sufficient if tombstones are never dropped.
+    ///
+    /// @retval Errc::invalid_argument The context is malformed, or the siblings would exceed #siblings_value_bytes_max.
+    /// @retval Errc::conflict The context refers to a write that this node never made, or the write is an erase without
+    ///   a context and the key has a value.
+    /// @retval Errc::siblings The key would have more than #siblings_max siblings.
+    /// @retval Errc::full The stamp would be too large, or this node's write counter for the key is exhausted.
     static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
                               std::string& scratch) {
         if (!detail::well_formed_vector(context))
@@ -120,13 +163,17 @@ struct VectorClock {
         return detail::write_join(left, right, added, summary, scratch);
     }
 
-    // An entry without a sibling keeps a replaced value from coming back, like a tombstone. It is not needed any more
-    // once all replicas agree and no older message is in flight. pruned() returns the cell without such entries.
+    /// Returns whether the version vector has accumulated too many entries without a sibling.
+    ///
+    /// Like a tombstone, such an entry keeps a replaced value from reappearing. It can be dropped once all replicas
+    /// agree and no older message is still in flight.
     static bool needs_pruning(const Cell& cell) noexcept {
         if (cell.stamp.size() <= 3 * idle_entries_max) return false; // an entry takes at least three bytes
         const std::size_t entries = detail::summarize_join(detail::JoinInput(cell), detail::JoinInput(Bytes())).entries;
         return entries > idle_entries_max + values(cell);
     }
+
+    /// Returns `cell` without the vector entries that have no sibling. The result points into `scratch` and `cell`.
     static Cell pruned(const Cell& cell, std::string& scratch) {
         detail::PrunedWriter writer;
         detail::visit_join(detail::JoinInput(cell), detail::JoinInput(Bytes()), {}, writer);
@@ -136,7 +183,8 @@ struct VectorClock {
         return {Kind::put, scratch, cell.value};
     }
 
-    // The value that a reader gets. The cell must not be erased.
+    /// Returns the merge of the cell's siblings, which may point into `cell` or `scratch`. The cell must not be a
+    /// tombstone.
     static Bytes merged(const Cell& cell, std::string& scratch)
         requires merges
     {

@@ -1,5 +1,5 @@
-// Optimistic locking: a write names the version that it replaces, and is refused if that is not the current one.
-// docs/policies/conflict.md, docs/formats/stamps.md
+// Optimistic locking for replicated stores, based on a version number per key.
+// See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -9,44 +9,69 @@
 
 namespace kvilt::conflict {
 
-// The context of a read contains the version that was read. A write with another version, or without a context where a
-// value is present, returns Errc::conflict. This is exact if one replica orders the writes of a key. If several
-// replicas accept writes independently, two writes may replace the same version; then all replicas keep the greater
-// (version, node, incarnation, erased, value).
-// Stamp: u64 version | u32 node | u32 incarnation | u8 flags (1: erased). Context: the same without flags.
-// Provides: total_order. Needs: replicated.
+/// Implements optimistic locking: a write succeeds only if it names the key's current version.
+///
+/// Read the key with `fetch()` and pass the returned context to the write. If another write has happened in between,
+/// the write fails with `Errc::conflict`. A write without a context succeeds only if the key has no value.
+///
+/// With replication::LeaderFollower, this is an exact compare-and-set. If several replicas accept writes independently,
+/// two writes can both replace the same version. All replicas then keep the cell with the greater (version, node,
+/// incarnation, tombstone flag, value), and the other write is lost.
+///
+/// The stamp layout is `u64 version | u32 node | u32 incarnation | u8 flags`, where flag 1 marks a tombstone.
 struct Version {
+    /// This policy has no options.
     using Options = NoOptions;
+    /// This policy fills the conflict slot.
     static constexpr Slot slot = Slot::conflict;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "conflict::Version";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "version/1";
+    /// Writes are totally ordered, so reads never return siblings.
     static constexpr Capabilities provides{Capability::total_order};
+    /// This policy requires a replicated store.
     static constexpr Capabilities needs{Capability::replicated};
+    /// Of any two cells, one always wins.
     static constexpr bool total_order = true;
+    /// The size of the stamp in each record, in bytes.
     static constexpr std::size_t stamp_bytes = 17;
+    /// The size of a context in bytes. A context is the stamp without its flags.
     static constexpr std::size_t context_bytes = stamp_bytes - 1;
+    /// A write must run on a replica, because it checks the stored version.
     static constexpr bool needs_current_value = true;
+    /// The highest version that a key can reach.
     static constexpr std::uint64_t version_max = ~std::uint64_t{0} >> 1;
+    /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 
+    /// Returns the winner of the two cells.
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return compare(a, b) < 0 ? b : a; }
+    /// Returns whether `a` wins over or equals `b`.
     static bool covers(const Cell& a, const Cell& b) noexcept { return compare(a, b) >= 0; }
 
-    // Whether the present cell wins over `incoming`. If `incoming` was just accepted elsewhere, that write is lost.
+    /// Returns whether `incoming` loses to the stored cell `present`. If another replica has just accepted `incoming`,
+    /// that write is lost.
     static bool drops_incoming(const Cell& present, const Cell& incoming) noexcept {
         return compare(incoming, present) < 0;
     }
 
+    /// Returns 0 for a tombstone and 1 otherwise.
     static std::size_t values(const Cell& cell) noexcept { return erased(cell) ? 0 : 1; }
+    /// Calls `visit(Bytes)` with the cell's value, unless the cell is a tombstone.
     template <class Visit>
     static void for_each_value(const Cell& cell, Visit&& visit) {
         if (!erased(cell)) visit(cell.value);
     }
 
+    /// Returns the context that a write must present in order to replace `cell`.
     static std::string context(const Cell& cell) { return std::string(named(cell)); }
+    /// Always returns 0, because versions do not use physical time.
     static std::uint64_t time(const Cell&) noexcept { return 0; }
+    /// Returns the version number of `cell`. The first write to a key has version 1.
     static std::uint64_t version(const Cell& cell) noexcept { return coding::load<std::uint64_t>(cell.stamp.data()); }
 
+    /// Returns whether `cell` has a valid stamp and value.
     static bool well_formed(const Cell& cell) noexcept {
         if (cell.kind != Kind::put || cell.stamp.size() != stamp_bytes) return false;
         if (version(cell) == 0 || version(cell) > version_max) return false;
@@ -54,7 +79,11 @@ struct Version {
         return flags == 0 ? cell.value.size() <= value_bytes_max : flags == 1 && cell.value.empty();
     }
 
-    // A write without a context is legal only if no value is present: the key is absent or erased.
+    /// Checks `context` against the current cell and returns a cell with the next version.
+    ///
+    /// @retval Errc::conflict `context` does not name the current version, or it is empty and the key has a value.
+    /// @retval Errc::invalid_argument `context` has the wrong size.
+    /// @retval Errc::full The key has reached #version_max.
     static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
                               std::string& scratch) {
         if (!context.empty() && context.size() != context_bytes)
@@ -86,7 +115,7 @@ private:
         return coding::load<std::uint32_t>(cell.stamp.data() + at);
     }
 
-    // "7 of node 2 (incarnation 1)"
+    // Formats a version for an error message, for example "7 of node 2 (incarnation 1)".
     static std::string describe(Bytes version) {
         if (version.empty()) return "none";
         const char* at = version.data();

@@ -1,5 +1,5 @@
-// The log that collects commits in a buffer and writes 64 KiB at a time.
-// docs/policies/log.md
+// A write-ahead log that buffers commits and writes them in 64 KiB blocks.
+// See docs/policies/log.md.
 #pragma once
 
 #include <kvilt/detail/log/anonymous_memory.hpp>
@@ -11,8 +11,8 @@ namespace kvilt::log {
 
 namespace detail {
 
-// The buffer holds copies of the appended frames, because the engine still links records while another thread may write
-// the buffer.
+// The buffer holds copies of the frames, because the engine may still be linking the original records while another
+// thread writes the buffer to the file.
 template <ThreadsTag Threads>
 class BufferedMemory : public AnonymousMemory {
 public:
@@ -22,7 +22,7 @@ public:
     Result<void> append(File& file, std::size_t from, std::size_t count) {
         const std::lock_guard lock(mutex_);
         if (from == 0) start(0);
-        if (count > block_bytes) { // no need to copy it first
+        if (count > block_bytes) { // a large frame bypasses the buffer
             KVILT_TRY(write(file));
             KVILT_TRY(file.write_at(written_, {data() + from, count}));
             written_ += count;
@@ -72,25 +72,39 @@ private:
     }
 
     mutable typename Threads::Mutex mutex_;
-    std::string block_;       // appended but not written yet
-    std::size_t written_ = 0; // its place in the file
-    bool loaded_ = true;      // read from a file, and not reopened
+    std::string block_;       // frames that have been appended but not yet written
+    std::size_t written_ = 0; // the file offset of block_
+    bool loaded_ = true;      // the segment was read from a file and has not been reopened for writing
 };
 
 } // namespace detail
 
-// If the process dies, what was not written yet is lost, like a torn tail. The rest is a prefix of the commits.
-// Provides: durable, syncs. Needs: nothing.
+/// A write-ahead log (WAL) that collects commits in a buffer and makes one system call for every 64 KiB.
+///
+/// If the process crashes, the commits still in the buffer are lost, and the store recovers a prefix of the commits. A
+/// commit survives both a crash and a power loss once it has been synced. The file format is shared with log::Mapped
+/// and log::Written, so you can switch between these policies when you reopen a store.
 struct Buffered {
+    /// The sync mode and segment sizes, shared by all file-backed logs.
     using Options = log::Options;
+    /// This policy fills the log slot.
     static constexpr Slot slot = Slot::log;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "log::Buffered";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "log/1";
+    /// Data persists across restarts and can be synced to disk.
     static constexpr Capabilities provides{Capability::durable, Capability::syncs};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// Buffered commits are lost if the process crashes.
     static constexpr bool survives_process = false;
+
+    /// Checks the options.
+    /// @retval Errc::invalid_option A segment size or `sync_interval` is out of range.
     static Result<void> validate(const Options& options) { return options.validate("log::Buffered"); }
 
+    /// The log implementation. LogPolicy describes its operations.
     template <ThreadsTag Threads>
     using Log = detail::SegmentLog<Threads, detail::BufferedMemory<Threads>>;
 };

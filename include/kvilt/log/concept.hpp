@@ -1,6 +1,5 @@
-// The contract of the log slot. A log owns segments: memory in which the records live, and from which they are
-// recovered.
-// docs/policies/log.md
+// The contract for log policies.
+// See docs/policies/log.md.
 #pragma once
 
 #include <kvilt/core/policy.hpp>
@@ -15,166 +14,198 @@
 
 namespace kvilt {
 
-// When an acknowledged write is on the device. {.sync = true} asks for more safety for a single call.
+/// Controls when the write-ahead log (WAL) is synced to disk. Regardless of this setting, you can make an individual
+/// write durable by passing `{.sync = true}`.
 enum class Sync : std::uint8_t {
-    never,       // when the operating system writes it; whether it survives a killed process depends on the log policy
-    interval,    // at least every sync_interval; needs threads::Many
-    every_write, // before the call returns; many threads share one device sync
+    /// Leaves write-back to the operating system. A power loss can lose recent writes; whether a process crash can lose
+    /// them depends on the log policy.
+    never,
+
+    /// Syncs in the background at least once every log::Options::sync_interval. Requires `threads::Many`.
+    interval,
+    /// Syncs before each write returns. Concurrent writers share a single sync (group commit).
+    every_write,
 };
 
+/// Identifies a log segment. Numbers start at 1 and only increase; 0 means no segment.
 using SegmentNumber = std::uint32_t;
 
-// Where a log is opened, and for which store.
+/// The location and owner of a log, which the engine passes to `Log::open()`.
 struct LogContext {
-    Environment environment{};
-    std::string directory{};
-    std::uint64_t identity = 0;
-    bool read_only = false;
-    std::size_t segment_bytes_cap = ~std::size_t{0}; // in addition to the policy's own option
-    bool keeps_history = false;                      // else files of log::WithHistory are removed
+    Environment environment{};  ///< The file system, clock and executor to use.
+    std::string directory{};    ///< The directory that holds the segment files.
+    std::uint64_t identity = 0; ///< The unique ID of the store that owns the log.
+    bool read_only = false;     ///< If true, the log must not modify any file.
+    /// An upper bound on the segment size in bytes, which applies in addition to the policy's own limit.
+    std::size_t segment_bytes_cap = ~std::size_t{0};
+    /// Whether to preserve the history files of log::WithHistory. If false, they are deleted.
+    bool keeps_history = false;
 };
 
-// A segment that gets no more frames.
+/// A log segment to which no more frames will be appended.
 struct SealedSegment {
-    SegmentNumber number = 0;
-    std::uint32_t end = 0; // bytes in use: the end of its last valid frame
+    SegmentNumber number = 0; ///< The segment's number.
+    std::uint32_t end = 0;    ///< The byte offset of the end of the last valid frame.
 };
 
-// What the manifest knows about the log. A segment counts if it is in `sealed`, or if its number is at least
-// `unlisted_from` and not in `freed`. All other segments are leftovers.
+/// The manifest's record of which segments belong to the log.
+///
+/// A segment is *live* if it is listed in `sealed`, or if its number is at least `unlisted_from` and it is not listed
+/// in `freed`. Any other segment file is a leftover that can be deleted.
 struct LogState {
-    std::vector<SealedSegment> sealed{}; // durable up to their ends
+    /// The listed segments. Each one is durable up to its recorded end.
+    std::vector<SealedSegment> sealed{};
+    /// The lowest number that a live segment can have without being listed in `sealed`.
     SegmentNumber unlisted_from = 1;
-    std::vector<SegmentNumber> freed{}; // sorted; only numbers at or above unlisted_from
-    LogPosition reopened{};             // if this unlisted segment counts, it is durable at least up to here
+    /// The freed segments whose numbers are at least `unlisted_from`, in ascending order.
+    std::vector<SegmentNumber> freed{};
+    /// The position at which an unlisted segment was reopened. If that segment is live, it is durable up to here.
+    LogPosition reopened{};
 
+    /// Returns whether segment `number` is live.
     bool counts(SegmentNumber number) const noexcept {
         return find_sealed(number) != nullptr || (number >= unlisted_from && !is_freed(number));
     }
-    // The entry in `sealed`, or null.
+
+    /// Returns the entry for segment `number` in `sealed`, or null.
     const SealedSegment* find_sealed(std::uint64_t number) const noexcept {
         for (const SealedSegment& segment : sealed)
             if (segment.number == number) return &segment;
         return nullptr;
     }
+
+    /// Returns whether segment `number` is listed in `freed`.
     bool is_freed(std::uint64_t number) const noexcept {
         const std::size_t at = first_index(freed.size(), [&](std::size_t one) { return freed[one] >= number; });
         return at < freed.size() && freed[at] == number;
     }
 };
 
-// What a scan of the segments has found. The scan changes nothing on disk.
+/// The result of scanning the log during recovery. Scanning does not modify any file.
 struct LogScan {
-    std::vector<SealedSegment> segments{}; // in commit order, up to the cut
-    bool clean = false;                    // the log was closed cleanly, with a seal
-    LogPosition cut{};                     // where the valid part ends, if bytes_cut > 0
-    std::uint64_t bytes_cut = 0;           // the torn tail, and everything later in commit order
+    std::vector<SealedSegment> segments{}; ///< The valid segments, in commit order.
+    bool clean = false;                    ///< Whether the log ends with a seal, which marks a clean close.
+    LogPosition cut{};                     ///< The end of the valid prefix. Meaningful only if `bytes_cut > 0`.
+    std::uint64_t bytes_cut = 0;           ///< The bytes to discard: the torn tail and everything after it.
 
-    // Also cuts everything from `position` on, because a batch over several shards is incomplete there.
+    /// Also discards everything from `position` onward. Recovery uses this to drop an incomplete multi-shard batch.
     void truncate(LogPosition position);
 };
 
-// A position among the records of one segment. A walk may pause anywhere, and then also sees what was committed
-// meanwhile.
+/// A position among the records of one segment. Iteration can pause at any point, and when it resumes it also sees the
+/// records that were committed in the meantime.
 struct LogCursor {
-    SegmentNumber number = 0;
-    std::uint32_t offset = 0;    // bytes passed
-    std::uint32_t frame_end = 0; // of the present frame
+    SegmentNumber number = 0;    ///< The segment being read.
+    std::uint32_t offset = 0;    ///< The byte offset that the cursor has reached.
+    std::uint32_t frame_end = 0; ///< The byte offset of the end of the current frame.
 };
 
-// A log policy has a member template Log<Threads>. The memory of a segment does not move between begin() and free():
-// indexes point into it. The owner holds its writer lock around begin, commit, rotate and free; sync() may run at the
-// same time, with the owner's sync lock held. After an error of commit or sync, the owner appends nothing more to the
-// active segment, and calls rotate first. Members marked (files) are only needed in logs with files.
-//
-// static Result<std::unique_ptr<Log>> open(const LogContext&, const Options&)
-//
-// Recovery, before the first rotate():
-// Result<LogScan> scan(const LogState&)
-//     Finds out which frames count. Errc::corruption: bytes are damaged that are known to have been synced.
-// Result<void> replay(const LogScan&, visit)
-//     Calls Result<void> visit(const Frame&) for each frame in commit order. The records do not move afterwards, so
-//     the index may point at them.
-// Result<std::vector<SealedSegment>> finish_recovery(const LogScan&)
-//     Makes durable what was recovered. Before the first rotate(), the caller stores the result in the manifest, with
-//     unlisted_from = next_number(). From then on the recovered frames count as synced.
-// LogPosition reopen_last()
-//     Optional step after finish_recovery(): makes the last recovered segment active again if that is safe, so that a
-//     short-lived process needs no new file. Returns its end, or a zero position if no segment is active. The caller
-//     leaves this segment out of the manifest's list, and stores the position as `reopened` and its number as
-//     `unlisted_from`.
-// void remove_leftovers()
-//     Deletes the files that do not count, once the manifest has been stored. rotate() does so too.
-// bool fragmented() const
-//     Whether the log has clearly more segments than one process would have needed for the same bytes.
-//
-// Writing:
-// std::size_t room() const
-//     The size of the largest body that fits into the active segment; 0 if there is none.
-// char* begin(std::size_t body_bytes)
-//     Where to write the LogRecords of the next body, which must fit. Has no effect until commit().
-// Result<LogPosition> commit(FrameKind, std::size_t body_bytes)
-//     Makes the frame as safe as the policy promises, and returns its end. Does not throw.
-// Result<void> rotate(std::size_t body_bytes)
-//     Begins a segment with room for this body. After an error (Errc::full) or an exception nothing has changed,
-//     except that there may be no active segment, and the call may be repeated.
-// Result<void> end_segment()
-//     Leaves no segment active until the next rotate(). After an error nothing has changed.
-// void prepare_ahead(bool may_grow)                                                                          (files)
-//     Prepares the memory that the writer will need next and, if the log may take more of the device, the next file.
-//     Runs beside the writer, one call at a time.
-//
-// Durability:
-// Result<void> sync(SegmentNumber from = 0)
-//     When it returns, everything committed before the call in segment `from` and later ones survives power loss.
-//     For any thread; a second caller waits, and gets the error of the first. If the sync of a segment fails, every
-//     later sync fails too, until the segment is freed. For that, the engine copies its records to a new segment,
-//     makes the copies durable with sync(from), which leaves out older segments, and then frees it.
-// void mark_synced()                                                                                      (files)
-//     Writes to the log how far it is synced, so that recovery does not take damage to the last frames for a torn
-//     tail. Called after sync(), with the writer lock held.
-// void roll_back(LogPosition from, Error)                                                                  (files)
-//     Drops the frames of the active segment from there on, because of the error. Nothing may be appended before
-//     rewrite_to_new_file(), which leaves them out.
-// Result<void> rewrite_to_new_file()
-//     Repairs the log after a failure: writes each segment that is not durable to a new file with the same name and
-//     number, and syncs it. The records in memory do not move. No other call may run meanwhile; rotate() comes next.
-//     After an error it may be repeated.
-// Result<void> seal()
-//     For a clean close: syncs, appends a seal, and syncs again.
-// LogPosition end() const, synced() const
-//     For any thread.
-//
-// Segments:
-// SegmentNumber active() const                          0 if there is none
-// SegmentNumber next_number() const                     what the next rotate() takes; above every number on disk
-// std::vector<SegmentNumber> segments() const           those with frames, in commit order
-// SegmentNumber segment_of(const LogRecord*) const
-// std::size_t used_bytes(SegmentNumber) const, capacity_bytes(SegmentNumber) const
-// void for_each(SegmentNumber, visit) const             calls visit(LogRecord&) for each record, in order
-// LogRecord* next(LogCursor&) const                     the same one by one; null after the last record
-//     Neither verifies checksums. Both stop early at a damaged length, so that they never leave the segment.
-// void limit_segment_bytes(std::size_t)                 for later segments, unless a body needs more
-// void free(SegmentNumber)
-//     Allows the log to reuse or delete the segment. The manifest edit that frees it must be durable, and no reader
-//     may see its records any more.
-// void limit_spare_bytes(std::size_t)                   how much of free segments is kept for rotate()
-// void remove_freed()                                                                                     (files)
-//     Deletes the files that the two calls above have left, because that takes milliseconds. For any thread.
-// std::size_t memory_bytes() const                      of all segments, including spare ones
-// std::size_t disk_bytes() const
-// Result<std::uint64_t> verify() const                  checks every frame; returns the bytes checked
-//
-// For any thread that writes records elsewhere, while it keeps their segment from being freed. Both verify the bytes
-// in memory, which are the ones that it copies, and return Errc::corruption.                                  (files)
-// Bytes contents(SegmentNumber) const                   the file header and all frames
-// Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = all) const
-//     Verifies the frames that begin from `from` up to the offset `until`, at least one. Returns where they end.
-// Result<Bytes> verify_at(const char* address) const
-//     Verifies the frame that contains the address and returns its records; they are empty if no segment contains it.
-//
-// A policy has a constant `survives_process`: whether a commit survives if the process is killed. It provides
-// `durable` if it has files. Laws: testing/laws/log.hpp. Models: None, Mapped, Written, Buffered.
+/// A policy for the log slot, which stores the records and, if it uses files, acts as the write-ahead log (WAL).
+///
+/// A log is a sequence of *segments*. Each commit appends one frame to the active segment, and the memtable points
+/// directly at the records in that frame. In addition to the members of Policy, a log policy defines a class template
+/// `Log<Threads>` and a constant `survives_process`, which says whether a commit survives a process crash. A policy
+/// that uses files provides `Capability::durable`.
+///
+/// **Invariants**
+///
+/// 1. A record never moves between `begin()` and the call to `free()` for its segment.
+/// 2. The engine holds its writer lock while it calls `begin()`, `commit()`, `rotate()` or `free()`. Another thread may
+///    be running `sync()` at the same time, under the engine's sync lock.
+/// 3. After `commit()` or `sync()` fails, the engine calls `rotate()` before it appends anything else.
+///
+/// The rest of this description lists the members of `Log<Threads>`. Only logs that use files need the members marked
+/// *(files)*.
+///
+/// **Opening and recovery**, before the first `rotate()`
+///
+/// - `static Result<std::unique_ptr<Log>> open(const LogContext&, const Options&)` creates the log object.
+/// - `Result<LogScan> scan(const LogState&)` determines which frames are valid. It returns `Errc::corruption` if it
+///   finds damage in data that is known to have been synced.
+/// - `Result<void> replay(const LogScan&, visit)` calls `Result<void> visit(const Frame&)` for each frame in commit
+///   order. The records do not move afterwards, so the index can point at them.
+/// - `Result<std::vector<SealedSegment>> finish_recovery(const LogScan&)` makes the recovered frames durable. Before
+///   the first `rotate()`, the caller stores the result in the manifest, with `unlisted_from = next_number()`. From
+///   then on, the recovered frames are considered synced.
+/// - `LogPosition reopen_last()` is an optional step after `finish_recovery()`. It makes the last recovered segment
+///   active again if that is safe, so that a short-lived process does not need a new file. It returns the end of that
+///   segment, or a zero position if no segment is active. The caller omits the segment from the manifest's list, and
+///   stores the position as `reopened` and the segment's number as `unlisted_from`.
+/// - `void remove_leftovers()` deletes the segment files that are not live. The manifest must have been stored first.
+///   `rotate()` also deletes these files.
+/// - `bool fragmented() const` returns whether the log has far more segments than a single process would have created
+///   for the same amount of data.
+///
+/// **Writing**
+///
+/// - `std::size_t room() const` returns the size of the largest frame body that fits in the active segment, or 0 if no
+///   segment is active.
+/// - `char* begin(std::size_t body_bytes)` returns the address at which to write the records of the next frame. The
+///   body must fit in `room()`. The call has no effect until `commit()`.
+/// - `Result<LogPosition> commit(FrameKind, std::size_t body_bytes)` appends the frame with the durability that the
+///   policy promises, and returns the position of its end. It must not throw.
+/// - `Result<void> rotate(std::size_t body_bytes)` starts a new segment with room for a body of this size. If it throws
+///   or fails, for example with `Errc::full`, the log may be left without an active segment but is otherwise unchanged,
+///   and the call can be retried.
+/// - `Result<void> end_segment()` ends the active segment without starting a new one. If it fails, the log is
+///   unchanged.
+/// - `void prepare_ahead(bool may_grow)` *(files)* prepares the memory that the writer will need next. If `may_grow` is
+///   true, it also prepares the next file. It runs concurrently with the writer, but never with itself.
+///
+/// **Durability**
+///
+/// - `Result<void> sync(SegmentNumber from = 0)` makes all earlier commits in segments `from` and later survive a power
+///   loss. Any thread may call it; a second caller waits for the first and receives its error. Once a segment has
+///   failed to sync, every later sync must fail until that segment is freed. To recover, the engine copies the records
+///   to a new segment, syncs the copies by passing that segment as `from`, and frees the failed segment.
+/// - `void mark_synced()` *(files)* records the synced position in the log itself, so that recovery does not mistake
+///   damage to the last frames for a torn tail. The engine calls it after `sync()`, with the writer lock held.
+/// - `void roll_back(LogPosition from, Error)` *(files)* drops the frames of the active segment from `from` onward
+///   because of the given error. Nothing may be appended until `rewrite_to_new_file()` has run, which omits these
+///   frames.
+/// - `Result<void> rewrite_to_new_file()` repairs the log after a failure. It writes each segment that is not durable
+///   to a new file with the same name and number, and syncs that file. The records stay where they are in memory. No
+///   other call may run concurrently, and the next call must be `rotate()`. It can be retried after an error.
+/// - `Result<void> seal()` closes the log cleanly: it syncs, appends a seal, and syncs again.
+/// - `LogPosition end() const` and `LogPosition synced() const` return the last committed position and the last synced
+///   position. Any thread may call them.
+///
+/// **Segments**
+///
+/// - `SegmentNumber active() const` returns the active segment, or 0 if there is none.
+/// - `SegmentNumber next_number() const` returns the number that the next `rotate()` will use, which is higher than
+///   every number on disk.
+/// - `std::vector<SegmentNumber> segments() const` returns the non-empty segments in commit order.
+/// - `SegmentNumber segment_of(const LogRecord*) const` returns the segment that contains a record.
+/// - `std::size_t used_bytes(SegmentNumber) const` and `std::size_t capacity_bytes(SegmentNumber) const` return the
+///   used and total size of a segment.
+/// - `void for_each(SegmentNumber, visit) const` calls `visit(LogRecord&)` for each record in order, and
+///   `LogRecord* next(LogCursor&) const` returns the records one at a time, followed by null. Neither verifies
+///   checksums. Both stop at a corrupt length field, so they never read past the end of the segment.
+/// - `void limit_segment_bytes(std::size_t)` caps the size of future segments, except those created for a larger body.
+/// - `void free(SegmentNumber)` lets the log reuse or delete a segment. The manifest edit that frees the segment must
+///   be durable, and its records must no longer be visible to any reader.
+/// - `void limit_spare_bytes(std::size_t)` caps the total size of the freed segments that are kept for reuse.
+/// - `void remove_freed()` *(files)* deletes the files released by `free()` and `limit_spare_bytes()`. It is a separate
+///   call because deleting a file can take milliseconds. Any thread may call it.
+/// - `std::size_t memory_bytes() const` and `std::size_t disk_bytes() const` return the memory and disk space used by
+///   the log. The memory includes spare segments.
+/// - `Result<std::uint64_t> verify() const` checks every frame and returns the number of bytes checked.
+///
+/// **Verifying records before they are copied** *(files)*
+///
+/// Any thread may call these members, provided that it keeps the segment from being freed. The two checks examine the
+/// bytes in memory, because those are the bytes that will be copied, and return `Errc::corruption` on a mismatch.
+///
+/// - `Bytes contents(SegmentNumber) const` returns the file header and all frames of a segment.
+/// - `Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = all)
+///   const` verifies the frames that start between `from` and the offset `until`, and always at least one. It returns
+///   the offset at which they end.
+/// - `Result<Bytes> verify_at(const char* address) const` verifies the frame that contains `address` and returns its
+///   records. The result is empty if the address is not in any segment.
+///
+/// To test a policy, use the checks in `<kvilt/testing/laws/log.hpp>`. log::Written is the shortest example of a log
+/// that uses files.
 template <class L>
 concept LogPolicy = Policy<L> && L::slot == Slot::log &&
                     requires(typename L::template Log<threads::One>& log, const LogContext& context,

@@ -1,5 +1,5 @@
-// The log whose segments are shared mappings of its files. A commit only writes to memory.
-// docs/policies/log.md
+// A write-ahead log whose segments are memory-mapped files.
+// See docs/policies/log.md.
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>
@@ -25,8 +25,9 @@ public:
     void reopen(std::size_t) noexcept {}
     void file_replaced(std::size_t) noexcept {}
 
-    // Only readahead creates large folios for a mapping, and only unmapped pages can be evicted. The records before
-    // `end` that are evicted along with them are read again in the background.
+    // Switches the rest of the segment to small pages, so that a small synced commit writes back little data. Only
+    // readahead creates large folios for a mapping, and only unmapped pages can be evicted. Earlier records that are
+    // evicted along with the tail are read back in the background.
     void use_small_pages(File& file, std::size_t end) const noexcept {
         const std::size_t begin = folio_begin(end);
         mapping_->advise(Mapping::Advice::random, begin, mapping_->bytes() - begin);
@@ -35,16 +36,16 @@ public:
         mapping_->advise(Mapping::Advice::will_need, begin, end - begin);
     }
 
-    // To write back a page, the kernel first makes it read-only for every thread, one page at a time, and interrupts
-    // the threads each time. In a virtual machine that took a quarter of the time of overwriting with threads::Many. So
-    // we unmap all bytes at once that will be synced, and the prepared ones after them.
+    // Before the kernel writes back a page, it write-protects the page and interrupts every thread, once per page. In a
+    // virtual machine, this accounted for a quarter of the time of an overwrite workload with threads::Many. To avoid
+    // it, we unmap the range to be synced, and the prepared pages after it, in a single call.
     void will_sync(std::size_t begin, std::size_t end) const noexcept {
         if (end - begin >= rests_bytes_min)
             mapping_->advise(Mapping::Advice::dont_need, begin, mapping_->bytes() - begin);
     }
 
-    // The first write to a page causes a page fault, which costs the writer about two microseconds in a virtual
-    // machine.
+    // Faults the pages in ahead of the writer. In a virtual machine, each page fault would cost it about two
+    // microseconds.
     void will_append(std::size_t begin, std::size_t end) const noexcept {
         mapping_->advise(Mapping::Advice::will_write, begin, end - begin);
     }
@@ -67,19 +68,35 @@ private:
 
 } // namespace detail
 
-// Commits survive a killed process without a system call, and power loss once sync() has returned. The file system must
-// support coherent shared mappings: for network and user-space file systems use log::Written.
-// Provides: durable, syncs. Needs: nothing.
+/// A write-ahead log (WAL) whose segments are memory-mapped files, so that a commit needs no system call.
+///
+/// A commit survives a process crash immediately, and survives a power loss once it has been synced. The file format is
+/// shared with log::Written and log::Buffered, so you can switch between these policies when you reopen a store.
+///
+/// The file system must support coherent shared mappings, which some network and user-space file systems do not. In
+/// addition, if the disk fails to read a mapped page, the process receives `SIGBUS` instead of an error. Use
+/// log::Written if either is a concern.
 struct Mapped {
+    /// The sync mode and segment sizes, shared by all file-backed logs.
     using Options = log::Options;
+    /// This policy fills the log slot.
     static constexpr Slot slot = Slot::log;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "log::Mapped";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "log/1";
+    /// Data persists across restarts and process crashes, and can be synced to disk.
     static constexpr Capabilities provides{Capability::durable, Capability::syncs, Capability::survives_process};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// A commit is in the kernel's page cache when it returns, so it survives a process crash.
     static constexpr bool survives_process = true;
+
+    /// Checks the options.
+    /// @retval Errc::invalid_option A segment size or `sync_interval` is out of range.
     static Result<void> validate(const Options& options) { return options.validate("log::Mapped"); }
 
+    /// The log implementation. LogPolicy describes its operations.
     template <ThreadsTag Threads>
     using Log = detail::SegmentLog<Threads, detail::MappedMemory>;
 };

@@ -1,5 +1,5 @@
-// No log: records are only in memory, and end with the process.
-// docs/policies/log.md
+// The log policy for stores that keep their data only in memory.
+// See docs/policies/log.md.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -12,19 +12,37 @@
 
 namespace kvilt::log {
 
-// Segments are anonymous memory, without frames and checksums. Nothing is written to disk or recovered.
-// Provides: nothing. Needs: nothing.
+/// Keeps records in memory only, with no write-ahead log (WAL). This is the default log policy.
+///
+/// Segments are anonymous memory without frames or checksums. Nothing is written to disk, so the records are lost when
+/// the store is closed.
 struct None {
+    /// The sizes of the in-memory segments. Set them through the `.log` field of the store's options.
     struct Options {
+        /// The size of the first segment in bytes, from 4 KiB up to `segment_bytes_max`. Later segments double in size.
+        /// Raising it saves a few early allocations, but makes a nearly empty store larger.
         std::size_t segment_bytes_min = 64_KiB;
+
+        /// The size in bytes at which segments stop growing, up to 1 GiB. Larger segments are allocated less often, but
+        /// memory is reclaimed in coarser steps. A record that exceeds this size gets a segment of its own.
         std::size_t segment_bytes_max = 64_MiB;
     };
+
+    /// This policy fills the log slot.
     static constexpr Slot slot = Slot::log;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "log::None";
+    /// Empty, because this policy adds nothing to the on-disk format.
     static constexpr std::string_view format = "";
+    /// This policy adds no capabilities to the store.
     static constexpr Capabilities provides{};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// Nothing survives a process crash.
     static constexpr bool survives_process = false;
+
+    /// Checks the options.
+    /// @retval Errc::invalid_option A segment size is out of range.
     static Result<void> validate(const Options& options) {
         return detail::SegmentSizes::validate(options.segment_bytes_min, options.segment_bytes_max, "log::None");
     }
@@ -33,31 +51,40 @@ struct None {
     class Log;
 };
 
-// See LogPolicy for the members. A segment contains LogRecords one after the other, from its first byte on.
+/// The in-memory log. Each segment is a plain sequence of records. LogPolicy describes the contract in full.
 template <ThreadsTag Threads>
 class None::Log {
 public:
+    /// Creates an empty log.
+    /// @retval Errc::invalid_option A segment size is out of range.
     static Result<std::unique_ptr<Log>> open(const LogContext& context, const Options& options) {
         KVILT_TRY(validate(options));
         return std::unique_ptr<Log>(new Log(context, options));
     }
 
+    /// Reports an empty, cleanly closed log.
     Result<LogScan> scan(const LogState&) { return LogScan{.clean = true}; }
+    /// Does nothing, because there are no frames to replay.
     template <class Visitor>
     Result<void> replay(const LogScan&, Visitor&&) {
         return {};
     }
+
+    /// Returns an empty list, because no segments are ever recovered.
     Result<std::vector<SealedSegment>> finish_recovery(const LogScan&) { return std::vector<SealedSegment>{}; }
 
+    /// Returns the number of free bytes in the active segment, or 0 if no segment is active.
     std::size_t room() const noexcept {
         return active_ == nullptr ? 0 : active_->pages.bytes() - active_->end.load(std::memory_order_relaxed);
     }
 
+    /// Returns the address at which to write the next `body_bytes` bytes, which must fit in room().
     char* begin([[maybe_unused]] std::size_t body_bytes) noexcept {
         assert(body_bytes <= room());
         return active_->pages.data() + active_->end.load(std::memory_order_relaxed);
     }
 
+    /// Publishes the bytes written since begin() and returns the new end of the log. Never fails.
     Result<LogPosition> commit(FrameKind, std::size_t body_bytes) noexcept {
         const auto end = static_cast<std::uint32_t>(active_->end.load(std::memory_order_relaxed) + body_bytes);
         active_->end.store(end, std::memory_order_release);
@@ -66,6 +93,9 @@ public:
         return position;
     }
 
+    /// Starts a new segment with room for at least `body_bytes` bytes.
+    /// @retval Errc::invalid_argument `body_bytes` is larger than the largest batch (2 GiB).
+    /// @retval Errc::full The memory for the segment could not be allocated.
     Result<void> rotate(std::size_t body_bytes) {
         if (body_bytes > detail::body_bytes_max)
             return failure(Errc::invalid_argument, "rotate log", "a batch is at most 2 GiB");
@@ -83,6 +113,7 @@ public:
         return {};
     }
 
+    /// Ends the active segment without starting a new one. Never fails.
     Result<void> end_segment() {
         if (active_ == nullptr) return {};
         const std::lock_guard lock(mutex_);
@@ -92,20 +123,29 @@ public:
         return {};
     }
 
+    /// Caps the size of future segments at `cap` bytes.
     void limit_segment_bytes(std::size_t cap) noexcept {
         const std::lock_guard lock(mutex_);
         sizes_.limit(cap);
     }
 
+    /// Does nothing, because there are no files to sync.
     Result<void> sync(SegmentNumber = 0) noexcept { return {}; }
+    /// Does nothing, because there are no files to rewrite.
     Result<void> rewrite_to_new_file() noexcept { return {}; }
+    /// Does nothing, because an in-memory log is never reopened.
     Result<void> seal() noexcept { return {}; }
+    /// Returns the position after the last commit.
     LogPosition end() const noexcept { return LogPosition::unpack(end_.load(std::memory_order_acquire)); }
+    /// Returns end(), so that no caller ever waits for a sync.
     LogPosition synced() const noexcept { return end(); }
 
+    /// Returns the number of the active segment, or 0 if there is none.
     SegmentNumber active() const noexcept { return active_ == nullptr ? 0 : active_->number; }
+    /// Returns the number that the next segment will have.
     SegmentNumber next_number() const noexcept { return next_; }
 
+    /// Returns the non-empty segments in commit order.
     std::vector<SegmentNumber> segments() const {
         const std::lock_guard lock(mutex_);
         std::vector<SegmentNumber> numbers;
@@ -114,26 +154,33 @@ public:
         return numbers;
     }
 
+    /// Returns the segment that contains `record`, or 0 if none does.
     SegmentNumber segment_of(const LogRecord* record) const noexcept {
         const std::lock_guard lock(mutex_);
         const Segment* segment = segments_.find_address(record);
         return segment == nullptr ? 0 : segment->number;
     }
 
+    /// Returns the number of bytes committed to a segment, or 0 if it does not exist.
     std::size_t used_bytes(SegmentNumber number) const noexcept {
         const Segment* segment = find(number);
         return segment == nullptr ? 0 : segment->end.load(std::memory_order_acquire);
     }
+
+    /// Returns the allocated size of a segment in bytes, or 0 if it does not exist.
     std::size_t capacity_bytes(SegmentNumber number) const noexcept {
         const Segment* segment = find(number);
         return segment == nullptr ? 0 : segment->pages.bytes();
     }
 
+    /// Calls `visit(LogRecord&)` for each record of a segment, in commit order.
     template <class Visitor>
     void for_each(SegmentNumber number, Visitor&& visit) const {
         LogCursor cursor{.number = number};
         while (LogRecord* record = next(cursor)) visit(*record);
     }
+
+    /// Returns the record at `cursor` and advances the cursor. Returns null at the end of the segment.
     LogRecord* next(LogCursor& cursor) const noexcept {
         const Segment* segment = find(cursor.number);
         if (segment == nullptr || cursor.offset >= segment->end.load(std::memory_order_acquire)) return nullptr;
@@ -142,7 +189,8 @@ public:
         return record;
     }
 
-    // Keeps one free segment for the next rotate(), because its pages are already in memory.
+    /// Releases a segment. The log keeps one freed segment for the next rotate(), because its pages are already
+    /// resident.
     void free(SegmentNumber number) {
         const std::lock_guard lock(mutex_);
         const std::unique_ptr<Segment> gone = segments_.take(number);
@@ -151,18 +199,23 @@ public:
         if (sizes_.reusable(gone->pages.bytes())) spare_ = std::move(gone->pages);
     }
 
+    /// Releases the spare segment if it is larger than `bytes`.
     void limit_spare_bytes(std::size_t bytes) {
         const std::lock_guard lock(mutex_);
         if (spare_.bytes() > bytes) spare_ = {};
     }
 
+    /// Returns the total size of all segments in bytes, including the spare.
     std::size_t memory_bytes() const noexcept {
         const std::lock_guard lock(mutex_);
         std::size_t bytes = spare_.bytes();
         for (const auto& segment : segments_) bytes += segment->pages.bytes();
         return bytes;
     }
+
+    /// Always returns 0.
     std::size_t disk_bytes() const noexcept { return 0; }
+    /// Reports that 0 bytes were checked, because the segments have no checksums.
     Result<std::uint64_t> verify() const noexcept { return 0; }
 
 private:
@@ -197,8 +250,8 @@ private:
     detail::SegmentTable<std::unique_ptr<Segment>> segments_;
     detail::SegmentSizes sizes_;
     kvilt::detail::ZeroedPages spare_;
-    Segment* active_ = nullptr; // for the writer only
-    bool ended_ = false;        // active_ was ended, and sizes_ already knows how full it was
+    Segment* active_ = nullptr; // accessed only by the writer
+    bool ended_ = false;        // end_segment() has already reported the last segment's usage to sizes_
     SegmentNumber next_ = 1;
     typename Threads::template Atomic<std::uint64_t> end_{0};
 };

@@ -1,5 +1,5 @@
-// A log that keeps what leaves it for a while, for those who follow the changes of a store: see <kvilt/changes.hpp>.
-// docs/policies/log.md
+// A write-ahead log that retains old segments for the change feed in <kvilt/changes.hpp>.
+// See docs/policies/log.md.
 #pragma once
 
 #include <kvilt/detail/log/history_files.hpp>
@@ -13,15 +13,20 @@
 
 namespace kvilt::log {
 
-// As Options, and how much is kept.
+/// The options of log::WithHistory: the fields of log::Options, plus a retention limit.
 struct HistoryOptions {
-    Sync sync = Sync::never;
-    Duration sync_interval = 10ms;
-    std::size_t segment_bytes_min = 64_KiB;
-    std::size_t segment_bytes_max = 64_MiB;
-    std::size_t spare_bytes_max = 64_MiB;
-    std::size_t history_bytes_max = 1_GiB; // of each shard; beyond it, the oldest changes go
+    Sync sync = Sync::never;                ///< When to sync the log to disk; see Options::sync.
+    Duration sync_interval = 10ms;          ///< The maximum time between syncs; see Options::sync_interval.
+    std::size_t segment_bytes_min = 64_KiB; ///< The size of the first segment; see Options::segment_bytes_min.
+    std::size_t segment_bytes_max = 64_MiB; ///< The size of the largest segments; see Options::segment_bytes_max.
+    std::size_t spare_bytes_max = 64_MiB;   ///< The space kept for reusable files; see Options::spare_bytes_max.
 
+    /// The amount of history to retain for each shard, in bytes. Beyond this limit the oldest changes are deleted, and
+    /// a subscriber that still needs them receives `Errc::gap`. Raising it lets subscribers fall further behind, at the
+    /// cost of disk space.
+    std::size_t history_bytes_max = 1_GiB;
+
+    /// Returns the options for the underlying log, which are all fields except `history_bytes_max`.
     Options rest() const noexcept {
         return {sync, sync_interval, segment_bytes_min, segment_bytes_max, spare_bytes_max};
     }
@@ -29,14 +34,15 @@ struct HistoryOptions {
 
 namespace detail {
 
-// `Base` is a SegmentLog. Before segments are freed, the owner calls keep(), and after recovery begin_timeline().
+// Adds history retention to `Base`, which is a SegmentLog. The engine calls begin_timeline() after recovery, and keep()
+// before it frees segments.
 template <class Base, ThreadsTag Threads>
 class HistoryLog : public Base {
     using typename Base::Segment;
 
 public:
     static Result<std::unique_ptr<HistoryLog>> open(LogContext context, const HistoryOptions& options) {
-        KVILT_TRY(Base::open(context, options.rest())); // checks both
+        KVILT_TRY(Base::open(context, options.rest())); // validates the context and the options
         context.keeps_history = true;
         return std::unique_ptr<HistoryLog>(new HistoryLog(context, options));
     }
@@ -50,14 +56,14 @@ public:
         return Base::finish_recovery(scan);
     }
 
-    // After an opening that has found the commits up to `recovered`, which are durable.
+    // Called after recovery has restored the commits up to `recovered` and made them durable.
     Result<void> begin_timeline(Sequence recovered) {
         auto begun = history_.begin_timeline(recovered);
         while (!begun && begun.error() == Errc::full && drop_history()) begun = history_.begin_timeline(recovered);
         return begun;
     }
 
-    // On a full device, history makes room for what the store needs itself.
+    // When the disk is full, history is dropped to make room for new writes.
     Result<void> rotate(std::size_t body_bytes) {
         auto begun = Base::rotate(body_bytes);
         while (!begun && begun.error() == Errc::full && drop_history()) begun = Base::rotate(body_bytes);
@@ -65,7 +71,7 @@ public:
     }
     bool drop_history() { return history_.drop_half(); }
 
-    // Keeps segments that the manifest is about to free. They get no more frames.
+    // Adds segments to the history just before the manifest frees them. They must no longer receive frames.
     void keep(const std::vector<SegmentNumber>& numbers) {
         if (numbers.empty()) return;
         const auto [first, last] = std::minmax_element(numbers.begin(), numbers.end());
@@ -76,7 +82,7 @@ public:
         static_cast<void>(this->context().environment.files->sync_directory(this->context().directory));
     }
 
-    // No later segment gets the file, because it belongs to the history, and because a subscriber may still read it.
+    // The file must not be recycled: it now belongs to the history, and a subscriber may still be reading it.
     void free(SegmentNumber number) {
         if (auto segment = shared(number); segment != nullptr && segment->number == number) {
             segment->recyclable = false;
@@ -86,7 +92,7 @@ public:
         Base::free(number);
     }
 
-    // Also returns the unused ends of the files.
+    // Also truncates the retained files to release their unused tails.
     void remove_freed() {
         std::vector<std::shared_ptr<Segment>> freed;
         {
@@ -100,15 +106,15 @@ public:
 
     std::size_t disk_bytes() const noexcept { return Base::disk_bytes() + history_.bytes(); }
 
-    // ---- for subscribers, on any thread
+    // ---- Subscriber interface, callable from any thread
 
     const HistoryFiles<Threads>& history() const noexcept { return history_; }
     std::uint64_t identity() const noexcept { return this->context().identity; }
 
-    // A segment of the log or of its history. Its bytes stay as they are, even if it is removed meanwhile.
+    // A live or retained segment. Its bytes remain valid even if the segment is deleted while this object exists.
     class Part {
     public:
-        SegmentNumber number = 0; // 0: there is none
+        SegmentNumber number = 0; // 0 if there is no such segment
         Bytes bytes() const noexcept {
             if (kept_ != nullptr) return kept_->view().substr(0, end_);
             return {segment_->memory.data(), segment_->end.load(std::memory_order_acquire)};
@@ -121,8 +127,8 @@ public:
         std::uint32_t end_ = 0;
     };
 
-    // The first one with this or a higher number that has frames. A segment is kept before it leaves the log, so we
-    // look there first.
+    // Returns the first non-empty segment numbered `from` or higher. A segment enters the history before it leaves the
+    // log, so checking the log first cannot miss one that is being moved.
     Result<Part> find_part(SegmentNumber from) const {
         Part part;
         if (auto segment = shared(from)) {
@@ -152,30 +158,45 @@ private:
 
     HistoryFiles<Threads> history_;
     typename Threads::Mutex freed_mutex_{};
-    std::vector<std::shared_ptr<Segment>> freed_{}; // for remove_freed()
+    std::vector<std::shared_ptr<Segment>> freed_{}; // segments waiting for remove_freed()
 };
 
 } // namespace detail
 
-// The log L, whose changes can be followed: see <kvilt/changes.hpp>. Segments that leave the log stay on disk as
-// history, up to .history_bytes_max, and cost one more sync each. The store has the same format as with L. If it is
-// opened with another log, its history is removed.
-// Provides: what L does. Needs: what L does.
+/// Adds a change feed (change data capture, CDC) to the log `L`. Use `<kvilt/changes.hpp>` to subscribe to it.
+///
+/// Segments that the store no longer needs stay on disk as history, up to HistoryOptions::history_bytes_max. Retaining
+/// a segment costs one extra sync. The on-disk format is unchanged, so you can add or remove this wrapper when you
+/// reopen a store, but opening the store without it deletes the history.
+///
+/// @tparam L A log that uses files: log::Mapped, log::Written or log::Buffered.
 template <LogPolicy L>
 struct WithHistory {
     static_assert(L::provides.has(Capability::durable),
                   "kvilt: this log has no files, so it keeps no history. Use log::WithHistory<log::Mapped>.");
 
+    /// The options of `L`, plus the retention limit.
     using Options = HistoryOptions;
+    /// This policy fills the log slot.
     static constexpr Slot slot = Slot::log;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "log::WithHistory";
+    /// History does not change the on-disk format of `L`.
     static constexpr std::string_view format = L::format;
+    /// Provides the same capabilities as `L`.
     static constexpr Capabilities provides = L::provides;
+    /// Has the same requirements as `L`.
     static constexpr Capabilities needs = L::needs;
+    /// Whether commits survive a process crash, which depends on `L`.
     static constexpr bool survives_process = L::survives_process;
+    /// Marks this log as one that supports subscribers.
     static constexpr bool keeps_history = true;
+
+    /// Checks the options.
+    /// @retval Errc::invalid_option A segment size or `sync_interval` is out of range.
     static Result<void> validate(const Options& options) { return L::validate(options.rest()); }
 
+    /// The log of `L`, extended to retain the segments that it frees.
     template <ThreadsTag Threads>
     using Log = detail::HistoryLog<typename L::template Log<Threads>, Threads>;
 };

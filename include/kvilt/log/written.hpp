@@ -1,5 +1,5 @@
-// The log that writes each commit to its file with a system call. It works on every file system.
-// docs/policies/log.md
+// A write-ahead log that writes each commit to its file with a system call.
+// See docs/policies/log.md.
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>
@@ -26,18 +26,33 @@ public:
 
 } // namespace detail
 
-// Commits survive a killed process, at the price of one system call each, and power loss once sync() has returned.
-// Provides: durable, syncs. Needs: nothing.
+/// A write-ahead log (WAL) that writes each commit with one system call. It works on any file system.
+///
+/// A commit survives a process crash immediately, and survives a power loss once it has been synced. Unlike
+/// log::Mapped, this policy reports a failed disk read as an error rather than a signal, but it keeps its segments in
+/// anonymous memory in addition to the page cache. The file format is shared with log::Mapped and log::Buffered, so you
+/// can switch between these policies when you reopen a store.
 struct Written {
+    /// The sync mode and segment sizes, shared by all file-backed logs.
     using Options = log::Options;
+    /// This policy fills the log slot.
     static constexpr Slot slot = Slot::log;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "log::Written";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "log/1";
+    /// Data persists across restarts and process crashes, and can be synced to disk.
     static constexpr Capabilities provides{Capability::durable, Capability::syncs, Capability::survives_process};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// A commit is in the kernel's page cache when it returns, so it survives a process crash.
     static constexpr bool survives_process = true;
+
+    /// Checks the options.
+    /// @retval Errc::invalid_option A segment size or `sync_interval` is out of range.
     static Result<void> validate(const Options& options) { return options.validate("log::Written"); }
 
+    /// The log implementation. LogPolicy describes its operations.
     template <ThreadsTag Threads>
     using Log = detail::SegmentLog<Threads, detail::WrittenMemory>;
 };

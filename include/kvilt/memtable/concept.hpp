@@ -1,5 +1,5 @@
-// The contract of the memtable slot: an index that maps each key to its newest record.
-// docs/policies/memtable.md
+// The contract for memtable policies.
+// See docs/policies/memtable.md.
 #pragma once
 
 #include <kvilt/core/policy.hpp>
@@ -8,43 +8,53 @@
 
 namespace kvilt {
 
-// A memtable policy names its thread tag and its Index. The index does not own the records: they are in log segments.
-// The versions of a key are chained through LogRecord::older(), newest first, and the index points to the newest one,
-// the head of the chain.
-//
-// One thread at a time writes (put, replace, erase). Under threads::Many any number of threads read meanwhile, without
-// locks, each with an epoch pin. The index never frees at once what it replaces, but retires it through `epochs` (born
-// 0). Readers and writer access its root pointer with memory_order_seq_cst (see core/storage/epoch.hpp). If put()
-// throws std::bad_alloc the index is unchanged.
-//
-//   Index(const Options&, Epochs<Threads>&)
-//   LogRecord* put(LogRecord* record)          makes `record` the head of its key: sets record->older to the former
-//                                              head, publishes it, and returns the former head or null
-//   LogRecord* find(Bytes key) const           the head, or null
-//   void replace(LogRecord* head, LogRecord* with)   replaces the pointer to `head`, the current head of its key, by
-//                                              one to `with`, which has the same key. Does not change the chain
-//   void erase(LogRecord* head)                removes the key from the index; never throws
-//   std::size_t count() const                  number of distinct keys
-//   std::size_t bytes_used() const             memory of the index itself
-//
-// Ordered policies (Capability::ordered_keys) have an Index::Cursor, constructed from a const Index&. seek(key) goes to
-// the first key at or above `key`, seek_before(key) to the last key below it; also seek_first(), seek_last(), next(),
-// previous(), valid(), and record(), which returns the head. A cursor may change direction. It lives within one epoch
-// pin. While a writer works, it sees every key that is in the index all the time exactly once, and in order.
-// Unordered policies have for_each(visit), which calls visit(LogRecord* head) for each key. Only the writer calls it.
-//
-// An index whose find() has cache misses may have an Index::SteppedLookup: the same look-up in steps, constructed from
-// (const Index&, Bytes key). Each step() reads what the step before has prefetched and prefetches what the next one
-// reads; it returns false when nothing is left to prefetch. Then record() returns what find(key) would. The key must
-// outlive it, and it lives within one epoch pin. A default constructed one has no steps. See
-// detail/core/interleave.hpp.
-//
-// Evicting policies (Capability::evicting) have bool second_chance(LogRecord* head): before the cleaner reclaims the
-// segment of `head` it asks whether to keep the record; false evicts it. find() marks a record as used; peek(key) finds
-// it without marking.
-//
-// Laws (testing/laws/memtable.hpp): after any sequence of put, replace and erase, find and the cursor agree with
-// std::map. Models: Art, Hash, SkipList, Cache, Reference.
+/// A policy for the memtable slot: an in-memory index that maps each key to its newest record.
+///
+/// In addition to the members of Policy, a memtable policy defines `Threads` (`threads::One` or `threads::Many`) and a
+/// class `Index`. The index does not own the records, which live in log segments. The versions of a key are chained
+/// from newest to oldest through `LogRecord::older()`, and the index points to the *head* of that chain.
+///
+/// **Required operations of `Index`**
+///
+/// - `Index(const Options&, Epochs<Threads>& epochs)` creates an empty index.
+/// - `LogRecord* put(LogRecord* record)` links `record` to the current head of its key and then publishes it as the new
+///   head. It returns the previous head, or null. If it throws `std::bad_alloc`, the index must be unchanged.
+/// - `LogRecord* find(Bytes key) const` returns the head for `key`, or null.
+/// - `void replace(LogRecord* head, LogRecord* with)` replaces the current head of a key with another record for that
+///   key. It does not modify the version chain.
+/// - `void erase(LogRecord* head)` removes the key from the index. It must not throw.
+/// - `std::size_t count() const` returns the number of distinct keys.
+/// - `std::size_t bytes_used() const` returns the memory used by the index, excluding the records.
+///
+/// **Concurrency**
+///
+/// 1. Only one thread at a time calls `put()`, `replace()` or `erase()`.
+/// 2. With `threads::Many`, any number of threads may read concurrently with the writer. Readers take no locks, but
+///    each holds an epoch pin.
+/// 3. The index never frees memory that a reader might still be using. It retires that memory through `epochs`, with a
+///    birth epoch of 0.
+/// 4. Readers and the writer access the root pointer with `std::memory_order_seq_cst`; see Epochs.
+///
+/// **Iteration**
+///
+/// A policy that provides `Capability::ordered_keys` defines `Index::Cursor`, which is constructed from a
+/// `const Index&`. `seek(key)` moves to the first key at or after `key`, and `seek_before(key)` moves to the last key
+/// before it. A cursor also has `seek_first()`, `seek_last()`, `next()`, `previous()`, `valid()` and `record()`, which
+/// returns the head. It can change direction at any time, and it must not outlive the reader's epoch pin. Even with a
+/// concurrent writer, a cursor must visit every key that stays in the index exactly once and in order.
+///
+/// An unordered index instead has `for_each(visit)`, which calls `visit(LogRecord* head)` for each key. Only the writer
+/// calls it.
+///
+/// **Eviction**
+///
+/// The index of a policy that provides `Capability::evicting` has `bool second_chance(LogRecord* head)`. The cleaner
+/// calls it before reclaiming the segment that holds `head`, and evicts the record if it returns false. In such an
+/// index, `find()` marks a record as recently used, while `peek(key)` looks it up without marking it.
+///
+/// An index may also support interleaved lookups; see SteppedLookupIndex. To test a policy, use the checks in
+/// `<kvilt/testing/laws/memtable.hpp>`, which compare it with `std::map` over random operations. memtable::Reference is
+/// the simplest implementation to start from.
 template <class M>
 concept MemTablePolicy =
     Policy<M> && M::slot == Slot::memtable && ThreadsTag<typename M::Threads> &&
@@ -58,7 +68,12 @@ concept MemTablePolicy =
         { seen.bytes_used() } -> std::convertible_to<std::size_t>;
     };
 
-// Whether the index has look-ups in steps, so that the cache misses of several of them overlap.
+/// A memtable index that can perform a lookup in steps, so that the cache misses of several lookups overlap.
+///
+/// `Index::SteppedLookup` is constructed from the index and a key. Each call to `step()` reads the memory that the
+/// previous step prefetched and issues the next prefetch. Once `step()` returns false, `record()` returns the same
+/// result as `find(key)`. The key must outlive the lookup, and the lookup must not outlive the reader's epoch pin. A
+/// default-constructed lookup has no steps.
 template <class Index>
 concept SteppedLookupIndex = std::default_initializable<typename Index::SteppedLookup> &&
                              std::constructible_from<typename Index::SteppedLookup, const Index&, Bytes> &&

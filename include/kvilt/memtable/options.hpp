@@ -1,25 +1,35 @@
-// The options of all memtables. docs/policies/memtable.md
+// Options shared by all memtable policies.
+// See docs/policies/memtable.md.
 #pragma once
 
 #include <kvilt/memtable/concept.hpp>
 
 namespace kvilt::memtable {
 
+/// Size limits for a memtable. Set them through the `.memtable` field of the store's options.
 struct Options {
-    // The memory of records and index together. With tables, a memtable of this size is frozen and flushed; for a cache
-    // it is the memory limit.
+    /// The size limit of a memtable in bytes, counting both the records and the index. Must be at least 64 KiB.
+    ///
+    /// In a store with SSTables, the memtable is frozen and flushed when it reaches this size. A larger memtable
+    /// reduces write amplification, but uses more memory and leaves more of the write-ahead log (WAL) to replay on
+    /// open. With memtable::Cache, this is the capacity of the cache. Other stores ignore it.
     std::size_t bytes_max = 64_MiB;
-    // The number of distinct keys; 0 means no limit.
+
+    /// The number of distinct keys at which the memtable is flushed, or 0 for no limit. A higher limit means fewer,
+    /// larger flushes. Only stores with SSTables use this option.
     std::size_t entries_max = 0;
 };
 
-inline constexpr std::size_t bytes_max_least = 64_KiB; // the size of the first log segment
+/// The minimum for Options::bytes_max, which is the default size of the first log segment.
+inline constexpr std::size_t bytes_max_least = 64_KiB;
 
+/// Checks memtable options. A custom memtable policy can call this from its `validate()`.
+/// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
 inline Result<void> validate_options(const Options& options) {
     if (options.bytes_max >= bytes_max_least) return {};
     return failure(Errc::invalid_option, "open",
                    "memtable.bytes_max is " + std::to_string(options.bytes_max) +
-                       ", which cannot hold one log segment; give at least 64_KiB (65536)");
+                       ", which is too small to hold one log segment; set it to at least 64_KiB (65536)");
 }
 
 } // namespace kvilt::memtable

@@ -1,6 +1,5 @@
-// A skip list of record pointers: the simple reference for ordered memtables with concurrent readers.
-// docs/policies/memtable.md
-// William Pugh: Skip Lists: A Probabilistic Alternative to Balanced Trees. CACM 33 (6), 1990.
+// An ordered memtable: a skip list of record pointers.
+// See docs/policies/memtable.md.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -13,26 +12,44 @@
 
 namespace kvilt::memtable {
 
-// Takes 20 bytes for each key, and has a cache miss at each comparison: simple rather than fast.
-// Provides: ordered_keys, snapshots (threads_many with threads::Many). Needs: nothing.
+/// An ordered memtable based on a skip list, as in LevelDB.
+///
+/// Every key comparison costs a cache miss, so memtable::Art is considerably faster. This policy mainly serves as a
+/// simple example of a memtable with lock-free readers. The index uses roughly 30 to 40 bytes per key.
+///
+/// Source: William Pugh, "Skip Lists: A Probabilistic Alternative to Balanced Trees", CACM 33(6), 1990.
+///
+/// @tparam Tag `threads::One`, or `threads::Many` to let any thread call the store.
 template <ThreadsTag Tag = threads::One>
 struct SkipList {
+    /// The threading model of the store: `threads::One` or `threads::Many`.
     using Threads = Tag;
+    /// The size limits shared by all memtable policies.
     using Options = memtable::Options;
 
+    /// This policy fills the memtable slot.
     static constexpr Slot slot = Slot::memtable;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "memtable::SkipList";
+    /// Empty, because this policy adds nothing to the on-disk format.
     static constexpr std::string_view format = "";
+    /// Supports ordered scans and snapshots, and concurrent access with `threads::Many`.
     static constexpr Capabilities provides = Capabilities{Capability::ordered_keys, Capability::snapshots} |
                                              (Tag::many ? Capabilities{Capability::threads_many} : Capabilities{});
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+
+    /// Checks the options.
+    /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
     static Result<void> validate(const Options& options) { return validate_options(options); }
 
     class Index;
 };
 
-// One writer, and readers without locks. A reader that is at an unlinked node follows the node's links: they lead to
-// the nodes that followed it when it was unlinked, and so to all keys that are in the list all the time.
+/// A skip list with a single writer and lock-free readers.
+///
+/// An unlinked node keeps its links. A reader positioned on it can therefore continue to the nodes that followed it,
+/// and never misses a key that stays in the list.
 template <ThreadsTag Tag>
 class SkipList<Tag>::Index {
     static constexpr std::size_t height_max = 12; // enough for 4^12 keys
@@ -57,12 +74,14 @@ class SkipList<Tag>::Index {
 public:
     class Cursor;
 
+    /// Creates an empty index that retires its memory through `epochs`.
     Index(const Options&, Epochs<Threads>& epochs) : pool_(epochs, node_bytes()) {
         first_.store(make(nullptr, height_max));
     }
     Index(const Index&) = delete;
     Index& operator=(const Index&) = delete;
 
+    /// Makes `record` the newest version of its key and returns the previous version, or null. Writer only.
     LogRecord* put(LogRecord* record) {
         const Bytes key = record->key();
         Predecessors before;
@@ -84,6 +103,7 @@ public:
         return nullptr;
     }
 
+    /// Returns the newest record for `key`, or null. Takes O(log n) expected time.
     LogRecord* find(Bytes key) const {
         Node* const at = lower_bound(key, nullptr);
         if (at == nullptr) return nullptr;
@@ -91,12 +111,14 @@ public:
         return head->key() == key ? head : nullptr;
     }
 
+    /// Replaces `head`, the newest record of its key, with `with`. Writer only.
     void replace(LogRecord* head, LogRecord* with) {
         Node* const at = lower_bound(head->key(), nullptr);
         assert(at != nullptr && at->record() == head);
         at->head.store(with, std::memory_order_release);
     }
 
+    /// Removes the key whose newest record is `head`, and compacts the node pool if it is mostly empty. Writer only.
     void erase(LogRecord* head) noexcept {
         Predecessors before;
         Node* const node = lower_bound(head->key(), &before);
@@ -108,7 +130,9 @@ public:
         if (pool_.mostly_free()) pool_.compact([this] { move_nodes(); });
     }
 
+    /// Returns the number of distinct keys.
     std::size_t count() const noexcept { return count_.load(std::memory_order_relaxed); }
+    /// Returns the size of the node pool in bytes.
     std::size_t bytes_used() const noexcept { return pool_.bytes(); }
 
 private:
@@ -122,7 +146,7 @@ private:
         return ::new (pool_.allocate(height - 1)) Node(record, height);
     }
 
-    // Copies the whole list to fresh memory, after it has shrunk much.
+    // Copies the list to fresh memory so that a mostly empty pool can be released.
     void move_nodes() {
         Node* const first = make(nullptr, height_max);
         Predecessors last;
@@ -135,8 +159,8 @@ private:
         first_.store(first, std::memory_order_release);
     }
 
-    // Returns the last node for which `below` holds, or the head of the list. If `predecessors` is given, stores this
-    // node of each level there.
+    // Returns the last node that satisfies `below`, or the sentinel if none does. If `predecessors` is not null, it
+    // receives the last such node on each level.
     template <class Below>
     Node* last_where(Below below, Predecessors* predecessors) const noexcept {
         Node* at = first_.load(std::memory_order_seq_cst);
@@ -151,44 +175,52 @@ private:
         return last_where([key](const Node* node) { return node->record()->key() < key; }, predecessors);
     }
 
-    // The first node at or above `key`, or null. The loop skips keys below `key` that the writer has inserted
-    // meanwhile.
+    // Returns the first node at or after `key`, or null. The loop skips smaller keys that the writer inserted during
+    // the search.
     Node* lower_bound(Bytes key, Predecessors* predecessors) const noexcept {
         Node* at = last_below(key, predecessors)->next(0);
         while (at != nullptr && at->record()->key() < key) at = at->next(0);
         return at;
     }
 
-    // Each further level has a probability of a quarter.
+    // A node reaches each additional level with probability 1/4.
     std::size_t random_height() noexcept {
         const auto zeros = static_cast<std::size_t>(std::countr_zero(mix(++random_counter_)));
         return std::min(height_max, 1 + zeros / 2);
     }
 
     kvilt::detail::NodePool<Threads, height_max> pool_;
-    typename Tag::template Atomic<Node*> first_{nullptr}; // the head of the list, before all keys; it has no record
+    typename Tag::template Atomic<Node*> first_{nullptr}; // sentinel that precedes all keys and has no record
     std::uint64_t random_counter_ = 0;
     typename Tag::template Atomic<std::size_t> count_{0};
 };
 
-// Lives within one epoch pin. previous() searches from the top.
+/// A bidirectional cursor. It must not outlive the reader's epoch pin.
 template <ThreadsTag Tag>
 class SkipList<Tag>::Index::Cursor {
 public:
+    /// Creates an unpositioned cursor. `index` must outlive it.
     explicit Cursor(const Index& index) : index_(index) {}
 
+    /// Moves to the first key at or after `key`.
     void seek(Bytes key) { set(index_.lower_bound(key, nullptr)); }
+    /// Moves to the last key before `key`.
     void seek_before(Bytes key) { set(index_.last_below(key, nullptr)); }
+    /// Moves to the smallest key.
     void seek_first() { set(index_.first_.load(std::memory_order_seq_cst)->next(0)); }
+    /// Moves to the largest key.
     void seek_last() {
         set(index_.last_where([](const Node*) { return true; }, nullptr));
     }
 
-    // next() and previous() need a valid cursor.
+    /// Moves to the next key in constant time. The cursor must be valid.
     void next() { set(node_->next(0)); }
+    /// Moves to the previous key, which takes a new search from the top of the list. The cursor must be valid.
     void previous() { seek_before(record_->key()); }
 
+    /// Returns whether the cursor is positioned on a key.
     bool valid() const noexcept { return record_ != nullptr; }
+    /// Returns the newest record of the current key, or null if the cursor is not valid.
     LogRecord* record() const noexcept { return record_; }
 
 private:

@@ -1,6 +1,5 @@
-// The interface of the partition slot: where keys are placed. A partition policy only computes; it does no I/O and
-// never changes.
-// docs/policies/partition.md
+// The contract for partition policies.
+// See docs/policies/partition.md.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -12,29 +11,32 @@
 
 namespace kvilt {
 
-// A partition policy has a class Map, built from validated options and the number of replicas. Placement takes two
-// steps, from key to shard and from shard to nodes, so that most calls need only the first one.
-//
-//   explicit Map(const Options&, std::size_t replication_factor = 1)
-//   ShardId shard_of(Bytes key) const          less than shards(); never changes for the same options
-//   std::size_t shards() const                 at least 1
-//   const NodeList& nodes() const              at least `replication_factor` nodes, and at least 1
-//   NodeId owner(ShardId) const                the node of the first replica
-//   void preference_list(ShardId, std::vector<NodeId>& order) const
-//                                              every node once, the owner first. The first `replication_factor` nodes
-//                                              hold the replicas, on as many sites and then racks as possible. The
-//                                              others are the fallback nodes, in the order in which they are used
-//   PlacementVersion placement_version() const changes when shards may have moved
-//   static constexpr bool ordered              a lower key is never in a higher shard, nor a lower shard on a higher
-//                                              owner
-//   std::string layout() const                 the placement as text; stored, and compared when a store is opened
-//
-// `Single` is the null object: it has one shard, and no router is compiled. A policy whose map keeps no order may
-// declare `static constexpr bool scattered = true` and provide ordered_placement: then a scan merges the scans of all
-// nodes.
-// Laws (testing/laws/partition.hpp): every key has one shard, which never changes; `preference_list` is a permutation
-// that begins with the owner and spreads the replicas; `ordered` must be correct. Models: Single, HashMod, Range, Ring,
-// Slots, Rendezvous, Jump, RedisSlots, ScatterGather.
+/// A policy for the partition slot, which decides where keys are stored. It is a pure function of its options and
+/// performs no I/O.
+///
+/// Placement has two steps, from key to shard and from shard to nodes, because most operations need only the first. In
+/// addition to the members of Policy, a partition policy defines a class `Map` with these members:
+///
+/// - `explicit Map(const Options&, std::size_t replication_factor = 1)` builds the placement from validated options.
+/// - `ShardId shard_of(Bytes key) const` returns a number less than `shards()`. For the same options, the result must
+///   never change.
+/// - `std::size_t shards() const` returns the number of shards, which is at least 1.
+/// - `const NodeList& nodes() const` returns the nodes. There must be at least one per replica.
+/// - `NodeId owner(ShardId) const` returns the node that holds the first replica of a shard.
+/// - `void preference_list(ShardId, std::vector<NodeId>& order) const` fills `order` with every node exactly once,
+///   starting with the owner. The first `replication_factor` nodes hold the replicas, and must span as many sites, and
+///   then as many racks, as possible. The rest are fallback nodes, in the order in which they should be tried.
+/// - `PlacementVersion placement_version() const` returns a number that changes whenever shards may have moved.
+/// - `std::string layout() const` describes the placement as text. The store saves this text and compares it on every
+///   open.
+/// - `static constexpr bool ordered` is true if shards are numbered in key order and owners are numbered in shard
+///   order.
+///
+/// A policy whose map is not ordered can still support ordered scans by defining
+/// `static constexpr bool scattered = true` and providing `Capability::ordered_placement`. A scan then merges the
+/// results from all nodes.
+///
+/// To test a policy, use the checks in `<kvilt/testing/laws/partition.hpp>`. partition::HashMod is a short example.
 template <class P>
 concept PartitionPolicy =
     Policy<P> && P::slot == Slot::partition && std::constructible_from<typename P::Map, const typename P::Options&> &&
@@ -50,12 +52,15 @@ concept PartitionPolicy =
         { map.layout() } -> std::same_as<std::string>;
     };
 
-// The policy keeps no order, but wants scans that merge the results of all nodes.
+/// Whether partition policy `P` supports ordered scans by merging the results from all nodes.
 template <class P>
 inline constexpr bool scatters = requires { requires P::scattered; };
 
-// Checks that there are enough nodes for the replicas. P::validate cannot do this, because it does not know their
-// number.
+/// Checks that the node list in `options` suits the replication factor. This is separate from `P::validate()`, which
+/// does not know the replication factor.
+///
+/// @retval Errc::invalid_option There are fewer nodes than replicas, or an unsharded, unreplicated store was given
+///   several nodes or a node directory.
 template <PartitionPolicy P>
 Result<void> check_nodes(const typename P::Options& options, std::size_t replication_factor) {
     const auto refuse = [](const std::string& why) {

@@ -1,5 +1,5 @@
-// Jump consistent hashing: for numbered nodes of equal size, without a table of points.
-// docs/policies/partition.md
+// Jump consistent hashing, for nodes of equal capacity.
+// See docs/policies/partition.md.
 #pragma once
 
 #include <kvilt/detail/partition/fixed_slots.hpp>
@@ -8,7 +8,8 @@ namespace kvilt::partition {
 
 namespace detail {
 
-// Maps a hash to a number below `count`. If `count` grows by one, 1 / (count + 1) of all hashes move to the new number.
+// Maps a hash to a number less than `count`. When `count` grows by one, a fraction 1 / (count + 1) of all hashes moves
+// to the new number.
 inline std::uint32_t jump(std::uint64_t hash, std::uint32_t count) noexcept {
     std::int64_t last = 0;
     std::int64_t next = 0;
@@ -23,23 +24,38 @@ inline std::uint32_t jump(std::uint64_t hash, std::uint32_t count) noexcept {
 
 } // namespace detail
 
-// The owners of Q fixed slots are computed when the map is built, so a key costs one table access. All nodes have the
-// same capacity, and only the last one can leave. A node that joins or leaves at the end of the list moves only its own
-// slots. Further replicas come from further jumps, each with its own hash.
-// Lamping and Veach, A fast, minimal memory, consistent hash algorithm, 2014.
-// Provides: sharded. Needs: nothing.
+/// Assigns a fixed number of hash slots to nodes with jump consistent hashing.
+///
+/// The owner of each slot is precomputed, so placing a key takes one table lookup. All nodes must have the same
+/// capacity. Adding or removing a node at the end of the list reassigns only that node's slots; no other node can be
+/// removed. Additional replicas are chosen by further jumps with independent hashes.
+///
+/// Source: Lamping and Veach, "A Fast, Minimal Memory, Consistent Hash Algorithm", 2014.
+///
+/// @tparam Q The number of slots, from the number of nodes up to 1,048,576. More slots balance the nodes better, but
+///   need a larger table.
 template <std::size_t Q = 16384>
 struct Jump {
+    /// The nodes of the store. Set them through the `.partition` field of the store's options.
     struct Options {
-        NodeList nodes{}; // with equal capacities; empty: 3 nodes, or as many as there are replicas
+        /// The nodes of the store, at most 4,096. An empty list stands for three equal nodes, or one node per replica
+        /// if the replication factor is higher.
+        NodeList nodes{};
     };
 
+    /// This policy fills the partition slot.
     static constexpr Slot slot = Slot::partition;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "partition::Jump";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "jump";
+    /// Keys are spread over several shards, with no order between shards.
     static constexpr Capabilities provides{Capability::sharded};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
 
+    /// Checks the options.
+    /// @retval Errc::invalid_option The node list is invalid, has more nodes than slots, or has unequal capacities.
     static Result<void> validate(const Options& options) {
         KVILT_TRY(detail::check_slots("partition::Jump", options.nodes, Q));
         for (const NodeSpec& node : options.nodes)
@@ -50,28 +66,39 @@ struct Jump {
         return {};
     }
 
+    /// A precomputed table of slot owners.
     class Map {
     public:
+        /// Hashing does not preserve key order.
         static constexpr bool ordered = false;
 
+        /// Builds the placement for `replication_factor` replicas of each key. The options must be valid.
         explicit Map(const Options& options, std::size_t replication_factor = 1)
             : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor),
               jumps_(4 * replication_factor + 8),
               owners_(detail::owners_of_slots(Q, [this](ShardId at) { return jump(at, 0); })) {}
 
+        /// Returns the slot of `key`, which is its hash modulo `Q`.
         ShardId shard_of(Bytes key) const noexcept { return detail::slot_of<Q>(key); }
+        /// Returns `Q`, because each slot is a shard.
         std::size_t shards() const noexcept { return Q; }
+        /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
+        /// Returns the node that holds the first replica of `shard`.
         NodeId owner(ShardId shard) const noexcept { return NodeId{owners_[shard]}; }
 
-        // Uses so many jumps that they nearly always find all replicas; the remaining nodes follow by number.
+        /// Fills `order` with the nodes chosen by successive jumps and then the remaining nodes, adjusted to span sites
+        /// and racks. There are enough jumps to find all replicas in nearly every case.
         void preference_list(ShardId shard, std::vector<NodeId>& order) const {
             detail::DistinctNodes seen(topology_.count(), order);
             for (std::uint64_t n = 0; n < jumps_ && !seen.all(); ++n) seen.add(jump(shard, n));
             seen.add_rest(order.back());
             topology_.spread_over_racks(order);
         }
+
+        /// Always returns 1, because this map never reassigns a shard.
         PlacementVersion placement_version() const noexcept { return 1; }
+        /// Returns the number of slots and the node list as text, which the store compares on every open.
         std::string layout() const { return "jump/" + std::to_string(Q) + "/" + detail::text_of(topology_.nodes()); }
 
     private:

@@ -1,5 +1,5 @@
-// Each shard is a range of keys. Keeps the order of keys, so that a scan visits one shard after the other.
-// docs/policies/partition.md
+// Range partitioning: each shard holds a contiguous range of keys.
+// See docs/policies/partition.md.
 #pragma once
 
 #include <kvilt/detail/partition/node_list.hpp>
@@ -15,29 +15,50 @@
 
 namespace kvilt::partition {
 
-// n splits create n + 1 shards, and shard i contains the keys in [splits[i - 1], splits[i]). Without splits there is
-// one shard. A store cannot be opened with other splits. But a ring with replication::Quorum can split its shards while
-// it is in use, and remembers that.
-// Provides: sharded, ordered_placement. Needs: nothing.
+/// Partitions keys into contiguous ranges. This preserves key order, so a scan visits one shard after another.
+///
+/// A list of n split points creates n + 1 shards, where shard i holds the keys in `[splits[i - 1], splits[i])`. A store
+/// must always be reopened with the split points that it was created with. A ring that supports membership changes can
+/// add more splits while it is running, with ClusterAdmin::split(), and persists those itself.
 struct Range {
+    /// The split points and nodes of the store. Set them through the `.partition` field of the store's options.
     struct Options {
-        std::vector<std::string> splits{}; // ascending, none empty; at most splits_max
-        NodeList nodes{}; // each gets consecutive shards; empty: one node for each shard, or for each replica
-    };
-    static constexpr std::size_t splits_max = 4095; // each shard may be an engine with its own log and index
+        /// The first key of every shard but the first, in strictly ascending order. There may be up to #splits_max
+        /// keys, none of them empty. More shards spread the load better, but each one may have its own engine, with its
+        /// own memory and files.
+        std::vector<std::string> splits{};
 
+        /// The nodes, each of which receives a run of consecutive shards. An empty list stands for one node per shard,
+        /// or one node per replica if the replication factor is higher.
+        NodeList nodes{};
+    };
+
+    /// The maximum number of split points.
+    static constexpr std::size_t splits_max = 4095;
+
+    /// This policy fills the partition slot.
     static constexpr Slot slot = Slot::partition;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "partition::Range";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "range";
+    /// Keys are spread over several shards in key order, so ordered scans are supported.
     static constexpr Capabilities provides{Capability::sharded, Capability::ordered_placement};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
 
+    /// Checks the options.
+    /// @retval Errc::invalid_option There are too many split points, one is empty or exceeds 64 KiB, they are not in
+    ///   strictly ascending order, or the node list is invalid.
     static Result<void> validate(const Options& options);
 
+    /// Maps keys to shards by searching the split points.
     class Map {
     public:
+        /// The shards defined by the options are numbered in key order.
         static constexpr bool ordered = true;
 
+        /// Builds the placement for `replication_factor` replicas of each key. The options must be valid.
         explicit Map(const Options& options, std::size_t replication_factor = 1)
             : splits_(options.splits),
               topology_(options.nodes, std::max(splits_.size() + 1, replication_factor), replication_factor),
@@ -48,40 +69,49 @@ struct Range {
             std::iota(in_order_.begin(), in_order_.end(), ShardId{0});
         }
 
-        // O(log shards) comparisons.
+        /// Returns the shard whose range contains `key`, using O(log n) comparisons for n shards.
         ShardId shard_of(Bytes key) const noexcept { return in_order_[place_of(key)]; }
+        /// Returns the number of shards, including those added by split().
         std::size_t shards() const noexcept { return in_order_.size(); }
+        /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
+        /// Returns the node that holds the first replica of `shard`.
         NodeId owner(ShardId shard) const noexcept { return owners_[shard]; }
+        /// Fills `order` with the shard's owner and then the following nodes, adjusted to span sites and racks.
         void preference_list(ShardId shard, std::vector<NodeId>& order) const {
             topology_.owner_and_successors(owners_[shard], order);
         }
+
+        /// Always returns 1, because this map never reassigns a shard.
         PlacementVersion placement_version() const noexcept { return 1; }
 
-        // "range/a,b%00": the splits of the options, with all bytes escaped as %XX except letters, digits and -._~.
+        /// Returns the original split points and the node list as text, such as `range/a,b%00`. The store compares this
+        /// text on every open. Bytes other than letters, digits and `-._~` are percent-encoded.
         KVILT_DECL std::string layout() const;
 
-        // For a ring in use, see detail/ring/placement/shard_placement.hpp. Divides the shard that has `key`, which
-        // must not be its first key. The keys from `key` on belong to a new shard, with the next number and the same
-        // owner. So the shard that begins with a certain key keeps its number for ever, but the numbers are no longer
-        // in the order of the keys.
+        /// Splits the shard that contains `key`, which must not already be the first key of a shard.
+        ///
+        /// The keys from `key` onward form a new shard, which gets the next unused number and the same owner. Existing
+        /// shards keep their numbers, so after a split the numbers are no longer in key order.
         KVILT_DECL void split(std::string key);
 
-        // The shards in the order of their keys. `place` counts from 0.
+        /// Returns the zero-based position, in key order, of the shard that contains `key`.
         std::size_t place_of(Bytes key) const noexcept { return index_.place_of(splits_, key); }
+        /// Returns the shard at position `place` in key order.
         ShardId shard_at(std::size_t place) const noexcept { return in_order_[place]; }
-        // Empty for the first one.
+        /// Returns the first key of the shard at position `place`, which is empty for position 0.
         Bytes first_key_at(std::size_t place) const noexcept { return place == 0 ? Bytes() : splits_[place - 1]; }
+        /// Returns true if `shard` was defined by the options, and false if split() created it.
         bool is_of_options(ShardId shard) const noexcept { return shard < first_shards_; }
 
     private:
         std::vector<std::string> splits_; // ascending
         detail::Topology topology_;
-        std::vector<NodeId> owners_; // by shard
+        std::vector<NodeId> owners_; // indexed by shard
         std::string nodes_text_;
-        std::vector<ShardId> in_order_; // by place
+        std::vector<ShardId> in_order_; // shard numbers in key order
         std::size_t first_shards_;
-        detail::SplitIndex index_; // of splits_
+        detail::SplitIndex index_; // speeds up searches of splits_
     };
 };
 

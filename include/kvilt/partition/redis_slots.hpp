@@ -1,5 +1,5 @@
-// The hash slots of Redis Cluster: each key is in the same slot as in Redis.
-// docs/policies/partition.md
+// Partitioning with the hash slots of Redis Cluster.
+// See docs/policies/partition.md.
 #pragma once
 
 #include <kvilt/detail/partition/fixed_slots.hpp>
@@ -31,7 +31,7 @@ constexpr std::uint16_t crc16(Bytes bytes) noexcept {
     return static_cast<std::uint16_t>(crc);
 }
 
-// Returns the bytes between the first '{' and the next '}', or the whole key if there are none.
+// Returns the bytes between the first '{' and the next '}', or the whole key if that range is missing or empty.
 constexpr Bytes hash_tag(Bytes key) noexcept {
     const std::size_t open = key.find('{');
     if (open == Bytes::npos) return key;
@@ -42,43 +42,68 @@ constexpr Bytes hash_tag(Bytes key) noexcept {
 
 } // namespace detail
 
-// 16,384 slots, chosen by the CRC-16 of the key or of its hash tag, as in "{user1}.cart": keys with the same tag are in
-// the same slot. Each node gets consecutive slots, as redis-cli assigns them, so a new node also moves slots between
-// old nodes.
-// Redis Cluster Specification, redis.io.
-// Provides: sharded. Needs: nothing.
+/// Assigns each key to the same one of 16,384 hash slots as Redis Cluster does.
+///
+/// The slot is determined by the CRC-16 of the key, or of its hash tag if it has one. For example, `{user1}.cart` and
+/// `{user1}.name` share a slot. As with `redis-cli`, each node gets a contiguous range of slots, so a longer node list
+/// also shifts slots between the existing nodes.
+///
+/// Source: the Redis Cluster specification.
 struct RedisSlots {
+    /// The nodes of the store. Set them through the `.partition` field of the store's options.
     struct Options {
-        NodeList nodes{}; // empty: 3 nodes, or as many as there are replicas
+        /// The nodes of the store, at most 4,096. An empty list stands for three equal nodes, or one node per replica
+        /// if the replication factor is higher.
+        NodeList nodes{};
     };
+
+    /// The number of hash slots, which the Redis Cluster specification fixes.
     static constexpr std::size_t slots = 16384;
 
+    /// This policy fills the partition slot.
     static constexpr Slot slot = Slot::partition;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "partition::RedisSlots";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "redis_slots";
+    /// Keys are spread over several shards, with no order between shards.
     static constexpr Capabilities provides{Capability::sharded};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
 
+    /// Checks the options.
+    /// @retval Errc::invalid_option The node list is invalid.
     static Result<void> validate(const Options& options) {
         return detail::check_slots("partition::RedisSlots", options.nodes, slots);
     }
 
+    /// Maps keys to Redis hash slots, and ranges of slots to nodes.
     class Map {
     public:
+        /// Hashing does not preserve key order.
         static constexpr bool ordered = false;
 
+        /// Builds the placement for `replication_factor` replicas of each key. The options must be valid.
         explicit Map(const Options& options, std::size_t replication_factor = 1)
             : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor),
               owners_(detail::assign_by_borders(topology_.nodes(), slots)) {}
 
+        /// Returns the hash slot of `key`, which matches the result of the Redis command `CLUSTER KEYSLOT`.
         ShardId shard_of(Bytes key) const noexcept { return detail::crc16(detail::hash_tag(key)) % slots; }
+        /// Returns 16,384, because each slot is a shard.
         std::size_t shards() const noexcept { return slots; }
+        /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
+        /// Returns the node that holds the first replica of `shard`.
         NodeId owner(ShardId shard) const noexcept { return owners_[shard]; }
+        /// Fills `order` with the shard's owner and then the following nodes, adjusted to span sites and racks.
         void preference_list(ShardId shard, std::vector<NodeId>& order) const {
             topology_.owner_and_successors(owners_[shard], order);
         }
+
+        /// Always returns 1, because this map never reassigns a shard.
         PlacementVersion placement_version() const noexcept { return 1; }
+        /// Returns the node list as text, which the store compares on every open.
         std::string layout() const { return "redis_slots/" + detail::text_of(topology_.nodes()); }
 
     private:

@@ -1,5 +1,5 @@
-// Rendezvous hashing: every node has a random score for every slot, and the node with the highest score owns the slot.
-// docs/policies/partition.md
+// Rendezvous (highest random weight) hashing.
+// See docs/policies/partition.md.
 #pragma once
 
 #include <kvilt/detail/partition/fixed_slots.hpp>
@@ -11,14 +11,14 @@ namespace kvilt::partition {
 
 namespace detail {
 
-// Returns -log2(u) in units of 2^-32, for u = (x | 1) / 2^64. Uses only integers, so that the result is the same on
-// every machine.
+// Returns -log2(u) in units of 2^-32, where u = (x | 1) / 2^64. Integer arithmetic makes the result identical on every
+// machine.
 inline std::uint64_t minus_log2(std::uint64_t x) noexcept {
     __extension__ using Wide = unsigned __int128;
     constexpr unsigned bits = 32;
     x |= 1;
     const auto zeros = static_cast<unsigned>(std::countl_zero(x));
-    std::uint64_t mantissa = x << zeros; // in units of 2^-63: from 1 to below 2
+    std::uint64_t mantissa = x << zeros; // in [1, 2), in units of 2^-63
     std::uint64_t fraction = 0;
     for (unsigned bit = 0; bit < bits; ++bit) {
         const auto square = static_cast<std::uint64_t>((Wide{mantissa} * mantissa) >> 64); // in units of 2^-62
@@ -29,7 +29,7 @@ inline std::uint64_t minus_log2(std::uint64_t x) noexcept {
     return (std::uint64_t{zeros + 1} << bits) - fraction;
 }
 
-// The scores of the nodes for a slot. The higher score wins; among equal ones the lower node number wins.
+// Scores each node for a slot. The highest score wins, and ties go to the lower node number.
 class RendezvousScores {
 public:
     explicit RendezvousScores(const NodeList& nodes) {
@@ -39,14 +39,14 @@ public:
         }
     }
 
-    // The score is -w / log u: the probability of winning is proportional to the weight w. With equal weights the
-    // random number alone gives the same order.
+    // The score is -w / log u, which makes a node's chance of winning proportional to its weight w. If all weights are
+    // equal, the random number u alone gives the same order.
     std::pair<double, std::uint64_t> score(ShardId slot, std::uint32_t node) const noexcept {
         const std::uint64_t score = mix(mix(slot), node);
         return {weighted_ ? capacities_[node] / static_cast<double>(minus_log2(score)) : 0, score};
     }
 
-    // A node with a lower random number and no higher capacity cannot win, so its logarithm is not needed.
+    // Skips the logarithm for nodes that cannot win because neither their random number nor their capacity is higher.
     NodeId best(ShardId slot) const noexcept {
         std::uint32_t best = 0;
         auto most = score(slot, 0);
@@ -78,46 +78,74 @@ private:
 
 } // namespace detail
 
-// The owners of Q fixed slots are computed when the map is built, which takes slots times nodes steps; then a key costs
-// one table access. A preference list computes and sorts the scores again. A node that joins or leaves at the end of
-// the list, or changes its capacity, moves only its own slots.
-// Thaler and Ravishankar, Using name-based mappings to increase hit rates, 1998; weights as Schindelhauer and
-// Schomaker, Weighted distributed hash tables, 2005.
-// Provides: sharded. Needs: nothing.
+/// Assigns a fixed number of hash slots to nodes with weighted rendezvous hashing: every node gets a pseudorandom score
+/// for each slot, and the highest score wins.
+///
+/// The owners are precomputed in O(slots * nodes) time, after which placing a key takes one table lookup. Adding or
+/// removing a node at the end of the list, or changing a node's capacity, only moves slots to or from that node.
+///
+/// Sources: Thaler and Ravishankar, "Using Name-Based Mappings to Increase Hit Rates", 1998; Schindelhauer and
+/// Schomaker, "Weighted Distributed Hash Tables", 2005.
+///
+/// @tparam Q The number of slots, from the number of nodes up to 1,048,576. More slots balance the nodes better, but
+///   make the table slower to build.
 template <std::size_t Q = 16384>
 struct Rendezvous {
+    /// The nodes of the store. Set them through the `.partition` field of the store's options.
     struct Options {
-        NodeList nodes{}; // empty: 3 nodes, or as many as there are replicas
+        /// The nodes of the store, at most 4,096. An empty list stands for three equal nodes, or one node per replica
+        /// if the replication factor is higher.
+        NodeList nodes{};
     };
 
+    /// This policy fills the partition slot.
     static constexpr Slot slot = Slot::partition;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "partition::Rendezvous";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "rendezvous";
+    /// Keys are spread over several shards, with no order between shards.
     static constexpr Capabilities provides{Capability::sharded};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
 
+    /// Checks the options.
+    /// @retval Errc::invalid_option The node list is invalid, or has more nodes than slots.
     static Result<void> validate(const Options& options) {
         return detail::check_slots("partition::Rendezvous", options.nodes, Q);
     }
 
+    /// A precomputed table of slot owners.
     class Map {
     public:
+        /// Hashing does not preserve key order.
         static constexpr bool ordered = false;
 
+        /// Builds the placement for `replication_factor` replicas of each key. The options must be valid.
         explicit Map(const Options& options, std::size_t replication_factor = 1)
             : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor),
               scores_(topology_.nodes()),
               owners_(detail::owners_of_slots(Q, [this](ShardId at) { return scores_.best(at); })) {}
 
+        /// Returns the slot of `key`, which is its hash modulo `Q`.
         ShardId shard_of(Bytes key) const noexcept { return detail::slot_of<Q>(key); }
+        /// Returns `Q`, because each slot is a shard.
         std::size_t shards() const noexcept { return Q; }
+        /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
+        /// Returns the node that holds the first replica of `shard`.
         NodeId owner(ShardId shard) const noexcept { return NodeId{owners_[shard]}; }
+
+        /// Fills `order` with all nodes by descending score, adjusted to span sites and racks. Each call computes and
+        /// sorts the scores again.
         void preference_list(ShardId shard, std::vector<NodeId>& order) const {
             scores_.sort(shard, order);
             topology_.spread_over_racks(order);
         }
+
+        /// Always returns 1, because this map never reassigns a shard.
         PlacementVersion placement_version() const noexcept { return 1; }
+        /// Returns the number of slots and the node list as text, which the store compares on every open.
         std::string layout() const {
             return "rendezvous/" + std::to_string(Q) + "/" + detail::text_of(topology_.nodes());
         }

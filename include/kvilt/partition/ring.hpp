@@ -1,5 +1,5 @@
-// Consistent hashing: each node has points on a ring of hashes, and a key belongs to the next point.
-// docs/policies/partition.md
+// Consistent hashing with virtual nodes.
+// See docs/policies/partition.md.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -14,13 +14,13 @@ namespace kvilt::partition {
 
 namespace detail {
 
-// The points of all nodes on the ring of 64-bit hashes, in order.
+// The sorted points (tokens) of all nodes on the ring of 64-bit hashes.
 class RingPoints {
 public:
     // The points of a node depend only on its number and capacity, so they do not move when other nodes join or leave.
     KVILT_DECL RingPoints(const NodeList& nodes, std::size_t virtual_nodes);
 
-    // Rounds with a builtin of the compiler, because <cmath> is slow to compile.
+    // Uses the compiler's builtin for rounding, because <cmath> is slow to compile.
     static double count_of(const NodeSpec& node, std::size_t virtual_nodes) {
         return __builtin_round(static_cast<double>(virtual_nodes) * node.capacity);
     }
@@ -28,7 +28,8 @@ public:
     std::size_t size() const noexcept { return node_.size(); }
     NodeId node(std::size_t point) const noexcept { return NodeId{node_[point]}; }
 
-    // The first point at or after `hash`. The buckets, formed by the top bits, contain less than one point on average.
+    // Returns the first point at or after `hash`, wrapping around. The top bits of the hash select a bucket, and
+    // buckets hold less than one point on average.
     std::size_t find(std::uint64_t hash) const noexcept {
         std::size_t point = first_[hash >> bucket_shift_];
         while (at_[point] < hash) ++point;
@@ -44,28 +45,45 @@ private:
 
 } // namespace detail
 
-// A node has VirtualNodes points for each unit of capacity, rounded. A node that joins or leaves at the end of the
-// list, or changes its capacity, moves only its own keys. To drain a node, give it a capacity of less than half a
-// point. The imbalance between nodes falls as 1 / sqrt(points): docs/design/scaling.md has measurements.
-// A look-up checks one bucket and about one point, whatever the number of nodes. A preference list walks along the ring
-// until it has met every node.
-// Karger et al., Consistent hashing and random trees, 1997; DeCandia et al., Dynamo, 2007.
-// Provides: sharded. Needs: nothing.
+/// Consistent hashing with virtual nodes, as in Dynamo and Cassandra.
+///
+/// Each node owns a number of points (tokens) on a ring of hashes, and a key belongs to the first point at or after its
+/// hash. Lookups take constant expected time. Adding or removing a node at the end of the list, or changing a node's
+/// capacity, only moves keys to or from that node. A node whose capacity rounds to zero points owns no keys.
+///
+/// Sources: Karger et al., "Consistent Hashing and Random Trees", 1997; DeCandia et al., "Dynamo: Amazon's Highly
+/// Available Key-value Store", 2007.
+///
+/// @tparam VirtualNodes The number of points per unit of node capacity, at least 1. The imbalance between nodes shrinks
+///   with the square root of the number of points, but every point is a shard and takes memory.
 template <std::size_t VirtualNodes = 128>
 struct Ring {
     static_assert(VirtualNodes >= 1, "kvilt: a node of a ring needs a point: take partition::Ring<128>.");
 
+    /// The nodes of the store. Set them through the `.partition` field of the store's options.
     struct Options {
-        NodeList nodes{}; // empty: 3 nodes, or as many as there are replicas
+        /// The nodes of the store, at most 4,096. An empty list stands for three equal nodes, or one node per replica
+        /// if the replication factor is higher.
+        NodeList nodes{};
     };
-    static constexpr std::size_t points_max = std::size_t{1} << 22; // for all nodes together: about 60 MiB
 
+    /// The maximum number of points across all nodes. A ring of this size takes about 60 MiB.
+    static constexpr std::size_t points_max = std::size_t{1} << 22;
+
+    /// This policy fills the partition slot.
     static constexpr Slot slot = Slot::partition;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "partition::Ring";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "ring";
+    /// Keys are spread over several shards, with no order between shards.
     static constexpr Capabilities provides{Capability::sharded};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
 
+    /// Checks the options.
+    /// @retval Errc::invalid_option The node list is invalid, or its capacities yield no points or more than
+    ///   #points_max.
     static Result<void> validate(const Options& options) {
         KVILT_TRY(detail::check_node_list("partition::Ring", options.nodes));
         if (options.nodes.empty()) return {};
@@ -77,19 +95,28 @@ struct Ring {
                            std::to_string(points_max) + ": state them relative to a usual node of capacity 1");
     }
 
+    /// The hash ring. Each point defines one shard, which covers the hashes since the previous point.
     class Map {
     public:
+        /// Hashing does not preserve key order.
         static constexpr bool ordered = false;
 
+        /// Builds the placement for `replication_factor` replicas of each key. The options must be valid.
         explicit Map(const Options& options, std::size_t replication_factor = 1)
             : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor),
               points_(topology_.nodes(), VirtualNodes) {}
 
-        // Mixes the hash once more, for the reason given in HashMod.
+        /// Returns the index of the first point at or after the hash of `key`, wrapping around at the end of the ring.
         ShardId shard_of(Bytes key) const noexcept { return static_cast<ShardId>(points_.find(mix(hash_key(key)))); }
+        /// Returns the total number of points.
         std::size_t shards() const noexcept { return points_.size(); }
+        /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
+        /// Returns the node that holds the first replica of `shard`.
         NodeId owner(ShardId shard) const noexcept { return points_.node(shard); }
+
+        /// Fills `order` with the nodes in the order in which they appear clockwise from the shard's point, adjusted to
+        /// span sites and racks.
         void preference_list(ShardId shard, std::vector<NodeId>& order) const {
             detail::DistinctNodes seen(topology_.count(), order);
             for (std::size_t n = 0; n < points_.size() && !seen.all(); ++n)
@@ -97,7 +124,10 @@ struct Ring {
             seen.add_rest();
             topology_.spread_over_racks(order);
         }
+
+        /// Always returns 1, because this map never reassigns a shard.
         PlacementVersion placement_version() const noexcept { return 1; }
+        /// Returns `VirtualNodes` and the node list as text, which the store compares on every open.
         std::string layout() const {
             return "ring/" + std::to_string(VirtualNodes) + "/" + detail::text_of(topology_.nodes());
         }

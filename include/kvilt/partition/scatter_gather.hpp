@@ -1,29 +1,40 @@
-// Ordered scans over a partition that keeps no order: a scan asks every node and merges the results.
-// docs/policies/partition.md
+// Ordered scans over a hash-partitioned store.
+// See docs/policies/partition.md.
 #pragma once
 
 #include <kvilt/partition/concept.hpp>
 
 namespace kvilt::partition {
 
-// Places keys exactly as P does, also on disk, so a store may be opened with P or with ScatterGather<P>. Every scan
-// costs work on all nodes and memory for a cursor on each, because each node has keys of every range.
-// Provides: what P does, ordered_placement. Needs: what P does.
+/// Adds ordered scans to the unordered partition policy `P` by querying every node and merging the results.
+///
+/// Because any node can hold keys from any range, every scan does work on all nodes and keeps a cursor open on each.
+/// Keys are placed exactly as `P` places them, so you can add or remove this wrapper when you reopen a store.
 template <PartitionPolicy P>
 struct ScatterGather {
     static_assert(!P::Map::ordered, "kvilt: this partition keeps keys in order by itself, so its scans need no "
                                     "merging. Use it without partition::ScatterGather.");
 
+    /// The options of `P`.
     using Options = typename P::Options;
+    /// The placement of `P`, unchanged.
     using Map = typename P::Map;
 
+    /// This policy fills the partition slot.
     static constexpr Slot slot = Slot::partition;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "partition::ScatterGather";
+    /// The wrapper does not change the on-disk format of `P`.
     static constexpr std::string_view format = P::format;
+    /// Provides the capabilities of `P`, plus ordered scans.
     static constexpr Capabilities provides = P::provides | Capabilities{Capability::ordered_placement};
+    /// Has the same requirements as `P`.
     static constexpr Capabilities needs = P::needs;
-    static constexpr bool scattered = true; // scans merge the results of all nodes
+    /// Tells the store that a scan must merge the results from all nodes.
+    static constexpr bool scattered = true;
 
+    /// Checks the options with `P::validate()`.
+    /// @retval Errc::invalid_option `P` rejects the options.
     static Result<void> validate(const Options& options) { return P::validate(options); }
 };
 

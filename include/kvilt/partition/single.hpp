@@ -1,5 +1,5 @@
-// One shard: the whole store is one engine, or one engine on each node that has a replica.
-// docs/policies/partition.md
+// The partition policy for unsharded stores.
+// See docs/policies/partition.md.
 #pragma once
 
 #include <kvilt/detail/partition/node_list.hpp>
@@ -8,37 +8,64 @@
 
 namespace kvilt::partition {
 
-// The null object: no router is compiled for it.
-// Provides: ordered_placement. Needs: nothing.
+/// Keeps all keys in one shard. This is the default partition policy.
+///
+/// Without replication, the store is a single engine and contains no routing code. With replication, each replica holds
+/// the entire data set.
 struct Single {
+    /// The nodes of a replicated store. Set them through the `.partition` field of the store's options.
     struct Options {
-        NodeList nodes{}; // empty: one node for each replica
+        /// The nodes, at least one per replica. An empty list stands for exactly one node per replica. Leave it empty
+        /// if the store is not replicated.
+        NodeList nodes{};
     };
+
+    /// This policy fills the partition slot.
     static constexpr Slot slot = Slot::partition;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "partition::Single";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "single";
+    /// A single shard trivially preserves key order, so ordered scans are supported.
     static constexpr Capabilities provides{Capability::ordered_placement};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+
+    /// Checks the options.
+    /// @retval Errc::invalid_option The node list is invalid.
     static Result<void> validate(const Options& options) {
         return detail::check_node_list("partition::Single", options.nodes);
     }
 
+    /// Maps every key to shard 0, which node 0 owns.
     class Map {
     public:
+        /// A single shard trivially preserves key order.
         static constexpr bool ordered = true;
 
+        /// Builds the placement for `replication_factor` replicas of each key. The options must be valid.
         explicit Map(const Options& options, std::size_t replication_factor = 1)
             : topology_(options.nodes, replication_factor, replication_factor),
               text_(detail::text_unless_default(topology_.nodes(), replication_factor)) {}
 
+        /// Always returns shard 0.
         ShardId shard_of(Bytes) const noexcept { return 0; }
+        /// Always returns 1.
         std::size_t shards() const noexcept { return 1; }
+        /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
+        /// Always returns node 0.
         NodeId owner(ShardId) const noexcept { return NodeId{0}; }
+        /// Fills `order` with all nodes by number, adjusted so that the replicas span sites and racks.
         void preference_list(ShardId, std::vector<NodeId>& order) const {
             topology_.owner_and_successors(NodeId{0}, order);
         }
+
+        /// Always returns 1, because this map never reassigns a shard.
         PlacementVersion placement_version() const noexcept { return 1; }
+
+        /// Returns the node list as text, or an empty string for the default nodes. The store compares it on every
+        /// open.
         std::string layout() const { return text_; }
 
     private:

@@ -1,5 +1,5 @@
-// Chooses the replicas of a shard from a list of candidates, in the same way for every partition policy.
-// docs/policies/partition.md
+// Rack- and site-aware replica selection, shared by all partition policies.
+// See docs/policies/partition.md.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -13,21 +13,21 @@
 
 namespace kvilt::partition::detail {
 
-// The nodes of a placement. Spreads the replicas of a shard over their sites and racks.
+// Knows the site and rack of each node, and spreads a shard's replicas across them.
 class Topology {
 public:
-    // An empty list means `count_if_none` nodes without options.
+    // If `given` is empty, the topology consists of `count_if_none` default nodes.
     KVILT_DECL Topology(const NodeList& given, std::size_t count_if_none, std::size_t replication_factor);
 
     const NodeList& nodes() const noexcept { return nodes_; }
     std::size_t count() const noexcept { return nodes_.size(); }
 
-    // `order` contains every node once. The first node stays. The other replicas are chosen one by one: the next
-    // candidate on a site without a replica, else in a rack without one, else where there are fewest. The rest of the
-    // order does not change.
+    // Reorders `order`, which lists every node once, so that the replicas at its front span sites and racks. The first
+    // node stays in place. Each further replica is the earliest candidate at an unused site, or failing that in an
+    // unused rack, or failing that at the least used location. The remaining nodes keep their relative order.
     KVILT_DECL void spread_over_racks(std::vector<NodeId>& order) const;
 
-    // The owner, followed by the next nodes by number, wrapping around.
+    // Fills `order` with the owner and then the following node numbers, wrapping around, and spreads the replicas.
     void owner_and_successors(NodeId owner, std::vector<NodeId>& order) const {
         order.clear();
         const auto count = static_cast<std::uint32_t>(nodes_.size());
@@ -36,7 +36,7 @@ public:
     }
 
 private:
-    // The number of the first node at this site and, if `rack` is not null, in this rack.
+    // Returns the lowest-numbered node at `site` that is also in `rack`, or in any rack if `rack` is null.
     std::uint32_t first_at(const std::string& site, const std::string* rack) const noexcept {
         std::uint32_t number = 0;
         for (const NodeSpec& node : nodes_) {
@@ -59,10 +59,10 @@ private:
     std::size_t copies_;
     std::vector<std::uint32_t> site_{}; // for each node, the first node on the same site
     std::vector<std::uint32_t> rack_{};
-    bool several_racks_ = false; // whether there are several racks
+    bool several_racks_ = false;
 };
 
-// Appends each node to `order` when it is added for the first time.
+// Builds a list of nodes without duplicates, in the order in which they are first added.
 class DistinctNodes {
 public:
     DistinctNodes(std::size_t nodes, std::vector<NodeId>& order) : nodes_(nodes), order_(&order) { order.clear(); }

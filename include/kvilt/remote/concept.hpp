@@ -1,5 +1,5 @@
-// The contract of an engine on other machines, which kvilt reaches through a client.
-// docs/guides/etcd_and_redis.md
+// The contract for remote engines, such as etcd and Redis.
+// See docs/guides/etcd_and_redis.md.
 #pragma once
 
 #include <kvilt/backend/backend.hpp>
@@ -10,12 +10,13 @@
 
 namespace kvilt::remote {
 
-/// A storage system on other machines. It is the one argument of kvilt::assemble, because it takes the place of all six
-/// policies.
+/// A storage system that runs on other machines, such as remote::Etcd. It replaces all six policies, so it is the only
+/// argument to kvilt::assemble.
 ///
-/// `E::Backend` is its client, a kvilt::Backend that any thread may call at any time. A write returns
-/// Errc::unavailable if nothing was written, and Errc::unknown if it may have happened or may still happen. close()
-/// ends all connections.
+/// An engine defines a `name`, a default-constructible `Options` type, and a client class `Backend` that satisfies
+/// kvilt::Backend and is safe to call from any thread. `Backend::open(options)` connects to the servers, and `close()`
+/// closes all connections. A failed write must return `Errc::unavailable` only if nothing was written, and
+/// `Errc::unknown` if the write may have been applied or may still be.
 template <class E>
 concept Engine = requires(const typename E::Options& options, typename E::Backend& backend) {
     { E::name } -> std::convertible_to<std::string_view>;

@@ -1,5 +1,5 @@
-// Options that the clients of all engines on other machines have in common.
-// docs/guides/etcd_and_redis.md
+// Options shared by the etcd and Redis clients.
+// See docs/guides/etcd_and_redis.md.
 #pragma once
 
 #include <cstdint>
@@ -7,30 +7,37 @@
 
 namespace kvilt::remote {
 
-// Encryption between this client and the servers. Files are in PEM format.
+/// TLS settings for the connections to the servers. All files must be in PEM format.
 struct Tls {
+    /// Whether to encrypt connections and verify the servers' certificates.
     bool enabled = false;
-    std::string ca_file{};          // who may sign the servers' certificates; empty: whom this machine trusts
-    std::string certificate_file{}; // of this client, if the servers want to see one
-    std::string key_file{};         // of that certificate
-    std::string server_name{};      // in the servers' certificates; empty: the host of the endpoint
+    /// The path of the CA certificates used to verify the servers. If empty, the system's trust store is used.
+    std::string ca_file{};
+    /// The path of the client certificate, for servers that require mutual TLS.
+    std::string certificate_file{};
+    /// The path of the private key for `certificate_file`.
+    std::string key_file{};
+    /// The host name expected in the servers' certificates. If empty, the host of each endpoint is used.
+    std::string server_name{};
 };
 
-// No error and no statistics contain them.
+/// The user name and password for authenticating with the servers. They never appear in errors or statistics.
 struct Credentials {
-    std::string user{};
-    std::string password{};
+    std::string user{};     ///< The user name. Leave both fields empty if the servers do not require authentication.
+    std::string password{}; ///< The user's password.
 };
 
-/// How the name of a key on the server is formed from `.prefix` and the key. docs/formats/remote.md
+/// Determines how the `.prefix` option and a key are combined into the key's name on the server.
 enum class KeyLayout : std::uint8_t {
-    /// Plain if the prefix is empty or ends with '/' or ':', or if the store already has plain keys; otherwise
-    /// terminated. The first open() records the choice on the server.
+    /// Uses `plain` if the prefix is empty, if it ends with `/` or `:`, or if the store already has keys in the plain
+    /// layout. Otherwise uses `terminated`. The first `open()` records the choice on the server.
     automatic,
-    /// The prefix, then the key, as in kvilt 0.6.0. If you set this explicitly, the store owns every name that starts
-    /// with its prefix, including those of stores with longer prefixes.
+
+    /// The prefix is followed directly by the key, as in kvilt 0.6.0. If you select this explicitly, the store owns
+    /// every name that starts with its prefix, including the keys of stores with longer prefixes.
     plain,
-    /// The prefix, "#kvilt:keys/", then the key. The store shares no key with a store that has another prefix.
+
+    /// The prefix is followed by `#kvilt:keys/` and then the key, so stores with different prefixes never share a key.
     terminated,
 };
 

@@ -1,5 +1,5 @@
-// A store whose data is on other machines. <kvilt/etcd.hpp> and <kvilt/redis.hpp> have the engines.
-// docs/guides/etcd_and_redis.md
+// A store backed by remote servers. Include <kvilt/etcd.hpp> or <kvilt/redis.hpp> to use it.
+// See docs/guides/etcd_and_redis.md.
 #pragma once
 
 #include <kvilt/compose/assemble.hpp>
@@ -19,36 +19,53 @@
 
 namespace kvilt {
 
-// Has the calls of kvilt::Store, and an existing distributed engine answers them: assemble<remote::Etcd>, for example.
-// Keys, values, types, maps and tables are those of a store on this machine. Move-only.
-// Lifetime: calls keep no references to their arguments. Maps, tables, scans, snapshots and other handles stay valid
-// when the store is moved. They may outlive it: their calls then fail with Errc::closed.
-// Threads: any thread may call any member, except close(), moves and the destructor.
-// Errors: Errc::unavailable: no server could be reached in time, and nothing was written. Errc::unknown: a write may
-// have happened or may still happen. docs/reference/errors.md has the others.
+/// A store backed by an external system such as etcd or Redis, created with `assemble<remote::Etcd>`, for example.
+///
+/// It has the same interface as kvilt::Store, including typed keys and values, maps and tables, as far as the engine
+/// supports each operation.
+///
+/// **Lifetime.** The store is move-only, and operations keep no references to their arguments. Maps, tables, scans,
+/// snapshots and other handles remain valid when the store is moved. They may also outlive it, in which case their
+/// operations fail with `Errc::closed`.
+///
+/// **Thread safety.** Any thread may call any operation at any time, except for `close()`, moves and the destructor.
+///
+/// **Errors.** In addition to its own errors, any operation can fail with `Errc::unavailable`, which means that no
+/// server could be reached in time and nothing was written. A write can also fail with `Errc::unknown`, which means
+/// that it may have been applied or may still be.
 template <remote::Engine E>
 class RemoteStore : public Reads<RemoteStore<E>>, public Writes<RemoteStore<E>>, public Maintenance<RemoteStore<E>> {
     using Backend = typename E::Backend;
 
 public:
-    using Engine = E;
-    using Options = typename E::Options;
-    using PutOptions = typename Backend::PutOptions;
-    using EraseOptions = WriteOptions;
-    using PutResult = Result<void>;
+    using Engine = E;                                ///< The remote system, such as remote::Etcd.
+    using Options = typename E::Options;             ///< The connection options for open().
+    using PutOptions = typename Backend::PutOptions; ///< The options of `put()`.
+    using EraseOptions = WriteOptions;               ///< The options of `erase()`.
+    using PutResult = Result<void>;                  ///< The result of `put()`.
+
+    /// The capabilities of the engine, which determine the operations that are available.
     static constexpr Capabilities provides = Backend::provides;
+    /// Whether the engine provides the capability `one`.
     template <Capability one>
     static constexpr bool has = provides.has(one);
 
-    // Connects to the servers in `options`. Errc: invalid_option (also: the endpoints belong to different clusters),
-    // unavailable, io (with os_code EACCES: the servers refuse the user; with ENOTSUP: a forked child cannot use etcd).
+    /// Connects to the servers listed in `options`.
+    ///
+    /// @retval Errc::invalid_option An option is invalid, a TLS file cannot be read, or the endpoints belong to
+    ///   different clusters.
+    /// @retval Errc::unavailable No server could be reached in time.
+    /// @retval Errc::incompatible The key layout recorded on the server conflicts with `options`.
+    /// @retval Errc::io The servers rejected the connection. `os_code` is `EACCES` if they rejected the credentials,
+    ///   and `ENOTSUP` if a forked child process tried to use etcd.
     [[nodiscard]] static Result<RemoteStore> open(const Options& options = {}) {
         detail::count_forks();
         KVILT_TRY_ASSIGN(backend, Backend::open(options));
         return RemoteStore(Owner(std::move(backend)));
     }
 
-    // What this client has done: requests, retries, errors, time.
+    /// Returns this client's request, retry and error counts and its total wait time, as a remote::etcd::Stats or
+    /// remote::redis::Stats. All counters are zero once the store has been closed.
     [[nodiscard]] auto stats() const { return backend_.get() ? backend_->stats() : decltype(backend_->stats())(); }
 
 private:
@@ -75,5 +92,6 @@ struct Assembled<E> {
     using type = RemoteStore<E>;
 };
 } // namespace compose
+/// @endcond
 
 } // namespace kvilt

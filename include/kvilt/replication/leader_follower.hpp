@@ -1,5 +1,5 @@
-// Replication with a leader: one replica of a key orders its writes, and the others follow.
-// docs/policies/replication.md
+// Leader-based replication: one replica of each key orders its writes, and the others follow.
+// See docs/policies/replication.md.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -9,49 +9,80 @@
 
 namespace kvilt {
 
-// When a write succeeds.
+/// Determines when replication::LeaderFollower acknowledges a write.
 enum class Ack : std::uint8_t {
-    async,    // the leader has it: a failover may lose the last acknowledged writes
-    majority, // a majority of the replicas has it, and so has every later leader
-    all,      // every replica has it: no writes while one is down
+    async,    ///< As soon as the leader has it. A failover can lose the most recent acknowledged writes.
+    majority, ///< Once a majority of the replicas has it, which guarantees that every future leader has it too.
+    all,      ///< Once every replica has it. Writes fail while any replica is down.
 };
 
 } // namespace kvilt
 
 namespace kvilt::replication {
 
-// N replicas. A majority of them elects the leader. With two replicas, a majority of all nodes elects it, so that in a
-// ring of three or more nodes the follower can take over. With Ack::majority and Ack::all, a read asks the leader, and
-// asks a majority whether it still leads: single keys are linearizable. With Ack::async a read asks only the leader.
-// Provides: replicated, leader; with Ack::majority and Ack::all also reads_see_writes and linearizable.
-// Needs: ordered_keys, because followers catch up in key order.
-// Source: D. Ongaro and J. Ousterhout, In search of an understandable consensus algorithm, 2014, but the stored cells
-// take the place of the log; Kafka's KIP-101 for what a follower must undo.
+/// Leader-based replication with automatic failover.
+///
+/// One replica of each key is the leader and orders its writes. If the leader fails, a majority of the replicas elects
+/// a new one. With two replicas, all nodes of the ring vote instead, so that the follower can take over as long as the
+/// ring has at least three nodes.
+///
+/// With `Ack::majority` and `Ack::all`, single-key operations are linearizable, because each read goes to the leader
+/// and confirms its leadership with a majority. With `Ack::async`, a read contacts only the leader. The memtable must
+/// be ordered, because followers catch up in key order.
+///
+/// The protocol follows Raft (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014),
+/// except that the stored data takes the place of the replicated log. Followers discard divergent writes as in Kafka's
+/// KIP-101.
+///
+/// @tparam N The number of replicas of each key, from 2 to 16.
+/// @tparam ack When a write is acknowledged.
 template <std::size_t N = 3, Ack ack = Ack::majority>
 struct LeaderFollower {
     static_assert(N >= 2 && N <= 16,
                   "kvilt: LeaderFollower<N, ack> has 2 to 16 copies: one copy is replication::None.");
 
+    /// Controls how lagging followers catch up. Set these through the `.replication` field of the store's options.
     struct Options {
-        std::size_t recent_writes_max = 256;       // of each group; a follower that lacks no more needs no scan
-        std::size_t recent_bytes_max = 4_MiB;      // bound for the cells of those writes
-        std::size_t catch_up_page_bytes = 256_KiB; // size of a page when a scan is needed
+        /// The number of recent writes that the leader remembers for each replica group. A follower that has missed no
+        /// more than this many writes catches up without a full scan. A higher value uses more memory.
+        std::size_t recent_writes_max = 256;
+
+        /// The maximum size of the data sent for those recent writes, in bytes. A higher value avoids more full scans,
+        /// but allows larger catch-up messages.
+        std::size_t recent_bytes_max = 4_MiB;
+
+        /// The size of each page of a full scan, in bytes. Must be at least 1. Larger pages need fewer round trips, but
+        /// more memory.
+        std::size_t catch_up_page_bytes = 256_KiB;
     };
+
+    /// This policy fills the replication slot.
     static constexpr Slot slot = Slot::replication;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "replication::LeaderFollower";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "leader/1";
+    /// Provides replication with a leader and, unless `ack` is `Ack::async`, linearizable reads and writes.
     static constexpr Capabilities provides =
         Capabilities{Capability::replicated, Capability::leader} |
         (ack == Ack::async ? Capabilities{} : Capabilities{Capability::reads_see_writes, Capability::linearizable});
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// This policy uses the leader-based protocol.
     static constexpr ReplicationKind kind = ReplicationKind::leader;
+    /// The number of replicas of each key.
     static constexpr std::size_t replication_factor = N;
+    /// The number of replicas that form a majority.
     static constexpr std::size_t majority = N / 2 + 1;
-    static constexpr bool all_nodes_vote = N < 3; // a majority of two replicas would be both
+    /// Whether every node votes in elections. Two replicas alone could not elect a leader after one of them failed.
+    static constexpr bool all_nodes_vote = N < 3;
 
+    /// Whether level `L` is supported. The only unsupported combination is `linearizable` with `Ack::async`.
     template <ConsistencyLevel L>
     static constexpr bool offers = L != ConsistencyLevel::linearizable || ack != Ack::async;
 
+    /// Checks the options.
+    /// @retval Errc::invalid_option `catch_up_page_bytes` is 0.
     static Result<void> validate(const Options& options) {
         if (options.catch_up_page_bytes != 0) return {};
         return failure(
@@ -59,7 +90,9 @@ struct LeaderFollower {
             "replication::LeaderFollower: catch_up_page_bytes is 0, so no follower could catch up: choose at least 1");
     }
 
-    // `needed` replicas, including the leader, must have the write and all writes before it.
+    /// Returns the plan for a write. The required replicas, which include the leader, must have this write and all
+    /// earlier ones.
+    /// @retval Errc::invalid_argument `level` is `linearizable` and `ack` is `Ack::async`.
     static Result<WritePlan> write_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
         return WritePlan{.needed = required_answers(level, N,
@@ -68,8 +101,9 @@ struct LeaderFollower {
                                                                            : N)};
     }
 
-    // `needed` replicas, including the leader, must confirm the leader's term and have what the read returns.
-    // ConsistencyLevel::one asks any replica.
+    /// Returns the plan for a read. The required replicas, which include the leader, must confirm the leader's term and
+    /// have the value being returned. A read at `ConsistencyLevel::one` can instead be served by any replica.
+    /// @retval Errc::invalid_argument `level` is `linearizable` and `ack` is `Ack::async`.
     static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
         return ReadPlan{.needed = required_answers(level, N, ack == Ack::async ? 1 : majority)};

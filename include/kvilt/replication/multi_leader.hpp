@@ -1,5 +1,5 @@
-// Replication over several sites: each accepts reads and writes on its own, and gets the writes of the others later.
-// docs/policies/replication.md
+// Multi-site replication: each site serves requests independently and receives the other sites' writes later.
+// See docs/policies/replication.md.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -11,43 +11,72 @@
 
 namespace kvilt::replication {
 
-// N replicas at each of `Sites` sites. A request waits for a majority of the replicas at the site of its coordinator.
-// Writes are sent to all sites at once. What a site misses is stored as hints, or found when replicas are compared.
-// The levels one, two and standard ask the coordinator's site; quorum and all ask that many replicas at every site.
-// Provides: replicated. Reads see writes of the same site, but perhaps not yet those of others.
-// Needs: nothing; a rule of the composition demands ordered_keys as well, because repair reads keys in order.
+/// Replication across several sites, each of which keeps serving reads and writes when it is cut off from the others.
+///
+/// A write is sent to all sites at once, but by default it waits only for a majority of the replicas at the
+/// coordinator's site. A site that misses writes receives them later through hinted handoff or anti-entropy. Reads
+/// therefore see all writes acknowledged at their own site, but may not yet see writes from other sites.
+///
+/// The consistency levels `one`, `two` and `standard` count replicas at the coordinator's site. The levels `quorum` and
+/// `all` must be met at every site.
+///
+/// Include `<kvilt/ring/multi_leader.hpp>` to use this policy, and set NodeSpec::site for every node. The memtable must
+/// be ordered, because anti-entropy reads keys in order.
+///
+/// @tparam Sites The number of sites, at least 2.
+/// @tparam N The number of replicas of each key at each site. `Sites * N` must not exceed 16.
 template <std::size_t Sites = 2, std::size_t N = 3>
 struct MultiLeader {
     static_assert(Sites >= 2, "kvilt: MultiLeader<Sites, N> is for two sites or more: for one, use Quorum<N, R, W>.");
     static_assert(N >= 1 && Sites <= 16 && Sites * N <= 16,
                   "kvilt: MultiLeader<Sites, N> has N copies at each site, and at most 16 in all: choose fewer.");
 
+    /// Options for multi-site replication. Set them through the `.replication` field of the store's options.
     struct Options {
-        std::string site{}; // of the store's own coordinator; empty: that of the first node
+        /// The site of the store's own coordinator. If empty, the site of the first node is used.
+        std::string site{};
+        /// When a read updates the stale replicas that it finds.
         ReadRepair read_repair = ReadRepair::after;
-        std::size_t hint_bytes_max = 64_MiB; // on each node, for all nodes that cannot be reached
+
+        /// The maximum total size of the hints that each node stores for unreachable nodes, in bytes. A higher limit
+        /// covers longer outages but uses more space. Hints beyond the limit are rejected, and anti-entropy repairs the
+        /// difference later.
+        std::size_t hint_bytes_max = 64_MiB;
     };
 
+    /// This policy fills the replication slot.
     static constexpr Slot slot = Slot::replication;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "replication::MultiLeader";
+    /// Provides replication, but does not guarantee that a read sees writes made at other sites.
     static constexpr Capabilities provides{Capability::replicated};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// This policy uses the quorum protocol.
     static constexpr ReplicationKind kind = ReplicationKind::quorum;
+    /// The number of sites.
     static constexpr std::size_t sites = Sites;
+    /// The number of replicas of each key across all sites.
     static constexpr std::size_t replication_factor = Sites * N;
-    static constexpr std::size_t reads = N / 2 + 1; // at one site
+    /// The default read quorum, which is a majority of the replicas at one site.
+    static constexpr std::size_t reads = N / 2 + 1;
+    /// The default write quorum, which is a majority of the replicas at one site.
     static constexpr std::size_t writes = reads;
 
+    /// Whether level `L` is supported. `linearizable` never is, and `two` requires two replicas per site.
     template <ConsistencyLevel L>
     static constexpr bool offers = L == ConsistencyLevel::two ? N >= 2 : L != ConsistencyLevel::linearizable;
-    // Whether `needed` replicas must answer at every site, and not only at that of the coordinator.
+    /// Returns whether `level` must be met at every site, rather than only at the coordinator's site.
     static constexpr bool asks_every_site(ConsistencyLevel level) noexcept {
         return level == ConsistencyLevel::quorum || level == ConsistencyLevel::all;
     }
 
+    /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 
-    // Checks that there are N nodes at each site.
+    /// Checks that `nodes` spans exactly `Sites` sites, with at least `N` nodes at each.
+    /// @retval Errc::invalid_option A node has no site, a site has too few nodes, the number of sites is wrong, or
+    ///   `options.site` has no nodes.
     static Result<void> check_sites(const Options& options, const NodeList& nodes) {
         std::vector<std::pair<std::string, std::size_t>> found;
         for (const NodeSpec& node : nodes) {
@@ -73,11 +102,15 @@ struct MultiLeader {
         return refuse("no node is at the site " + options.site + ": choose one that has nodes");
     }
 
+    /// Returns the plan for a write, with replicas counted per site.
+    /// @retval Errc::invalid_argument `level` is not supported; see #offers.
     static Result<WritePlan> write_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
         return WritePlan{.needed = required_answers(level, N, writes)};
     }
 
+    /// Returns the plan for a read, with replicas counted per site.
+    /// @retval Errc::invalid_argument `level` is not supported; see #offers.
     static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options& options) {
         KVILT_TRY(check(level));
         ReadPlan plan{.needed = required_answers(level, N, reads)};
@@ -92,6 +125,7 @@ private:
     static constexpr char format_text[] = {'s', 'i', 't', 'e', 's', '/', '0' + Sites / 10, '0' + Sites % 10};
 
 public:
+    /// The identifier of the on-disk format. It includes the number of sites, which therefore cannot change.
     static constexpr std::string_view format{format_text, sizeof format_text};
 
 private:

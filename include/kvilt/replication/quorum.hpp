@@ -1,5 +1,4 @@
-// Replication without a leader: every replica takes writes, and enough of them must answer (Gifford 1979; Dynamo,
-// 2007).
+// Leaderless replication with read and write quorums.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -10,20 +9,33 @@
 
 namespace kvilt {
 
-// What a quorum does when replicas cannot be reached.
+/// The consistency mode of replication::Quorum.
 enum class Mode : std::uint8_t {
-    strict, // only replicas count. With R + W > N a read sees every write that was acknowledged before it began (a
-            // regular register); the smaller side of a network cut refuses requests
-    linearizable, // like strict, but a write first reads the newest version, and a read writes back what it returns
-                  // (Attiya, Bar-Noy, Dolev 1995; Lynch, Shvartsman 1997): single keys are linearizable
-    sloppy, // a fallback node takes the place of a replica and later delivers what it took: always writable, but a read
-            // may miss any write, whatever R + W are
+    /// Only a key's own replicas count toward a quorum. If R + W > N, a read sees every write that was acknowledged
+    /// before the read began (a regular register). During a network partition, the side without a quorum rejects
+    /// requests.
+    strict,
+
+    /// A strict quorum in which single-key operations are linearizable. Each write first reads the newest version, and
+    /// each read writes its result back before returning (Attiya, Bar-Noy and Dolev, 1995; Lynch and Shvartsman, 1997).
+    linearizable,
+
+    /// A fallback node stands in for an unreachable replica and hands the writes over later (hinted handoff). The store
+    /// stays writable as long as any W nodes are reachable, but a read can miss an acknowledged write even if
+    /// R + W > N.
+    sloppy,
 };
 
+/// Determines when a read updates the replicas that returned stale data.
 enum class ReadRepair : std::uint8_t {
-    after,  // the read returns, and then sends its result to replicas that answered with less
-    before, // the read returns when W replicas have its result: of two reads, the later one never returns an older
-            // value
+    /// The read sends its result to the stale replicas without waiting for them to acknowledge it.
+    after,
+
+    /// A read at the standard level waits until W replicas have its result. This is slower, but if R + W > N, a later
+    /// read never returns an older value.
+    before,
+
+    /// Reads do not repair replicas, which leaves the job to hinted handoff and anti-entropy.
     none,
 };
 
@@ -31,42 +43,79 @@ enum class ReadRepair : std::uint8_t {
 
 namespace kvilt::replication {
 
-// N replicas; a write succeeds when W have it, a read when R have answered.
-// Provides: replicated; reads_see_writes where R + W > N in a mode that is not sloppy; linearizable in that mode.
-// Needs: nothing; a rule of the composition demands ordered_keys as well, because repair reads keys in order.
+/// Leaderless, Dynamo-style replication with read and write quorums.
+///
+/// Every write is sent to all `N` replicas of its key and succeeds once `W` of them have acknowledged it. A read
+/// succeeds once `R` replicas have answered. Individual requests can override these numbers with a ConsistencyLevel.
+/// The conflict policy reconciles concurrent writes. The memtable must be ordered, because anti-entropy reads keys in
+/// order.
+///
+/// Sources: Gifford, "Weighted Voting for Replicated Data", 1979; DeCandia et al., "Dynamo: Amazon's Highly Available
+/// Key-value Store", 2007.
+///
+/// @tparam N The number of replicas of each key, from 1 to 16.
+/// @tparam R The read quorum, from 1 to `N`. A larger quorum returns fresher data, but tolerates fewer failed nodes.
+/// @tparam W The write quorum, from 1 to `N`. A larger quorum makes writes safer, but tolerates fewer failed nodes.
+/// @tparam mode Whether the quorum is strict, linearizable or sloppy.
 template <std::size_t N = 3, std::size_t R = 2, std::size_t W = 2, Mode mode = Mode::strict>
 struct Quorum {
     static_assert(N >= 1 && N <= 16, "kvilt: Quorum<N, R, W> has 1 to 16 copies: more replicas only cost time.");
     static_assert(1 <= R && R <= N && 1 <= W && W <= N,
                   "kvilt: Quorum<N, R, W> must have 1 <= R <= N and 1 <= W <= N: at most N replicas can answer.");
 
+    /// Options for quorum replication. Set them through the `.replication` field of the store's options.
     struct Options {
-        ReadRepair read_repair = ReadRepair::after; // Mode::linearizable always repairs before it returns
-        std::size_t hint_bytes_max = 64_MiB;        // on each node, for all nodes that are down
+        /// When a read updates the stale replicas that it finds. In `Mode::linearizable`, a read at the standard level
+        /// always repairs before it returns, regardless of this option.
+        ReadRepair read_repair = ReadRepair::after;
+
+        /// The maximum total size of the hints that each node stores for unreachable nodes, in bytes. A higher limit
+        /// covers longer outages but uses more space. Hints beyond the limit are rejected, and anti-entropy repairs the
+        /// difference later.
+        std::size_t hint_bytes_max = 64_MiB;
     };
 
+    /// This policy fills the replication slot.
     static constexpr Slot slot = Slot::replication;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "replication::Quorum";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "copies";
+    /// Whether every read quorum overlaps every write quorum.
     static constexpr bool intersects = R + W > N&& mode != Mode::sloppy;
+
+    /// Provides replication. Reads see all acknowledged writes if the quorums overlap, and operations are linearizable
+    /// in `Mode::linearizable`.
     static constexpr Capabilities provides =
         Capabilities{Capability::replicated} |
         (intersects ? Capabilities{Capability::reads_see_writes} : Capabilities{}) |
         (mode == Mode::linearizable ? Capabilities{Capability::linearizable} : Capabilities{});
+
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// This policy uses the quorum protocol.
     static constexpr ReplicationKind kind = ReplicationKind::quorum;
+    /// The number of replicas of each key.
     static constexpr std::size_t replication_factor = N;
+    /// The default read quorum.
     static constexpr std::size_t reads = R;
+    /// The default write quorum.
     static constexpr std::size_t writes = W;
+    /// Whether fallback nodes count toward a quorum.
     static constexpr bool is_sloppy = mode == Mode::sloppy;
+    /// Whether single-key operations are linearizable by default.
     static constexpr bool is_linearizable = mode == Mode::linearizable;
 
+    /// Whether level `L` is supported. `linearizable` requires `Mode::linearizable`, and `two` requires `N >= 2`.
     template <ConsistencyLevel L>
     static constexpr bool offers =
         L == ConsistencyLevel::linearizable ? is_linearizable : (L == ConsistencyLevel::two ? N >= 2 : true);
 
+    /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 
+    /// Returns the plan for a write at `level`.
+    /// @retval Errc::invalid_argument `level` is not supported; see #offers.
     static Result<WritePlan> write_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
         WritePlan plan{.needed = required_answers(level, N, W), .uses_fallback_nodes = is_sloppy};
@@ -76,6 +125,8 @@ struct Quorum {
         return plan;
     }
 
+    /// Returns the plan for a read at `level`.
+    /// @retval Errc::invalid_argument `level` is not supported; see #offers.
     static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options& options) {
         KVILT_TRY(check(level));
         ReadPlan plan{.needed = required_answers(level, N, R), .uses_fallback_nodes = is_sloppy};
@@ -102,10 +153,13 @@ private:
 
 namespace kvilt::unsafe {
 
-// The same replication for replicas that may lose acknowledged writes in a crash. Whoever uses it accepts that: for
-// example because all replicas live in one process whose data is never opened again.
+/// Allows `Replication` to be combined with a log that can lose acknowledged writes in a crash.
+///
+/// Such combinations are normally rejected at compile time. Use this wrapper only if the loss is acceptable, for
+/// example because the ring's data is never reopened after the process exits.
 template <class Replication>
 struct volatile_replicas : Replication {
+    /// The capabilities of `Replication`, plus the marker that disables the check.
     static constexpr Capabilities provides = Replication::provides | Capabilities{Capability::volatile_replicas};
 };
 

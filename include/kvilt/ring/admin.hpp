@@ -1,4 +1,4 @@
-// The operator's interface to a ring: status of the nodes, start and stop, repair and rebuild.
+// The administrative interface of a ring: status, starting and stopping nodes, repair and membership changes.
 #pragma once
 
 #include <kvilt/detail/env/lifetime.hpp>
@@ -19,16 +19,40 @@
 
 namespace kvilt {
 
-// All functions may be called while the store is in use, with threads::Many by any thread. Once the store is closed or
-// destroyed they fail with Errc::closed, which those without a Result throw as kvilt::Exception.
+/// The administrative interface of a replicated store, returned by `store.cluster()`.
+///
+/// Use it to monitor the nodes, start and stop them, repair their data and change the membership of the ring. Every
+/// operation can be called while the store is in use, and from any thread with `threads::Many`. Operations run on the
+/// calling thread and return when they have finished.
+///
+/// The handle remains valid if the store is moved. Once the store is closed or destroyed, operations fail with
+/// `Errc::closed`; those that do not return a `Result` throw the error as a kvilt::Exception.
+///
+/// **Storage errors.** An operation that reads or writes a node's data passes on that node's errors: `Errc::io` if a
+/// system call fails, `Errc::full` if the node is out of space, `Errc::corruption` if its data is damaged, and
+/// `Errc::read_only` if it was opened read-only or an earlier write failed.
+///
+/// **Membership changes.** join(), leave(), remove(), replace(), set_capacity(), split() and continue_moves() compile
+/// only for rings that use partition::Slots or partition::Range together with replication::Quorum or
+/// replication::LeaderFollower. With LeaderFollower, the ring must have at least three replicas and must not use
+/// `Ack::async`.
+///
+/// Shards move in batches while the store continues to serve requests. All other nodes must be running, except that
+/// remove() and replace() tolerate nodes whose data is lost. If a change fails or the process exits partway through,
+/// the ring remains usable, and continue_moves(), maintain() or the next membership change moves the remaining shards.
+/// The ring persists its membership, so always reopen it with the options that you created it with.
 template <class Ring>
 class ClusterAdmin {
 public:
+    /// @cond
     using Cluster = cluster::Cluster<Ring>;
     using Member = cluster::Member<Ring>;
 
     explicit ClusterAdmin(detail::BackendRef<Cluster> cluster) : cluster_(std::move(cluster)) {}
+    /// @endcond
 
+    /// Returns the current status of every node, including nodes that are down, ordered by node number.
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     std::vector<NodeStatus> nodes() const {
         const Pass pass(cluster_->nodes().gate());
         std::vector<NodeStatus> list;
@@ -37,14 +61,18 @@ public:
         return list;
     }
 
-    // What is wrong, in one sentence for each problem; none if the ring is healthy. Reads only what is known, so call
-    // it as often as you like.
+    /// Returns the ring's current problems, or an empty list if it is healthy.
+    ///
+    /// This only reports what the ring already knows and does not scan any data, so it is cheap enough to poll.
+    ///
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     std::vector<Problem> health() const {
         const Pass pass(cluster_->nodes().gate());
         return cluster::HealthCheck<Cluster>(*cluster_).run();
     }
 
-    // The replicas of a key, the first choice first.
+    /// Returns the nodes that hold the replicas of `key`, in order of preference.
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     std::vector<NodeId> owners(KeyView key) const {
         const Pass pass(cluster_->nodes().gate());
         const auto& placement = cluster_->placement();
@@ -52,11 +80,22 @@ public:
         return {replicas.begin(), replicas.end()};
     }
 
-    // The requests by shard, and the hottest keys. The first call begins to measure, and returns nothing yet.
+    /// Returns the estimated number of requests per shard, and the hottest keys.
+    ///
+    /// The first call turns on sampling and returns zero counts. To compute a rate, subtract the results of two calls.
+    ///
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     RingLoad load() const { return cluster_->load(); }
 
-    // Stops a node orderly: everything that it has acknowledged is durable, as far as its log can sync. A node that is
-    // down already stays down until you start it.
+    /// Shuts a node down cleanly, syncing its log if the log policy supports that.
+    ///
+    /// maintain() does not restart a stopped node, so it stays down until you call start(). You can also stop a node
+    /// that is already down, to keep it from being restarted.
+    ///
+    /// @retval Errc::invalid_argument The ring has no such node.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only The node could not be closed cleanly. It is
+    ///   stopped regardless.
+    /// @retval Errc::closed The store has been closed.
     Result<void> stop(NodeId node) {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
@@ -69,7 +108,11 @@ public:
         return stopped == nullptr ? Result<void>{} : stopped->close();
     }
 
-    // Stops a node as if its process had died: nothing is written or synced.
+    /// Simulates a process crash on one node by stopping it without writing or syncing anything. Unlike a node stopped
+    /// with stop(), it may be restarted by maintain().
+    ///
+    /// @retval Errc::invalid_argument The ring has no such node.
+    /// @retval Errc::closed The store has been closed.
     Result<void> crash(NodeId node) {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
@@ -78,9 +121,19 @@ public:
         return {};
     }
 
-    // Starts a node with the data on its disk, and delivers the hints that other nodes have stored for it. A node in
-    // memory has no data any more: use rebuild(). Errc::not_found or corruption: the disk is lost or damaged: use
-    // rebuild().
+    /// Starts a node from the data in its directory and brings it up to date.
+    ///
+    /// Other nodes deliver the hints that they have stored for it. In a ring with leaders, the node catches up from the
+    /// leaders instead. Starting a running node does nothing.
+    ///
+    /// @retval Errc::invalid_argument The ring has no such node.
+    /// @retval Errc::not_found The node's data is missing or out of date, or the ring is in memory. Call rebuild().
+    /// @retval Errc::corruption The node's data is damaged. Call rebuild().
+    /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
+    /// @retval Errc::locked Another store has the node's directory open.
+    /// @retval Errc::unavailable The node started, but its hints could not be delivered.
+    /// @retval Errc::io, Errc::full, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     Result<void> start(NodeId node) {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
@@ -89,38 +142,74 @@ public:
         return start_unless_stopped(node);
     }
 
-    // Replaces a lost or damaged node by an empty one and fills it. First it sends what can still be read of the old
-    // engine to the other replicas; then it collects everything from them. The node answers when it is complete. Other
-    // disks may be lost at the same time, if each key has a replica left; the report says where acknowledged writes may
-    // be missing. Errc::unavailable: first start another node; the old files are still there.
+    /// Rebuilds a lost or damaged node in its current directory, using the data on the other replicas.
+    ///
+    /// Any data that is still readable on the node is first sent to the other replicas. The node's files are then
+    /// deleted, and it copies its shards from those replicas. It serves no requests until the copy is complete.
+    ///
+    /// Other nodes may be lost at the same time, as long as every shard has a surviving replica.
+    /// RebuildReport::shards_short counts the shards that may have lost acknowledged writes. If the node is down after
+    /// a failed call, the rebuild is incomplete and you should retry it.
+    ///
+    /// @retval Errc::invalid_argument The ring has no such node.
+    /// @retval Errc::unavailable Another node must be started or rebuilt first, or a shard has no other running
+    ///   replica; in both cases the node's files are left intact. Also returned if a node stops responding during the
+    ///   rebuild.
+    /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
+    /// @retval Errc::locked Another store has the node's directory open.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     OwningResult<RebuildReport> rebuild(NodeId node) { return rebuild({node}, cluster::AcceptedLoss::some_writes); }
 
-    // Rebuilds several nodes, even if keys are lost because no other node has them. The report says how many shards are
-    // affected.
+    /// Rebuilds several nodes, **accepting the loss of any shard that has no surviving replica**.
+    ///
+    /// Apart from that, this works like rebuild(NodeId). RebuildReport::shards_empty counts the shards that were lost.
+    ///
+    /// @retval Errc::invalid_argument One of the nodes is not in the ring.
+    /// @retval Errc::unavailable Another node is down and must be started first, or a node stopped responding.
+    /// @retval Errc::incompatible A directory belongs to another node, ring or composition.
+    /// @retval Errc::locked Another store has one of the directories open.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     OwningResult<RebuildReport> rebuild(const std::vector<NodeId>& nodes) {
         return rebuild(nodes, cluster::AcceptedLoss::everything);
     }
 
-    // Drops all messages from `from` to `to`, but not those in the other direction.
+    /// Simulates a network partition by dropping all messages from `from` to `to`. Messages in the opposite direction
+    /// are still delivered.
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     void cut(NodeId from, NodeId to) {
         const Pass pass(cluster_->nodes().gate());
         cluster_->network().cut(from, to);
         for (const NodeId node : {from, to})
             if (cluster_->known(node)) cluster_->node_slot(node).change_record([](auto& record) { ++record.doubts; });
     }
+
+    /// Restores the link from `from` to `to` after cut().
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     void heal(NodeId from, NodeId to) {
         const Pass pass(cluster_->nodes().gate());
         cluster_->network().heal(from, to);
     }
+
+    /// Restores every link that has been cut.
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     void heal_all() {
         const Pass pass(cluster_->nodes().gate());
         cluster_->network().heal_all();
     }
 
-    // Repairs all running nodes once: delivers hints, exchanges what differs between every two nodes, rebuilds nodes
-    // with damaged files, and removes tombstones that all replicas have, if all nodes are running. Afterwards all
-    // replicas are equal, except for writes that came in the meantime. The report names the skipped nodes.
-    // Errc::unavailable: no node is running.
+    /// Runs a full anti-entropy pass over all running nodes.
+    ///
+    /// The pass delivers hints, reconciles every pair of nodes, and rebuilds nodes that turn out to be damaged. If all
+    /// nodes are running, it also purges the tombstones that every replica has seen. Afterwards the replicas are
+    /// identical, except for concurrent writes and the nodes listed in RepairReport::skipped. To spread this work over
+    /// time, use maintain().
+    ///
+    /// @retval Errc::unavailable No node is running, a node stopped responding, or a damaged node could not be rebuilt
+    ///   because another node is down.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     OwningResult<RepairReport> repair() {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
@@ -142,16 +231,26 @@ public:
             for (std::uint32_t a = 0; a < nodes; ++a)
                 for (std::uint32_t b = a + 1; b < nodes; ++b) KVILT_TRY(exchange(NodeId{a}, NodeId{b}, report));
         dirty.settle();
-        report.purged_keys = cluster_->purge(report.bytes).value_or(0); // if it fails, the tombstones stay
+        report.purged_keys = cluster_->purge(report.bytes).value_or(0); // on failure, the tombstones are kept
         return report;
     }
 
-    // Does the next pieces of all work that keeps the ring healthy, and returns when it has used its time or nothing is
-    // due. It starts nodes that are down unless you have stopped them, delivers hints, compares replicas, purges
-    // tombstones, and checks files. Call it periodically, or let maintain_every() do that.
+    /// Performs a bounded amount of routine maintenance, continuing where the previous call left off.
+    ///
+    /// Maintenance restarts crashed nodes, delivers hints, runs anti-entropy, purges tombstones, scrubs files and
+    /// resumes interrupted membership changes. The call returns when it has used the budget in `options` or no work is
+    /// due. Call it periodically, or use maintain_every(). Failed tasks do not produce an error; check health() for
+    /// problems that remain.
+    ///
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     MaintainReport maintain(const MaintainOptions& options = {}) { return maintenance().run(options); }
 
-    // From now on a thread of the ring calls maintain() at this interval, until the store is closed. Zero stops it.
+    /// Starts a background thread that calls `maintain(options)` every `interval` until the store is closed.
+    ///
+    /// Calling this again replaces the schedule, and an interval of zero stops the thread. It compiles only for on-disk
+    /// rings with `threads::Many`.
+    ///
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     void maintain_every(Duration interval, const MaintainOptions& options = {}) {
         static_assert(
             Ring::Threads::many && Ring::P::on_disk,
@@ -160,7 +259,13 @@ public:
         maintenance().run_every(interval, options);
     }
 
-    // Reads and checks every byte of every running node, and rebuilds damaged nodes. Returns how many.
+    /// Verifies the checksums of all data on every running node, and rebuilds the nodes that are damaged.
+    ///
+    /// @return The number of nodes that were rebuilt.
+    /// @retval Errc::unavailable A damaged node could not be rebuilt because another node is down or a shard has no
+    ///   other replica.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error prevented a rebuild.
+    /// @retval Errc::closed The store has been closed.
     Result<std::uint64_t> scrub() {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
@@ -172,7 +277,12 @@ public:
         return rebuilt;
     }
 
-    // Counts for each two running nodes the keys that differ between them.
+    /// Compares the replicas without repairing them.
+    ///
+    /// @return The number of differing keys, summed over every pair of running nodes that can reach each other.
+    /// @retval Errc::unavailable A node stopped responding.
+    /// @retval Errc::io, Errc::corruption A node's data could not be read.
+    /// @retval Errc::closed The store has been closed.
     Result<std::uint64_t> differences() {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
@@ -191,56 +301,108 @@ public:
         return differing;
     }
 
-    // ---- nodes that join and leave: only in rings with partition::Slots or Range, and not with LeaderFollower<2>,
-    // Ack::async or several sites
-    //
-    // Shards move in batches, in the calling thread, while the store is in use. All other nodes must be running,
-    // except that remove() and replace() also work while others are lost. If a
-    // call fails or the program ends, the ring works with what has moved so far, and continue_moves() moves the rest;
-    // so do maintain() and any other of these calls. Afterwards open the store with the options that it was made with:
-    // it knows its nodes and their directories.
+    // ---- Membership changes
 
-    // Adds a node, and gives it its share of the shards. The report names it: its number may not be the next one,
-    // because no number is used twice, and the store itself has the one after those of the first nodes.
+    /// Adds a node to the ring and moves its share of the shards to it.
+    ///
+    /// MoveReport::node identifies the new node. Its number may not be the next in sequence, because numbers are never
+    /// reused and the store's own coordinator takes the number after the initial nodes.
+    ///
+    /// @param spec The directory, capacity and location of the node. By default, it gets a subdirectory of the store.
+    /// @param progress An optional callback, invoked after each batch of shards.
+    /// @retval Errc::invalid_argument The capacity is not between 1e-9 and 1e9, or the ring has used all 8,192 node
+    ///   numbers.
+    /// @retval Errc::unavailable A node is down or unreachable, or another node is joining.
+    /// @retval Errc::exists The directory is not empty, or overlaps another node's directory.
+    /// @retval Errc::not_found The parent of the directory does not exist.
+    /// @retval Errc::incompatible The directory belongs to another ring.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     Result<MoveReport> join(const NodeSpec& spec = {}, const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
         return changes().join(spec, progress);
     }
-    // Moves all shards of a running node to others, and then removes the node and its files.
+
+    /// Decommissions a running node: moves its shards to the other nodes, then removes it and deletes its data.
+    ///
+    /// @param node The node to decommission. If it is permanently down, use remove() instead.
+    /// @param progress An optional callback, invoked after each batch of shards.
+    /// @retval Errc::invalid_argument The ring has no such node, or would be left with fewer nodes than replicas.
+    /// @retval Errc::unavailable A node is down or unreachable.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     Result<MoveReport> leave(NodeId node, const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
         return changes().leave(node, progress);
     }
-    /// Removes a node that is down and will not come back. Its shards are copied from their other replicas.
+
+    /// Removes a node that is permanently down, and re-replicates its shards from the surviving replicas.
     ///
-    /// If other nodes are lost too, nothing is copied yet, and `MoveReport::remaining` is not zero. Removing the last
-    /// lost node makes all missing copies; after replacing it instead, call continue_moves().
+    /// If other nodes are also lost, nothing is copied yet and MoveReport::remaining is nonzero. The missing replicas
+    /// are created when you remove the last lost node. If you replace that node instead, call continue_moves()
+    /// afterwards.
     ///
-    /// @retval Errc::unavailable Some keys have no other running replica, or a node that is down could be started.
-    /// @retval Errc::invalid_argument The node is running, or fewer nodes than replicas would remain.
+    /// @param node The node to remove. If it is still running, use leave() instead.
+    /// @param progress An optional callback, invoked after each batch of shards.
+    /// @retval Errc::invalid_argument The node is running or unknown, or the ring would be left with fewer nodes than
+    ///   replicas.
+    /// @retval Errc::unavailable A shard has no other running replica, or another node is down and must be started
+    ///   first.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     Result<MoveReport> remove(NodeId node, const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
         return changes().remove(node, progress);
     }
-    /// Replaces the disk of a node, which may be lost or full: the node gets the same shards again, in another
-    /// directory. The files in the previous directory stay. The disks of other nodes may be lost or full too.
+
+    /// Rebuilds a node in the new directory given by `spec`, typically because its disk has failed or filled up.
     ///
-    /// If the call fails before the ring has recorded the new directory, a running node keeps running. After that, the
-    /// node is down until it is rebuilt or replaced again, and health() says so.
+    /// The node keeps its number and its shards, and the files in its old directory are left in place. Other nodes may
+    /// be lost or full at the same time.
     ///
-    /// @retval Errc::unavailable Some keys have no other running replica, or a node that is down could be started.
-    /// @retval Errc::exists The directory is not empty, or overlaps that of another node.
+    /// If the call fails before the ring has recorded the new directory, a running node keeps running. If it fails
+    /// later, the node stays down until you rebuild or replace it again, and health() reports it as lost.
+    ///
+    /// @retval Errc::invalid_argument The ring has no such node, the node already uses this directory, or the capacity
+    ///   is not between 1e-9 and 1e9.
+    /// @retval Errc::unavailable A shard has no other running replica, or another node is down and must be started
+    ///   first.
+    /// @retval Errc::exists The directory is not empty, or overlaps another node's directory.
+    /// @retval Errc::not_found The parent of the directory does not exist.
+    /// @retval Errc::incompatible The old or the new directory belongs to another node or ring.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     OwningResult<RebuildReport> replace(NodeId node, const NodeSpec& spec) {
         KVILT_TRY(cluster_.check());
         return changes().replace(node, spec);
     }
-    // Gives a node more or fewer shards.
+
+    /// Changes the weight of a node, and moves shards until every node has its proportional share.
+    ///
+    /// @param node The node to change.
+    /// @param capacity The node's new weight relative to the other nodes, from 1e-9 to 1e9.
+    /// @param progress An optional callback, invoked after each batch of shards.
+    /// @retval Errc::invalid_argument The ring has no such node, or `capacity` is out of range.
+    /// @retval Errc::unavailable A node is down or unreachable.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     Result<MoveReport> set_capacity(NodeId node, double capacity, const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
         return changes().set_capacity(node, capacity, progress);
     }
-    // Splits a shard: its keys from `key` on become a shard of their own. This moves no data, but other nodes may then
-    // get shards from those that have more than their share. Only with partition::Range.
+
+    /// Splits the shard that contains `key` in two. Requires partition::Range.
+    ///
+    /// The split itself copies no data, but shards may then move away from nodes that have more than their share.
+    /// Splits are permanent.
+    ///
+    /// @param key The first key of the new shard.
+    /// @param progress An optional callback, invoked after each batch of shards.
+    /// @retval Errc::invalid_argument The key is empty, exceeds 64 KiB or has the prefix reserved for maps and tables,
+    ///   or the ring already has the maximum of 4,096 shards.
+    /// @retval Errc::unavailable A node is down or unreachable.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     Result<MoveReport> split(KeyView key, const MoveProgress& progress = {}) {
         static_assert(
             cluster::shards_can_split<Ring>,
@@ -250,7 +412,14 @@ public:
         KVILT_TRY(check_no_row_key(key));
         return changes().split({std::string(key)}, progress);
     }
-    // Continues a change that was interrupted, and makes missing copies. Does nothing if nothing has to move.
+
+    /// Finishes an interrupted membership change and creates any missing replicas. Does nothing if no shard needs to
+    /// move.
+    ///
+    /// @param progress An optional callback, invoked after each batch of shards.
+    /// @retval Errc::unavailable A node is down or unreachable.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     Result<MoveReport> continue_moves(const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
         return changes().go_on(progress);
@@ -258,9 +427,9 @@ public:
 
 private:
     friend class cluster::RepairScheduler<Ring>;
-    using Pass = typename Cluster::Gate::Pass; // no node joins or leaves meanwhile
+    using Pass = typename Cluster::Gate::Pass; // holding a Pass blocks membership changes
 
-    // Maintenance must not start what the operator has stopped in the meantime.
+    // Checks the `stopped` flag so that maintenance never restarts a node that the operator has just stopped.
     Result<void> start_unless_stopped(NodeId node) {
         if (cluster_->node_slot(node).is_running() || cluster_->node_slot(node).record().stopped) return {};
         const auto reserve = cluster_->opener().use_reserve();
@@ -275,7 +444,7 @@ private:
             KVILT_TRY(deliver_hints(NodeId{other}, node, nullptr));
         if constexpr (Ring::has_leader) {
             RepairReport report;
-            (void)repair_followers(node, report); // if a group has no leader now, the node catches up when there is one
+            (void)repair_followers(node, report); // a group without a leader catches up after its next election
         }
         return {};
     }
@@ -350,8 +519,8 @@ private:
         return delivered;
     }
 
-    // Tries twice at most: a node with damaged files is rebuilt after the first attempt, and a node may learn of a
-    // fence only by a refusal.
+    // Reconciles two nodes, retrying once. The first attempt can fail because a node is damaged, in which case we
+    // rebuild it, or because a node only learns of a new fence when its request is rejected.
     Result<void> exchange(NodeId a, NodeId b, RepairReport& report) {
         for (int attempt = 0;; ++attempt) {
             Result<void> result;
@@ -376,7 +545,7 @@ private:
         }
     }
 
-    // Reports two running nodes that are cut off from each other.
+    // Records both nodes as skipped if they are running but cannot reach each other.
     void skip(NodeId a, NodeId b, RepairReport& report) const {
         if (!cluster_->node_slot(a).is_running() || !cluster_->node_slot(b).is_running()) return; // reported already
         for (const NodeId node : {a, b})
@@ -384,7 +553,8 @@ private:
                 report.skipped.push_back(node);
     }
 
-    // In rings with leaders: brings the followers of all groups, or of those of one node, up to date.
+    // In a ring with leaders, brings followers up to date in the replica groups of `node`, or in all groups if `node`
+    // is no_node.
     Result<void> repair_followers(NodeId node, RepairReport& report) {
         typename Ring::RepairFollowers operation(cluster_->front_coordinator(), node);
         auto result = operation.run();
@@ -408,7 +578,7 @@ private:
         return true;
     }
 
-    // Rebuilds lost nodes first, because damaged ones may still have data for them.
+    // Rebuilds lost nodes before damaged ones, because a damaged node may still hold data that a lost node needs.
     OwningResult<RebuildReport> rebuild(const std::vector<NodeId>& nodes, cluster::AcceptedLoss accepted) {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
@@ -423,7 +593,7 @@ private:
         for (const NodeId node : damaged) KVILT_TRY(rebuild.run(node));
         for (const NodeId node : nodes)
             for (std::uint32_t other = 0; other < cluster_->placement().nodes(); ++other)
-                (void)deliver_hints(NodeId{other}, node, nullptr); // if it fails, the next repair() delivers them
+                (void)deliver_hints(NodeId{other}, node, nullptr); // on failure, the next repair() delivers them
         return rebuild.report();
     }
 

@@ -1,5 +1,5 @@
-// Lets a ring follow its traffic: nodes join when there are too many requests for the present ones, and leave when
-// fewer nodes would do. docs/policies/replication.md
+// Adds nodes to a ring and removes them as its request rate changes.
+// See docs/policies/replication.md.
 #pragma once
 
 #include <kvilt/ring.hpp>
@@ -13,26 +13,43 @@
 
 namespace kvilt {
 
+/// Options for Autoscaler. You must set `requests_per_second_per_node`.
 struct AutoscalerOptions {
-    double requests_per_second_per_node = 0; // what one node should get at most
-    std::size_t nodes_min = 0;               // 0: as many as there are replicas
-    std::size_t nodes_max = 16;              // no node joins if there are so many
-    // How many steps in a row must want more nodes, or fewer, before the number changes. To shrink takes longer, so
-    // that a short pause in the traffic does not move data twice.
+    /// The highest request rate that one node should handle. Must be positive. Each put, get and erase counts once,
+    /// however many replicas it involves. A higher value uses fewer nodes but leaves less headroom.
+    double requests_per_second_per_node = 0;
+
+    /// The minimum number of nodes. Values below the replication factor, including 0, are raised to it.
+    std::size_t nodes_min = 0;
+    /// The maximum number of nodes, which caps the resources that the ring can use. Must be at least `nodes_min`.
+    std::size_t nodes_max = 16;
+
+    /// The number of consecutive overloaded steps after which nodes are added. A higher value ignores longer bursts,
+    /// but reacts more slowly.
     unsigned steps_to_grow = 2;
+
+    /// The number of consecutive underloaded steps after which a node is removed. A higher value keeps idle nodes for
+    /// longer, but avoids moving data out and back in during a brief lull.
     unsigned steps_to_shrink = 10;
-    // Returns where the next node keeps its data, for example on a new disk; by default below the store's directory.
+
+    /// Returns the specification of the next node to add, such as a directory on a new disk. If it returns an error,
+    /// Autoscaler::step() fails with that error. By default, new nodes use subdirectories of the store.
     std::function<Result<NodeSpec>()> new_node = [] { return Result<NodeSpec>(NodeSpec{}); };
 };
 
-// Decides how many nodes a ring should have. Only computes: an Autoscaler measures and acts.
+/// The decision logic of Autoscaler, which computes a target node count without measuring or changing a ring.
 class ScalingRule {
 public:
-    // `nodes_min` must not be 0 here.
+    /// Creates a rule from `options`. The options are not validated, and `nodes_min` must not be 0.
     explicit ScalingRule(const AutoscalerOptions& options) : options_(options) {}
 
-    // Call it once for each step, with the requests a second since the last one. Returns the number of nodes to have
-    // now. Grows to what the traffic needs at once, but shrinks by one node.
+    /// Returns the number of nodes that the ring should have. Call this once per step.
+    ///
+    /// The rule grows the ring to the required size in a single step, but shrinks it by only one node at a time, and
+    /// only if the remaining nodes would run at no more than 75% of their limit.
+    ///
+    /// @param requests_per_second The request rate since the previous step.
+    /// @param nodes The current number of nodes.
     std::size_t nodes_for(double requests_per_second, std::size_t nodes) noexcept {
         const std::size_t needed = nodes_needed(requests_per_second, 1, options_.nodes_max);
         const std::size_t enough = nodes_needed(requests_per_second, shrunk_load_max, nodes);
@@ -45,8 +62,8 @@ public:
     }
 
 private:
-    // After a node has left, the others have at most this part of the load that lets another one join. So the number
-    // does not swing between two values.
+    // A node leaves only if the others would then run at no more than this fraction of their limit. This hysteresis
+    // keeps the node count from oscillating.
     static constexpr double shrunk_load_max = 0.75;
 
     std::size_t nodes_needed(double requests_per_second, double load_max, std::size_t limit) const noexcept {
@@ -62,30 +79,45 @@ private:
     }
 
     AutoscalerOptions options_;
-    unsigned grows_ = 0; // steps in a row
-    unsigned shrinks_ = 0;
+    unsigned grows_ = 0;   // consecutive steps that called for more nodes
+    unsigned shrinks_ = 0; // consecutive steps that called for fewer nodes
 };
 
-// What a step has found and done.
+/// The result of Autoscaler::step().
 struct ScalingReport {
-    double requests_per_second = 0; // since the last step
-    std::vector<NodeId> joined{};
-    std::vector<NodeId> left{};
+    double requests_per_second = 0; ///< The estimated request rate since the previous step.
+    std::vector<NodeId> joined{};   ///< The nodes that this step added.
+    std::vector<NodeId> left{};     ///< The nodes that this step removed.
 };
 
-// Call step() at even intervals, such as once a minute: from a thread of your own, or between requests. S is the type
-// of the store, which may be moved. For one thread at a time; the store may be in use meanwhile. Once the store is
-// closed or destroyed, step() fails with Errc::closed.
+/// Adjusts the number of nodes in a ring to match its request rate.
+///
+/// Call step() at regular intervals, such as once a minute, either from a thread of your own or between requests. Only
+/// one thread at a time may use an Autoscaler, but the store can serve requests while a step runs. The Autoscaler
+/// remains valid if the store is moved.
+///
+/// @tparam S The type of the store. It must support membership changes; see ClusterAdmin.
 template <class S>
 class Autoscaler {
 public:
-    // Throws kvilt::Exception if an option makes no sense.
+    /// Starts measuring the request rate of `store`.
+    /// @throws Exception With `Errc::invalid_option` if an option is out of range, or `Errc::closed` if the store has
+    ///   been closed.
     Autoscaler(S& store, AutoscalerOptions options)
         : store_(detail::BackendAccess::borrow(store)), options_(checked(std::move(options)).value()), rule_(options_),
           last_(store.cluster().load()) {}
 
-    // Measures, and lets nodes join or leave if the traffic asks for it; this moves their share of the data, in this
-    // call. Errc::unavailable: a node is down, so that no other one can join or leave. A later step goes on.
+    /// Measures the request rate since the previous step, and adds or removes nodes if necessary.
+    ///
+    /// The newest node is removed first. The call blocks until the affected data has moved. If it fails, some nodes may
+    /// already have joined, and the next step finishes any interrupted move. Errors returned by
+    /// AutoscalerOptions::new_node are passed on unchanged.
+    ///
+    /// @retval Errc::unavailable A node is down or unreachable, so the membership cannot change.
+    /// @retval Errc::invalid_argument, Errc::exists, Errc::not_found, Errc::incompatible ClusterAdmin::join() rejected
+    ///   the new node.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     [[nodiscard]] OwningResult<ScalingReport> step() {
         KVILT_TRY(store_.check());
         auto cluster = store_->cluster();
@@ -133,7 +165,7 @@ private:
     AutoscalerOptions options_;
     ScalingRule rule_;
     RingLoad last_;
-    bool unfinished_ = false; // the last step has failed, perhaps while shards were moving
+    bool unfinished_ = false; // the previous step failed, possibly in the middle of a move
 };
 
 } // namespace kvilt

@@ -1,4 +1,4 @@
-// The calls of a replicated store with all their options and results: consistency levels, contexts, siblings.
+// Clients of a replicated store, with support for consistency levels, causal contexts and siblings.
 #pragma once
 
 #include <kvilt/detail/core/row_key.hpp>
@@ -13,18 +13,25 @@
 
 namespace kvilt {
 
-// The result of fetch().
+/// The result of `fetch()`: all concurrent values (siblings) of a key, and the context needed to replace them.
 template <class Value>
 struct Fetched {
-    std::vector<Value> values{}; // the concurrent values; none if the key is absent
-    std::string context{};       // pass it to the put or erase of the same key that replaces them all
-    std::size_t replies = 0;     // replicas that answered
-    std::size_t repaired = 0;    // replicas that got a newer version
+    /// The concurrent values, or an empty list if the key is absent.
+    std::vector<Value> values{};
+
+    /// An opaque causal context. Pass it to a put or erase of the same key to replace all of `values`. It is empty
+    /// under conflict policies that do not use contexts.
+    std::string context{};
+
+    /// The number of replicas that answered.
+    std::size_t replies = 0;
+    /// The number of stale replicas that read repair updated.
+    std::size_t repaired = 0;
 };
 
 namespace detail {
 
-// Requests that the node `via` coordinates.
+// Sends requests through the coordinator on node `via`.
 template <class Ring>
 struct RingRequests {
     using PutOptions = RingPutOptions<typename Ring::Conflict>;
@@ -49,7 +56,7 @@ struct RingRequests {
     NodeId via;
 };
 
-// The Backend of a client or session: the single-key operations of its ring, which `Requests` carries out.
+// The Backend of a RingClient or Session. It supports only single-key operations, which it delegates to `Requests`.
 template <class Ring, class Requests>
 struct ClientBackend {
     using Cluster = cluster::Cluster<Ring>;
@@ -81,7 +88,7 @@ struct ClientBackend {
         return used;
     }
 
-    // `summary` gets the number of replicas that have answered and that were repaired.
+    // If `summary` is not null, it receives the number of replicas that answered and the number that were repaired.
     template <class Use>
     Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use,
                                       cluster::ReadSummary* summary = nullptr) const {
@@ -108,7 +115,7 @@ struct ClientBackend {
 
     std::shared_ptr<void>& collections_in_use() const { return requests.ring()->collections_in_use(); }
 
-    // A client holds its backend by value, where a store holds a pointer.
+    // Generic code dereferences the backend, because a store holds a pointer to it. A client holds it by value.
     const ClientBackend& operator*() const noexcept { return *this; }
 
     Requests requests;
@@ -116,15 +123,40 @@ struct ClientBackend {
 
 } // namespace detail
 
-/// The operations of a RingClient or Session: those of Reads and Writes for single keys, and fetch().
+/// The operations shared by RingClient and Session: the single-key operations of Reads and Writes, plus fetch().
+///
+/// A write returns a WriteSummary on success, and can fail with the following errors:
+///
+/// - `Errc::unavailable`: too few replicas are reachable. Nothing was written.
+/// - `Errc::unknown`: too few replicas confirmed the write. It may have taken effect, or may still do so.
+/// - `Errc::conflict`: the conflict policy rejected the write because its context is stale or missing.
+/// - `Errc::siblings`: the key would have more concurrent values than conflict::VectorClock allows.
+/// - `Errc::clock_ahead`: the write's timestamp is too far ahead of the replicas' clocks.
+/// - `Errc::invalid_argument`: the key, value, context or options are not valid for this store.
+/// - `Errc::io`, `Errc::full`, `Errc::corruption` or `Errc::read_only`: the replicas could not store the write.
+/// - `Errc::closed`: the store has been closed.
 template <class Ring, class Requests>
 class RingCalls : public Reads<RingCalls<Ring, Requests>>, public Writes<RingCalls<Ring, Requests>> {
 public:
+    /// The options of `put()`, which include a TTL if the conflict policy supports one.
     using PutOptions = RingPutOptions<typename Ring::Conflict>;
+    /// The options of `erase()`.
     using EraseOptions = RingWriteOptions;
+    /// The result of `put()`, which reports how many replicas have the write.
     using PutResult = Result<WriteSummary>;
 
-    /// Returns all concurrent values of `key`, and the context for the write that replaces them.
+    /// Reads all concurrent values (siblings) of `key`, together with the context for a write that replaces them.
+    ///
+    /// If the conflict policy has a merge function, the result contains the single merged value.
+    ///
+    /// @tparam Value The type to decode each value as.
+    /// @retval Errc::unavailable Too few replicas answered for `options.level`, or, in a Session, the reachable
+    ///   replicas are all older than data that the session has already seen.
+    /// @retval Errc::invalid_argument The replication policy does not support `options.level`, or the key has the
+    ///   prefix reserved for maps and tables.
+    /// @retval Errc::incompatible A value cannot be decoded as `Value`.
+    /// @retval Errc::corruption, Errc::io The replicas could not read the key.
+    /// @retval Errc::closed The store has been closed.
     template <class Value = std::string>
     [[nodiscard]] OwningResult<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const {
         Fetched<Value> fetched;
@@ -147,6 +179,7 @@ public:
     }
 
 protected:
+    /// Creates a client that sends its operations through `requests`.
     explicit RingCalls(Requests requests) : backend_{std::move(requests)} {
         static_assert(Backend<detail::ClientBackend<Ring, Requests>>);
     }
@@ -160,11 +193,18 @@ private:
     detail::ClientBackend<Ring, Requests> backend_;
 };
 
-// The client of a coordinator: either the store's own one, which reaches every node, or the node `via`, which reaches
-// those that it is not cut off from. Copyable. As thread-safe as the store. Errc::closed: the store was closed.
+/// A client that sends its requests through one particular coordinator, returned by `store.via(node)`.
+///
+/// The store's own coordinator can reach every running node, whereas a node can reach only the nodes that it is not
+/// partitioned from. This makes RingClient useful for testing network partitions, and for choosing a site with
+/// replication::MultiLeader.
+///
+/// A client is copyable and as thread-safe as the store. It may outlive the store, in which case its operations fail
+/// with `Errc::closed`.
 template <class Ring>
 class RingClient : public RingCalls<Ring, detail::RingRequests<Ring>> {
 public:
+    /// Creates a client whose requests are coordinated by node `via`. Use `store.via(node)` instead of calling this.
     RingClient(detail::BackendRef<cluster::Cluster<Ring>> cluster, NodeId via)
         : RingCalls<Ring, detail::RingRequests<Ring>>({std::move(cluster), via}) {}
 };

@@ -1,5 +1,5 @@
-// Counters on a ring: every node accepts additions at any time, and all of them count once. Include
-// <kvilt/ring/crdt.hpp>. docs/policies/conflict.md
+// Replicated counters (CRDTs). Include <kvilt/ring/crdt.hpp> to use them.
+// See docs/policies/conflict.md.
 #pragma once
 
 #include <kvilt/detail/ring/client/crdt_client.hpp>
@@ -10,23 +10,47 @@
 
 namespace kvilt {
 
-// All counters of a store, or those whose keys begin with `prefix`. A counter begins with 0. Copyable. It may
-// outlive the store. As thread-safe as the store. An addition that fails with Errc::unknown may count or not. Do not
-// repeat it if it must not count twice; instead, put a name for each event into a set, where a second one changes
-// nothing: see Sets.
+/// A collection of replicated counters that any node can update without losing concurrent additions.
+///
+/// The store must use conflict::Crdt. Each key names one counter, which starts at 0. Additions are not idempotent: one
+/// that fails with `Errc::unknown` may or may not have been applied, so retrying it can count it twice. If you need an
+/// exact count, insert a unique ID for each event into a set instead; see Sets.
+///
+/// A Counters object is copyable and as thread-safe as the store. It may outlive the store, in which case its
+/// operations fail with `Errc::closed`.
 template <class Ring>
 class Counters {
 public:
-    // A store, or store.via(node).
+    /// Opens the counters of a store.
+    /// @param store The store, or a client returned by `store.via(node)`.
+    /// @param prefix A string that is prepended to every key.
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     template <class S>
     explicit Counters(const S& store, std::string prefix = {}) : client_(detail::client_of(store), std::move(prefix)) {}
 
-    // `amount` may be negative. Costs one request to a replica, and one to each of the others. Errc: those of put().
+    /// Adds `amount`, which may be negative, to the counter `key`.
+    ///
+    /// One replica applies the addition, and the result is then sent to the others. `options.context` is ignored.
+    ///
+    /// @retval Errc::unavailable Too few replicas are reachable. The counter is unchanged.
+    /// @retval Errc::unknown Too few replicas confirmed the addition. It may or may not have been applied.
+    /// @retval Errc::incompatible The key holds a set.
+    /// @retval Errc::invalid_argument The key is too long or reserved, or the store does not support `options`.
+    /// @retval Errc::full A replica is out of space, or the counter has accumulated too much per-node state. In the
+    ///   latter case, start all nodes and call ClusterAdmin::repair().
+    /// @retval Errc::io, Errc::corruption, Errc::read_only The replicas could not store the write.
+    /// @retval Errc::closed The store has been closed.
     Result<WriteSummary> add(KeyView key, std::int64_t amount = 1, const RingWriteOptions& options = {}) {
         return client_.write(key, Ring::Conflict::add(amount), options);
     }
 
-    // The sum of all additions, modulo 2^64. Errc::incompatible: the key has a set.
+    /// Returns the sum of all additions to the counter `key`, or 0 if there are none. The sum wraps modulo 2^64.
+    ///
+    /// @retval Errc::unavailable Too few replicas answered.
+    /// @retval Errc::incompatible The key holds a set.
+    /// @retval Errc::invalid_argument The key is reserved, or the store does not support `options.level`.
+    /// @retval Errc::corruption, Errc::io The replicas could not read the key.
+    /// @retval Errc::closed The store has been closed.
     [[nodiscard]] Result<std::int64_t> get(KeyView key, const ReadOptions& options = {}) const {
         std::int64_t sum = 0;
         KVILT_TRY(client_.read(key, options.level, [&sum](const Cell& cell) {
@@ -36,8 +60,16 @@ public:
         return sum;
     }
 
-    // Removes the counter. Do it when nobody adds to it any more: a concurrent addition may bring back a part of the
-    // sum. To begin at 0 again while others add, add the negative sum.
+    /// Deletes the counter `key`.
+    ///
+    /// Only do this once the counter is no longer being updated, because a concurrent addition can resurrect part of
+    /// the old sum. To reset a counter that is still in use, add the negative of its current value.
+    ///
+    /// @retval Errc::unavailable Too few replicas are reachable. The counter is unchanged.
+    /// @retval Errc::unknown Too few replicas confirmed the deletion. It may or may not have been applied.
+    /// @retval Errc::invalid_argument The key is too long or reserved, or `options` is not valid for this store.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only The replicas could not store the write.
+    /// @retval Errc::closed The store has been closed.
     Result<WriteSummary> erase(KeyView key, const RingWriteOptions& options = {}) {
         return client_.erase(key, options);
     }
@@ -46,6 +78,7 @@ private:
     detail::CrdtClient<Ring> client_;
 };
 
+/// Deduces the ring type from a store or a client.
 template <class S>
 explicit Counters(const S&, std::string = {}) -> Counters<detail::RingOf<S>>;
 

@@ -1,6 +1,6 @@
-// Counters and sets on a ring that any node may change at any time: include this header in addition to
-// <kvilt/kvilt.hpp>, and choose the policy conflict::Crdt.
-// docs/policies/conflict.md
+// Replicated counters and sets (CRDTs). Include this header in addition to <kvilt/kvilt.hpp>, and use the policy
+// conflict::Crdt.
+// See docs/policies/conflict.md.
 #pragma once
 
 #include <kvilt/conflict/crdt.hpp>

@@ -9,23 +9,29 @@
 
 namespace kvilt {
 
+/// The estimated traffic of one shard since sampling began.
 struct ShardLoad {
-    std::uint64_t requests = 0;
-    std::uint64_t bytes = 0; // of keys and values
+    std::uint64_t requests = 0; ///< The number of puts, erases and gets.
+    std::uint64_t bytes = 0;    ///< The total size of their keys and values, in bytes.
 };
 
-// A key that gets many requests, and its share of the recent ones, from 0 to 1.
+/// A key that receives a large share of the requests.
 struct HotKey {
-    std::string key{}; // or its first 64 bytes
-    double share = 0;
+    std::string key{}; ///< The key, truncated to 64 bytes.
+    double share = 0;  ///< The key's share of recent requests, from 0 to 1.
 };
 
-// Puts, erases and gets since the load was first asked for. All numbers are estimates.
+/// The traffic of a ring since the first call to ClusterAdmin::load(). All figures are estimates, based on a sample of
+/// one in 64 requests.
 struct RingLoad {
-    std::vector<ShardLoad> shards{};  // by number
-    std::vector<HotKey> hot_keys{};   // the hottest first; those with a share below 2 % may be missing
-    std::chrono::microseconds time{}; // Clock::monotonic_time() when it was read
+    /// The traffic of each shard, indexed by shard number.
+    std::vector<ShardLoad> shards{};
+    /// The most requested keys, hottest first. Keys with a share below 2% may be missing.
+    std::vector<HotKey> hot_keys{};
+    /// The value of Clock::monotonic_time() when these figures were read.
+    std::chrono::microseconds time{};
 
+    /// Returns the total number of requests across all shards.
     std::uint64_t requests() const noexcept {
         std::uint64_t sum = 0;
         for (const ShardLoad& shard : shards) sum += shard.requests;

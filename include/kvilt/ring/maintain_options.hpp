@@ -1,5 +1,5 @@
-// What maintain() may do in a call, and what it has done.
-// docs/policies/replication.md
+// The options and the report of ClusterAdmin::maintain().
+// See docs/policies/replication.md.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -9,43 +9,57 @@
 
 namespace kvilt {
 
-/// Turns off a task in MaintainOptions. Any longer duration, such as `std::chrono::hours::max()`, means the same.
+/// Disables a task in MaintainOptions. Any longer duration, such as `std::chrono::hours::max()`, has the same effect.
 inline constexpr Duration never = Duration::max();
 
-/// The budget and the schedule of ClusterAdmin::maintain(). Negative durations count as zero.
+/// The budget and schedule for ClusterAdmin::maintain(). Negative durations are treated as zero.
 ///
-/// A call starts no further task once it has used `time_max` or `bytes_max`. Most tasks take milliseconds. Copying the
-/// data of a rebuilt node, checking one large SSTable and comparing one large shard can take much longer.
+/// Once a call has used up `time_max` or `bytes_max`, it starts no more tasks, but it does finish the current one. Most
+/// tasks take milliseconds. Rebuilding a node, scrubbing a large SSTable or comparing a large shard can take much
+/// longer.
 struct MaintainOptions {
-    Duration time_max = 50ms;        ///< With zero, each call runs one task.
-    std::uint64_t bytes_max = 4_MiB; ///< Of messages between nodes.
-    /// How long to wait after a node loses its data before rebuilding it in place. Off by default, because only you
-    /// know whether the disk may come back, and what the directory contains without it.
+    /// The time budget for one call. A larger budget clears a backlog sooner, but competes with requests for longer.
+    /// With a budget of zero, each call runs one task.
+    Duration time_max = 50ms;
+
+    /// The budget for traffic between nodes in one call, in bytes. The trade-off is the same as for `time_max`.
+    std::uint64_t bytes_max = 4_MiB;
+
+    /// How long to wait after a node loses its data before rebuilding it in place. The ring is under-replicated while
+    /// it waits. This is disabled by default, because the ring cannot tell a failed disk from an unmounted one, and
+    /// would write the data to the file system underneath the mount point.
     Duration rebuild_after = never;
-    /// How long a node may be down, and impossible to start or rebuild, before it is removed from the ring and its keys
-    /// are re-replicated. Meant for disks that nobody replaces. It applies only where nodes can leave and enough others
-    /// remain. A running node stays even if its files are gone: it can still read them, and may have the only copy of
-    /// a write.
+
+    /// How long a node that can be neither started nor rebuilt may stay down before it is removed and its keys are
+    /// re-replicated. Use this where failed disks are not replaced. It is disabled by default, and applies only if the
+    /// ring supports membership changes and enough nodes would remain.
+    ///
+    /// A running node is never removed, even if its files have been deleted, because it can still read them and may
+    /// hold the only copy of a write.
     Duration remove_after = never;
-    /// The interval of anti-entropy between all replicas, including those that are not known to have missed a write.
+
+    /// The interval between full anti-entropy rounds, which also compare replicas that are not known to have missed a
+    /// write. A longer interval costs less I/O, but lets undetected differences persist for longer.
     Duration compare_every = 24h;
-    /// The interval at which all files of a node are scrubbed.
+
+    /// The interval between scrubs, which verify all files of a node. A longer interval costs less I/O, but lets
+    /// corruption go unnoticed for longer.
     Duration check_every = 30 * 24h;
 };
 
-// What one call of maintain() has done.
+/// The work done by one call to ClusterAdmin::maintain().
 struct MaintainReport {
-    std::uint64_t started = 0; // nodes that were down, or that accepted no writes
-    std::uint64_t rebuilt = 0; // nodes whose data were lost or damaged
-    std::uint64_t removed = 0; // nodes that were down for too long
-    std::uint64_t hints_delivered = 0;
-    std::uint64_t shards_moved = 0;  // of a change of the members that was interrupted
-    std::uint64_t comparisons = 0;   // of a shard on two nodes
-    std::uint64_t cells = 0;         // sent because a node lacked them
-    std::uint64_t purged_keys = 0;   // keys whose tombstone was removed, or whose vector clock was pruned
-    std::uint64_t checked_files = 0; // a log counts as one
-    std::uint64_t bytes = 0;         // of messages between nodes
-    bool more = false;               // there may be more to do now
+    std::uint64_t started = 0;         ///< Nodes restarted because they were down or had stopped accepting writes.
+    std::uint64_t rebuilt = 0;         ///< Nodes rebuilt because their data was lost or damaged.
+    std::uint64_t removed = 0;         ///< Nodes removed because they were down for too long.
+    std::uint64_t hints_delivered = 0; ///< Hints delivered to the nodes that they were stored for.
+    std::uint64_t shards_moved = 0;    ///< Shard replicas moved to finish an interrupted membership change.
+    std::uint64_t comparisons = 0;     ///< Anti-entropy comparisons, each covering one shard on two nodes.
+    std::uint64_t cells = 0;           ///< Entries copied to replicas that were missing them.
+    std::uint64_t purged_keys = 0;     ///< Keys whose tombstone was removed or whose vector clock was pruned.
+    std::uint64_t checked_files = 0;   ///< Files scrubbed. A node's entire log counts as one file.
+    std::uint64_t bytes = 0;           ///< Bytes sent between nodes.
+    bool more = false;                 ///< True if more work may be due, so that it is worth calling again soon.
 };
 
 } // namespace kvilt

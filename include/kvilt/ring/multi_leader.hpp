@@ -1,6 +1,6 @@
-// Rings whose sites accept writes on their own: include this header in addition to <kvilt/kvilt.hpp>, and choose the
-// policy replication::MultiLeader.
-// docs/policies/replication.md
+// Multi-site replication, in which every site accepts writes independently. Include this header in addition to
+// <kvilt/kvilt.hpp>, and use the policy replication::MultiLeader.
+// See docs/policies/replication.md.
 #pragma once
 
 #include <kvilt/detail/ring/placement/site_placement.hpp>

@@ -1,4 +1,4 @@
-// What a ring tells its operator about each of its nodes.
+// The status of one node of a ring.
 #pragma once
 
 #include <kvilt/core/error.hpp>
@@ -10,21 +10,24 @@
 
 namespace kvilt {
 
-// The state of a node when it was asked for. It does not change afterwards.
+/// A point-in-time description of one node, returned by ClusterAdmin::nodes().
+///
+/// The fields from `memtable_keys` onward are 0 while the node is down. The last three count events since the node was
+/// last started.
 struct NodeStatus {
-    NodeId node{};
-    std::string directory{};            // absolute; empty in a ring in memory
-    bool is_up = false;                 // whether it answers requests
-    std::optional<Error> down_reason{}; // if the node could not be started
-    std::uint64_t shards = 0;           // of which it has a copy
-    std::uint64_t memtable_keys = 0;    // and tombstones of erased ones
-    std::uint64_t disk_bytes = 0;
-    std::uint64_t memory_bytes = 0;
-    std::uint64_t hints = 0; // stored for other nodes
-    std::uint64_t hint_bytes = 0;
-    std::uint64_t hints_dropped = 0;     // refused because of hint_bytes_max, since the node started
-    std::uint64_t superseded_writes = 0; // writes that came when a later one was stored already, since the node started
-    std::uint64_t corruption_errors = 0; // requests that found damaged data, since the node started
+    NodeId node{};                       ///< The node's ID.
+    std::string directory{};             ///< The absolute path of its directory; empty for an in-memory ring.
+    bool is_up = false;                  ///< Whether the node is running.
+    std::optional<Error> down_reason{};  ///< The error that prevented the node from starting, if any.
+    std::uint64_t shards = 0;            ///< The number of shards that the node holds a replica of.
+    std::uint64_t memtable_keys = 0;     ///< The number of keys in its memtables, including tombstones.
+    std::uint64_t disk_bytes = 0;        ///< The disk space that the node uses, in bytes.
+    std::uint64_t memory_bytes = 0;      ///< The memory that the node uses, in bytes.
+    std::uint64_t hints = 0;             ///< The number of hints that it is storing for other nodes.
+    std::uint64_t hint_bytes = 0;        ///< The total size of those hints, in bytes.
+    std::uint64_t hints_dropped = 0;     ///< Hints rejected because `hint_bytes_max` was reached.
+    std::uint64_t superseded_writes = 0; ///< Writes discarded because a newer version was already stored.
+    std::uint64_t corruption_errors = 0; ///< Requests that encountered corrupt data.
 };
 
 } // namespace kvilt

@@ -1,4 +1,5 @@
-// Well-known replicated designs as names of stores. docs/reference/presets.md
+// Store aliases modeled on well-known replicated systems.
+// See docs/reference/presets.md.
 #pragma once
 
 #include <kvilt/conflict/overwrite.hpp>
@@ -13,28 +14,36 @@
 
 namespace kvilt::presets {
 
-// Always writable: a sloppy quorum on a ring of virtual nodes, hints for nodes that are down, siblings by vector
-// clocks.
+/// A highly available store modeled on Amazon's Dynamo (DeCandia et al., 2007).
+///
+/// It uses consistent hashing with virtual nodes and a sloppy quorum with hinted handoff, so it accepts writes as long
+/// as any two nodes are reachable. Vector clocks preserve concurrent writes as siblings.
 using Dynamo = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::Ring<128>,
                      replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<>>;
 
-// For tables with a partition key and clustering keys. Each request chooses its consistency level; the last write wins.
-// 16 tokens per node, size-tiered compaction.
+/// A store modeled on Apache Cassandra, for tables with a partition key and clustering keys.
+///
+/// It uses 16 tokens per node, size-tiered compaction and last-write-wins conflict resolution. Requests wait for one of
+/// the three replicas unless they specify a stronger consistency level.
 using Cassandra =
     Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Tiered, filter::Bloom<10>>,
           partition::ScatterGather<partition::Ring<16>>, replication::Quorum<3, 1, 1>, conflict::LastWriteWins<>>;
 
-// For tables with a partition key and sort keys: three copies, of which a leader orders the writes. Reads see every
-// write before them, or ask one copy with orders.at(level::one).
+/// A store modeled on Amazon DynamoDB, for tables with a partition key and sort keys.
+///
+/// Each key has three replicas, one of which is the leader that orders its writes. Reads are strongly consistent by
+/// default. For an eventually consistent read from a single replica, use `level::one`.
 using DynamoDb = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Leveled, filter::Bloom<10>>,
                        partition::Slots<>, replication::LeaderFollower<3>, conflict::Overwrite>;
 
-// 64 fixed partitions; siblings by dotted version vectors.
+/// A store modeled on Riak, with 64 fixed partitions, a sloppy quorum and dotted version vectors. Like Riak's Bitcask
+/// backend, it uses a log with an in-memory index instead of SSTables.
 using Riak = Store<memtable::Art<threads::Many>, log::Mapped, table::None, partition::Slots<64>,
                    replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<>>;
 
-// Hash slots by CRC-16, with hash tags. Each has a leader and one follower, which may lack the last writes when it
-// takes over.
+/// A store modeled on Redis Cluster, with CRC-16 hash slots and hash tags.
+///
+/// Each slot has a leader and one asynchronous follower, so a failover can lose the most recent writes.
 using RedisCluster = Store<memtable::Art<threads::Many>, log::Mapped, table::None, partition::RedisSlots,
                            replication::LeaderFollower<2, Ack::async>, conflict::Overwrite>;
 

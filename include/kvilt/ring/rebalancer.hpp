@@ -1,5 +1,5 @@
-// Levels out the load of a ring: shards that are too large or get too many requests are split, and the busiest nodes
-// exchange hot shards for cool ones. docs/policies/replication.md
+// Evens out the load on a ring by splitting shards and swapping them between nodes.
+// See docs/policies/replication.md.
 #pragma once
 
 #include <kvilt/detail/ring/placement/load_plan.hpp>
@@ -17,30 +17,40 @@
 
 namespace kvilt {
 
+/// Options for Rebalancer.
 struct RebalancerOptions {
-    // How many times as many requests as an average node the busiest one may get, for its capacity.
+    /// The highest acceptable ratio of the busiest node's load to the average load, after adjusting for capacity. It
+    /// should be greater than 1. A higher value tolerates more skew and moves less data.
     double imbalance_max = 1.3;
-    // How many steps in a row must find the same before shards are split or move, so that a short burst moves no data.
+
+    /// The number of consecutive steps that must observe an overload before shards are split or moved. A higher value
+    /// ignores longer bursts, but reacts more slowly.
     unsigned steps_to_act = 2;
-    // With partition::Range, a shard with more bytes of keys and values is split. 0: however large it is.
+
+    /// The size at which a shard is split, in bytes of keys and values, or 0 to never split by size. Larger shards are
+    /// fewer, but each takes longer to move. This option applies only to partition::Range.
     std::uint64_t bytes_per_shard = 0;
 };
 
-// What a step has found and done.
+/// The result of Rebalancer::step().
 struct RebalancingReport {
-    // Before the step; see RebalancerOptions. 1: all nodes get the same, or there were less than 3,000 requests since
-    // the last step, which say nothing.
+    /// The ratio of the busiest node's load to the average load before the step. It is 1 if the load was even, or if
+    /// there were fewer than 3,000 requests since the previous step, which is too few to judge.
     double imbalance = 1;
-    std::vector<std::string> splits{}; // the first keys of new shards
-    std::uint64_t exchanges = 0;       // of two shards between two nodes
-    std::uint64_t bytes = 0;           // of all messages for that
+
+    /// The first key of each shard that this step created.
+    std::vector<std::string> splits{};
+    /// The number of times that two nodes swapped a pair of shards.
+    std::uint64_t exchanges = 0;
+    /// The number of bytes sent between nodes.
+    std::uint64_t bytes = 0;
 };
 
 namespace detail {
 
-// `sample` has the keys of some requests that a shard gets, sorted. Appends keys that divide the shard into parts of
-// which each gets at most `most` requests, as far as the sample tells. If a key gets almost all of them, no split would
-// help.
+// Appends to `keys` the split points that divide a shard into parts with at most `most` requests each. `sample` is a
+// sorted sample of the keys requested from the shard. A part dominated by a single key is left alone, because splitting
+// it would not help.
 inline void divide_load(std::span<const std::string> sample, double requests, double most,
                         std::vector<std::string>& keys) {
     constexpr std::size_t sample_min = 16;
@@ -58,19 +68,36 @@ inline void divide_load(std::span<const std::string> sample, double requests, do
 
 } // namespace detail
 
-// Call step() at even intervals, such as once a minute: from a thread of your own, or between requests. S is the type
-// of the store, which may be moved. For one thread at a time; the store may be in use meanwhile. Once the store is
-// closed or destroyed, step() fails with Errc::closed.
+/// Evens out the load across the nodes of a ring.
+///
+/// The busiest nodes swap hot shards for cold shards from the quietest nodes. With partition::Range, shards that are
+/// too hot or too large are also split.
+///
+/// Call step() at regular intervals, such as once a minute, either from a thread of your own or between requests. Only
+/// one thread at a time may use a Rebalancer, but the store can serve requests while a step runs. The Rebalancer
+/// remains valid if the store is moved.
+///
+/// @tparam S The type of the store. It must support membership changes; see ClusterAdmin.
 template <class S>
 class Rebalancer {
 public:
+    /// Starts measuring the load on `store`.
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     explicit Rebalancer(S& store, const RebalancerOptions& options = {})
         : store_(detail::BackendAccess::borrow(store)), options_(options), last_(store.cluster().load()) {
         if constexpr (splits) cluster().load_meter().keep_keys();
     }
 
-    // Measures, splits shards, and lets nodes exchange some; this moves their data, in this call. After a split, the
-    // next step decides who should have the parts. Errc::unavailable: a node is down. A later step goes on.
+    /// Measures the load since the previous step, and splits or swaps shards if necessary.
+    ///
+    /// A step either splits shards or performs up to 16 swaps, so the new shards from a split are balanced by later
+    /// steps. The call blocks until the affected data has moved. If it fails, the next step finishes the interrupted
+    /// move.
+    ///
+    /// @retval Errc::unavailable A node is down or unreachable, so shards cannot move.
+    /// @retval Errc::invalid_argument A concurrent membership change invalidated the planned move or split.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::closed The store has been closed.
     [[nodiscard]] OwningResult<RebalancingReport> step() {
         KVILT_TRY(store_.check());
         const std::vector<double> requests = measure();
@@ -91,7 +118,7 @@ public:
         uneven_steps_ = report.imbalance > options_.imbalance_max ? uneven_steps_ + 1 : 0;
         if (uneven_steps_ < options_.steps_to_act) return report;
         uneven_steps_ = 0;
-        // To less than what begins it, so that the next small change begins nothing.
+        // Aim below the threshold, so that the next small change in load does not trigger more moves.
         const double goal = 1 + (options_.imbalance_max - 1) / 2;
         while (report.exchanges < exchanges_max && plan.imbalance() > goal) {
             const std::vector<cluster::ShardMove> exchange = in_shards(plan.next_exchange());
@@ -112,12 +139,12 @@ private:
         "partition::Slots or Range, and replication::Quorum or LeaderFollower<N>, where N is at least 3 and a "
         "majority acknowledges writes.");
     static constexpr bool splits = cluster::shards_can_split<Ring>;
-    static constexpr std::size_t exchanges_max = 16; // in a step
-    static constexpr double requests_min = 3'000;    // of which the load meter counts 50
-    // A shard that gets more than this part of an average node's requests is too hot: with smaller ones, nodes can get
-    // almost the same.
+    static constexpr std::size_t exchanges_max = 16; // per step
+    static constexpr double requests_min = 3'000;    // the load meter samples about 50 of these
+    // A shard is too hot if it gets more than this fraction of an average node's requests. Smaller shards can be
+    // distributed almost evenly.
     static constexpr double hot_share = 0.25;
-    static constexpr std::uint64_t read_at_once = 4; // times the size that a shard may have, in a step
+    static constexpr std::uint64_t read_at_once = 4; // one step scans up to this multiple of bytes_per_shard
 
     Cluster& cluster() const { return detail::BackendAccess::backend(*store_); }
     cluster::MemberChanges<Ring> changes() const { return cluster::MemberChanges<Ring>(cluster()); }
@@ -126,7 +153,7 @@ private:
         return cluster().placement().members();
     }
 
-    // What moves between nodes as a whole is a shard, or in a ring with leaders a group of shards.
+    // The unit of movement is a shard or, in a ring with leaders, a group of shards.
     cluster::LoadPlan make_plan(const std::vector<double>& requests) const {
         const typename Cluster::Gate::Pass pass(cluster().nodes().gate());
         const auto& placement = cluster().placement();
@@ -140,7 +167,7 @@ private:
             return {placement.members(), requests};
         }
     }
-    // Names each group by its first shard.
+    // Converts moves of groups to moves of shards by identifying each group with its first shard.
     std::vector<cluster::ShardMove> in_shards(std::vector<cluster::ShardMove> moves) const {
         if constexpr (Ring::has_leader) {
             const typename Cluster::Gate::Pass pass(cluster().nodes().gate());
@@ -149,7 +176,8 @@ private:
         return moves;
     }
 
-    // The requests of each shard since the last step. So few that chance decides who gets them count as none.
+    // Returns the number of requests per shard since the previous step, or all zeros if there were too few to be
+    // statistically meaningful.
     std::vector<double> measure() {
         RingLoad load = store_->cluster().load();
         std::vector<double> requests;
@@ -162,7 +190,7 @@ private:
         return requests;
     }
 
-    // Returns the first keys of new shards.
+    // Returns split points for the shards that have stayed too hot for steps_to_act steps.
     std::vector<std::string> find_hot(const std::vector<double>& requests, double most) {
         std::vector<std::string> keys;
         hot_steps_.resize(requests.size());
@@ -182,9 +210,10 @@ private:
         return keys;
     }
 
-    // ---- by size
+    // ---- Splitting by size
 
-    // Reads all shards, some in each step, whenever the ring has grown by a quarter.
+    // Appends split points for oversized shards to `keys`. Each time the ring grows by a quarter, all shards are
+    // measured again, a few per step.
     Result<void> find_large(std::vector<std::string>& keys) {
         if (options_.bytes_per_shard == 0) return {};
         if (unread_ == 0) {
@@ -201,7 +230,8 @@ private:
         return {};
     }
 
-    // Reads a shard on one of its replicas. A part that has enough bytes ends before the next partition key.
+    // Scans a shard on one of its replicas and returns its size. If it is too large, appends split points to `keys`.
+    // Splits fall only between partition keys.
     Result<std::uint64_t> divide(ShardId shard, std::vector<std::string>& keys) const {
         const std::lock_guard lock(cluster().operator_mutex());
         std::uint64_t bytes = 0, of_part = 0;
@@ -232,10 +262,10 @@ private:
     detail::Lease<S> store_;
     RebalancerOptions options_;
     RingLoad last_;
-    std::vector<unsigned> hot_steps_{}; // in a row, by shard
-    unsigned uneven_steps_ = 0;         // in a row
+    std::vector<unsigned> hot_steps_{}; // consecutive overloaded steps, per shard
+    unsigned uneven_steps_ = 0;         // consecutive steps above imbalance_max
     ShardId unread_ = 0;                // shards below this number have yet to be measured
-    std::uint64_t read_at_bytes_ = 0;   // of the ring: then all shards are measured again
+    std::uint64_t read_at_bytes_ = 0;   // the ring size that triggers the next round of measuring
 };
 
 } // namespace kvilt

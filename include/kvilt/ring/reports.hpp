@@ -11,37 +11,44 @@
 
 namespace kvilt {
 
-// How far a write has come when it returns. More replicas may get it later.
+/// Describes how widely a write had been replicated when the call returned. More replicas may receive it later.
 struct WriteSummary {
-    std::size_t replicas = 0; // that have the write
-    std::size_t hints = 0;    // nodes that store it for a replica that is down
+    /// The number of replicas that have the write. In a sloppy quorum, this includes fallback nodes.
+    std::size_t replicas = 0;
+    /// The number of hints stored on behalf of replicas that could not be reached.
+    std::size_t hints = 0;
 };
 
+/// The kinds of problem that ClusterAdmin::health() reports.
 enum class ProblemKind : std::uint8_t {
-    node_stopped,     // by the operator
-    node_down,        // it has its data, as far as is known
-    node_lost,        // its data are lost or damaged, so it cannot start
-    node_read_only,   // a write or a sync has failed, or maintenance has met damage
-    node_damaged,     // it is running, and has met damaged data
-    nodes_cut_off,    // from each other
-    hints_waiting,    // writes that the node stores for others
-    hints_refused,    // it had no room for them
-    replicas_differ,  // perhaps: the node could not store writes, or was down, cut off or not closed, and was not
-                      // compared since
-    tombstones_kept,  // because not all nodes are running
-    under_replicated, // keys have too few replicas: a node was removed, or the ring gets more replicas
-    moves_waiting,    // a change of the members was interrupted
-    node_outdated,    // it has missed a change of the members, and answers no requests
-    node_full,        // its disk is full
-    node_incomplete,  // an interrupted change has made it a replica of shards whose data it lacks
+    node_stopped,   ///< The node was stopped with ClusterAdmin::stop().
+    node_down,      ///< The node is down, but its data is believed to be intact.
+    node_lost,      ///< The node cannot start because its data is missing or damaged.
+    node_read_only, ///< The node rejects writes because a write or sync failed, or background work found corruption.
+    node_damaged,   ///< The node is running, but has encountered corrupt data.
+    nodes_cut_off,  ///< A network partition separates two nodes.
+    hints_waiting,  ///< The node is storing hints that it has yet to deliver.
+    hints_refused,  ///< The node has rejected hints because it had no room for them.
+
+    /// The node may have missed writes because it was down, partitioned, unable to write or not closed cleanly, and
+    /// anti-entropy has not checked it since.
+    replicas_differ,
+    tombstones_kept,  ///< Tombstones cannot be purged until all nodes are running.
+    under_replicated, ///< Some keys lack replicas because a node was removed or the replication factor was raised.
+    moves_waiting,    ///< A membership change was interrupted, and some shards have yet to move.
+    node_outdated,    ///< The node missed a membership change and is not serving requests.
+    node_full,        ///< The node's disk is full.
+    node_incomplete,  ///< An interrupted membership change left the node without the data for some of its shards.
 };
 
+/// One problem reported by ClusterAdmin::health().
 struct Problem {
-    ProblemKind kind{};
-    NodeId node{};          // no_node for under_replicated and moves_waiting
-    NodeId other = no_node; // for nodes_cut_off
-    std::string text{};     // what is wrong, and what the ring or the operator does about it
+    ProblemKind kind{};     ///< The kind of problem, for use by programs.
+    NodeId node{};          ///< The affected node, or `no_node` for `under_replicated` and `moves_waiting`.
+    NodeId other = no_node; ///< The second node for `nodes_cut_off`; otherwise `no_node`.
+    std::string text{};     ///< A sentence that describes the problem and how it can be resolved.
 
+    /// Writes the problem's `text` to `stream`.
     template <class Stream>
     friend Stream& operator<<(Stream& stream, const Problem& problem) {
         stream << problem.text;
@@ -49,41 +56,40 @@ struct Problem {
     }
 };
 
-// What a repair has done.
+/// The result of ClusterAdmin::repair().
 struct RepairReport {
-    std::uint64_t hints_delivered = 0; // to the nodes for which they were stored
-    std::uint64_t exchanges = 0;       // comparisons of two nodes
-    std::uint64_t cells = 0;           // sent because a node lacked them
-    std::uint64_t bytes = 0;           // of all messages
-    std::uint64_t purged_keys = 0;     // keys whose tombstone was removed, or whose vector clock was pruned
-    std::uint64_t rebuilt = 0;         // nodes whose files were damaged
-    std::vector<NodeId> skipped{};     // down or cut off: repair again when they are back
+    std::uint64_t hints_delivered = 0; ///< Hints delivered to the nodes that they were stored for.
+    std::uint64_t exchanges = 0;       ///< Pairs of nodes compared or, in a ring with leaders, followers repaired.
+    std::uint64_t cells = 0;           ///< Entries copied to replicas that were missing them.
+    std::uint64_t bytes = 0;           ///< Bytes sent between nodes.
+    std::uint64_t purged_keys = 0;     ///< Keys whose tombstone was removed or whose vector clock was pruned.
+    std::uint64_t rebuilt = 0;         ///< Nodes rebuilt because their files were damaged.
+    std::vector<NodeId> skipped{};     ///< Nodes that were down or partitioned. Repair again once they are back.
 };
 
-// What a rebuild has restored, and what it could not restore. A shard is a range of hashes or keys with the same
-// replicas.
+/// The result of ClusterAdmin::rebuild() or ClusterAdmin::replace(), including any data that could not be restored.
 struct RebuildReport {
-    std::vector<NodeId> rebuilt{};
-    std::vector<NodeId> lost{};     // other nodes whose disks are lost: rebuild them, too
-    std::uint64_t shards = 0;       // whose replicas were rebuilt
-    std::uint64_t shards_short = 0; // of them: so few replicas were left that acknowledged writes may be missing
-    std::uint64_t shards_empty = 0; // of them: no replica was left, and all their keys are lost
-    std::uint64_t cells_saved = 0;  // read from the damaged engine
-    std::uint64_t cells = 0;        // keys that the node has received
-    std::uint64_t bytes = 0;        // of all messages for that
+    std::vector<NodeId> rebuilt{};  ///< The nodes that were rebuilt.
+    std::vector<NodeId> lost{};     ///< Other nodes that have lost their data and still need to be rebuilt.
+    std::uint64_t shards = 0;       ///< Shard replicas that were rebuilt.
+    std::uint64_t shards_short = 0; ///< Shards with so few surviving replicas that acknowledged writes may be lost.
+    std::uint64_t shards_empty = 0; ///< Shards with no surviving replica, whose keys are all lost.
+    std::uint64_t cells_saved = 0;  ///< Entries salvaged from the old copy of a node.
+    std::uint64_t cells = 0;        ///< Entries that the rebuilt nodes received from other replicas.
+    std::uint64_t bytes = 0;        ///< Bytes sent between nodes to copy those entries.
 };
 
-// What a change of the members has moved until now. A shard is a range of hashes with the same replicas.
+/// The progress or final result of a membership change.
 struct MoveReport {
-    NodeId node = no_node;       // that has joined, left or changed
-    std::uint64_t shards = 0;    // replicas of shards that have moved
-    std::uint64_t cells = 0;     // keys that their new nodes have received
-    std::uint64_t bytes = 0;     // of all messages for that
-    std::uint64_t remaining = 0; // replicas of shards that have yet to move
+    NodeId node = no_node;       ///< The node that joined, left or changed, or `no_node` if there is none.
+    std::uint64_t shards = 0;    ///< Shard replicas moved so far.
+    std::uint64_t cells = 0;     ///< Entries copied to their new nodes so far.
+    std::uint64_t bytes = 0;     ///< Bytes sent between nodes to copy those entries.
+    std::uint64_t remaining = 0; ///< Shard replicas that have yet to move.
 };
 
-// Is called after each batch of shards, in the thread that makes the change. It may read and write the store, but
-// cannot close it.
+/// A callback that reports the progress of a membership change. It runs after each batch of shards, on the thread that
+/// is making the change. It may read and write the store, but cannot close it.
 using MoveProgress = std::function<void(const MoveReport&)>;
 
 } // namespace kvilt

@@ -1,4 +1,4 @@
-// Options of each write of a replicated store.
+// Per-write options for replicated stores.
 #pragma once
 
 #include <kvilt/core/consistency_level.hpp>
@@ -10,12 +10,12 @@ namespace kvilt {
 
 namespace detail {
 
-// Stands for an option that only puts on a ring with conflict::ExpiringLastWriteWins have. It takes no space.
+// A zero-size placeholder for a TTL option. Setting it produces a compile-time error that names the missing policy.
 template <int number>
 struct NeedsExpiringRing {
     NeedsExpiringRing() = default;
     template <class Time>
-    constexpr NeedsExpiringRing(const Time&) { // NOLINT: it must take any time
+    constexpr NeedsExpiringRing(const Time&) { // must convert implicitly from any time type
         static_assert(std::is_void_v<Time>,
                       "kvilt: on a ring only values that are put with conflict::ExpiringLastWriteWins can expire. "
                       "Include <kvilt/expiry.hpp> and add this policy to the store.");
@@ -24,13 +24,25 @@ struct NeedsExpiringRing {
 
 } // namespace detail
 
-// `context` is that of the fetch whose values the write replaces. Errc::invalid_argument: that fetch read another key.
+/// Options for a single put or erase on a replicated store.
 struct RingWriteOptions {
+    /// Setting a TTL is a compile-time error here. It requires conflict::ExpiringLastWriteWins, whose puts take
+    /// ExpiringRingWriteOptions instead.
     [[no_unique_address]] detail::NeedsExpiringRing<0> expires_in{};
+
+    /// Setting an expiry time is a compile-time error here, for the same reason as `expires_in`.
     [[no_unique_address]] detail::NeedsExpiringRing<1> expires_at{};
+
+    /// The context from the `fetch()` whose values this write replaces, for conflict::VectorClock and
+    /// conflict::Version. The write fails with `Errc::invalid_argument` if the context came from a different key.
     std::string context{};
+
+    /// How many replicas must acknowledge the write. Waiting for more replicas makes the write safer, but increases
+    /// latency and tolerates fewer unavailable nodes.
     ConsistencyLevel level = ConsistencyLevel::standard;
-    bool sync = false; // each copy that counts survives power loss
+
+    /// If true, each replica syncs its log before acknowledging, so that the write survives a power loss.
+    bool sync = false;
 };
 
 namespace detail {
@@ -44,7 +56,7 @@ struct RingPutOptionsOf<Conflict> {
     using type = typename Conflict::PutOptions;
 };
 
-// A backend accepts its put options and its erase options for either call.
+// Converts between put options and erase options, because a backend must accept either for both operations.
 template <class Wanted, class Given>
 decltype(auto) as_ring_options(const Given& options) {
     if constexpr (std::is_same_v<Wanted, Given>)
@@ -54,7 +66,8 @@ decltype(auto) as_ring_options(const Given& options) {
 }
 } // namespace detail
 
-// The options of a put: RingWriteOptions, or those of a conflict policy whose values may expire.
+/// The options of a put on a replicated store. This is `Conflict::PutOptions` if the conflict policy defines that type,
+/// and RingWriteOptions otherwise.
 template <class Conflict>
 using RingPutOptions = typename detail::RingPutOptionsOf<Conflict>::type;
 

@@ -1,5 +1,5 @@
-// A client of a ring that remembers what it has seen. Include <kvilt/ring/session.hpp>.
-// docs/reference/consistency.md
+// Session guarantees for replicated stores: read-your-writes and monotonic reads.
+// See docs/reference/consistency.md.
 #pragma once
 
 #include <kvilt/detail/ring/client/client_of.hpp>
@@ -10,27 +10,36 @@
 
 namespace kvilt {
 
+/// Options for Session.
 struct SessionOptions {
-    // A session remembers some 100 bytes for each key that it has read or written. When it has so many keys, it
-    // remembers no more of them, and reads the others from all replicas.
+    /// The maximum number of keys whose versions the session tracks, at a cost of about 100 bytes per key. Beyond this
+    /// limit the guarantees still hold, but reads of untracked keys must contact all replicas, or the leader if the
+    /// ring has one.
     std::size_t keys_max = 10'000;
 };
 
-// Has the calls of RingClient. At every level, a read returns no older data of a key than
-// the session has written (read your writes) or read before (monotonic reads). If the replicas that answer are older,
-// it asks more of them, and if none has the data, it fails with Errc::unavailable. A write that failed does not count.
-// Movable, for one thread at a time. Errc::closed: the store was closed or destroyed.
-// Source: Terry et al. 1994.
+/// A client of a replicated store that guarantees read-your-writes and monotonic reads at every consistency level.
+///
+/// A read never returns an older version of a key than the session has already read or successfully written. If the
+/// replicas that answer are stale, the session asks more of them, and if no reachable replica is recent enough, the
+/// read fails with `Errc::unavailable`. RingCalls describes the operations and their other errors.
+///
+/// A session is movable, and only one thread at a time may use it. It may outlive the store, in which case its
+/// operations fail with `Errc::closed`.
+///
+/// Source: Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994.
 template <class Ring>
 class Session : public RingCalls<Ring, detail::SessionRequests<Ring>> {
 public:
-    // A store, or store.via(node).
+    /// Starts a session on `store`, which is either a store or a client returned by `store.via(node)`.
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     template <class S>
     explicit Session(const S& store, const SessionOptions& options = {})
         : RingCalls<Ring, detail::SessionRequests<Ring>>(
               {detail::BackendAccess::requests(detail::client_of(store)), options.keys_max}) {}
 };
 
+/// Deduces the ring type from a store or a client.
 template <class S>
 explicit Session(const S&, const SessionOptions& = {}) -> Session<detail::RingOf<S>>;
 

@@ -1,6 +1,5 @@
-// Sets on a ring: every node accepts changes at any time. No item is lost, and none comes back. Include
-// <kvilt/ring/crdt.hpp>.
-// docs/policies/conflict.md
+// Replicated sets (CRDTs). Include <kvilt/ring/crdt.hpp> to use them.
+// See docs/policies/conflict.md.
 #pragma once
 
 #include <kvilt/detail/ring/client/crdt_client.hpp>
@@ -14,29 +13,57 @@
 
 namespace kvilt {
 
-// All sets of a store, or those whose keys begin with `prefix`. Items are strings, or of any type with a ValueCodec. A
-// set that has never been changed is empty. Copyable. As thread-safe as the store, which it may outlive.
-// All changes may be repeated: after Errc::unknown, do the same again.
+/// A collection of replicated sets that any node can update without losing concurrent changes.
+///
+/// The store must use conflict::Crdt. Each key names one observed-remove set, which starts out empty and holds up to
+/// about 250 items. Items can be strings or any type with a ValueCodec. If an insert and a removal of the same item are
+/// concurrent, the insert wins. All changes are idempotent, so it is safe to retry after `Errc::unknown`.
+///
+/// A Sets object is copyable and as thread-safe as the store. It may outlive the store, in which case its operations
+/// fail with `Errc::closed`.
 template <class Ring>
 class Sets {
 public:
-    // A store, or store.via(node).
+    /// Opens the sets of a store.
+    /// @param store The store, or a client returned by `store.via(node)`.
+    /// @param prefix A string that is prepended to every key.
+    /// @throws Exception With `Errc::closed` if the store has been closed.
     template <class S>
     explicit Sets(const S& store, std::string prefix = {}) : client_(detail::client_of(store), std::move(prefix)) {}
 
-    // Errc: those of put(), and full if the set has no room: some 250 items.
+    /// Adds `item` to the set `key`. `options.context` is ignored.
+    ///
+    /// @retval Errc::unavailable Too few replicas are reachable. The set is unchanged.
+    /// @retval Errc::unknown Too few replicas confirmed the insert. It is safe to retry.
+    /// @retval Errc::incompatible The key holds a counter.
+    /// @retval Errc::invalid_argument The key or item is too long, the key is reserved, or the store does not support
+    ///   `options`.
+    /// @retval Errc::full The set has reached its size limit, or a replica is out of space.
+    /// @retval Errc::io, Errc::corruption, Errc::read_only The replicas could not store the write.
+    /// @retval Errc::closed The store has been closed.
     template <class Item>
     Result<WriteSummary> insert(KeyView key, const Item& item, const RingWriteOptions& options = {}) {
         return client_.write(key, Ring::Conflict::insert(ValueBytes<Item>(item)), options);
     }
 
-    // Reads the set and removes the item as it was read: if somebody inserts it at the same time, it stays. Returns
-    // whether it was there.
+    /// Removes `item` from the set `key`.
+    ///
+    /// This reads the set first and removes only the inserts that it observed, so a concurrent insert of the same item
+    /// survives. `options.context` is ignored.
+    ///
+    /// @return True if the item was in the set.
+    /// @retval Errc::unavailable Too few replicas are reachable. The set is unchanged.
+    /// @retval Errc::unknown Too few replicas confirmed the removal. It is safe to retry.
+    /// @retval Errc::conflict A tombstone purge ran between the read and the write on three consecutive attempts.
+    /// @retval Errc::incompatible The key holds a counter.
+    /// @retval Errc::invalid_argument The key is too long or reserved, or the store does not support `options`.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only The replicas could not store the write.
+    /// @retval Errc::closed The store has been closed.
     template <class Item>
     Answer<bool> remove(KeyView key, const Item& item, const RingWriteOptions& options = {}) {
         const ValueBytes<Item> bytes(item);
         for (int attempt = 1;; ++attempt) {
-            KVILT_TRY_ASSIGN(fence_epoch, client_.fence_epoch()); // before the read
+            KVILT_TRY_ASSIGN(fence_epoch, client_.fence_epoch()); // must be taken before the read
             std::string operation;
             KVILT_TRY(client_.read(key, options.level, [&](const Cell& cell) {
                 const std::vector<Bytes> items = Ring::Conflict::items(cell);
@@ -47,12 +74,19 @@ public:
             if (operation.empty()) return false;
             const auto written = client_.write(key, operation, options);
             if (written) return true;
-            const bool purged = written.error() == Errc::conflict; // between the read and the write
+            const bool purged = written.error() == Errc::conflict; // a purge ran between the read and the write
             if (!purged || attempt == attempts_max) return std::unexpected(written.error());
         }
     }
 
-    // All items, sorted. Errc::incompatible: the key has a counter.
+    /// Returns the items of the set `key`, sorted by `operator<` if `Item` has one and by their encoded bytes
+    /// otherwise.
+    ///
+    /// @retval Errc::unavailable Too few replicas answered.
+    /// @retval Errc::incompatible The key holds a counter, or an item cannot be decoded as `Item`.
+    /// @retval Errc::invalid_argument The key is reserved, or the store does not support `options.level`.
+    /// @retval Errc::corruption, Errc::io The replicas could not read the key.
+    /// @retval Errc::closed The store has been closed.
     template <class Item = std::string>
     [[nodiscard]] OwningResult<std::vector<Item>> get(KeyView key, const ReadOptions& options = {}) const {
         std::vector<Item> items;
@@ -70,7 +104,13 @@ public:
         return items;
     }
 
-    // Removes all items that a read finds. Items that are inserted at the same time stay.
+    /// Reads the set `key` and removes all items that it finds. Items that are inserted concurrently survive.
+    ///
+    /// @retval Errc::unavailable Too few replicas are reachable. The set is unchanged.
+    /// @retval Errc::unknown Too few replicas confirmed the removal. It is safe to retry.
+    /// @retval Errc::invalid_argument The key is too long or reserved, or `options` is not valid for this store.
+    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only The replicas could not store the write.
+    /// @retval Errc::closed The store has been closed.
     Result<WriteSummary> erase(KeyView key, const RingWriteOptions& options = {}) {
         return client_.erase(key, options);
     }
@@ -81,6 +121,7 @@ private:
     detail::CrdtClient<Ring> client_;
 };
 
+/// Deduces the ring type from a store or a client.
 template <class S>
 explicit Sets(const S&, std::string = {}) -> Sets<detail::RingOf<S>>;
 

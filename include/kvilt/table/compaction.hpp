@@ -1,5 +1,5 @@
-// Decides when to compact, and what: one algorithm with three parameters (a fluid LSM tree).
-// docs/policies/table.md
+// Compaction policies, and the picker that decides what to compact next.
+// See docs/policies/table.md.
 #pragma once
 
 #include <kvilt/table/concept.hpp>
@@ -16,24 +16,39 @@ namespace kvilt {
 
 namespace compaction {
 
-// Each level is about Ratio times as large as the one above it. The last level has up to RunsLast runs, the others up
-// to RunsUpper. With more runs, compactions rewrite fewer bytes but reads have more runs to search.
+/// A compaction strategy that covers leveling, tiering and the designs in between (a fluid LSM tree).
+///
+/// A *sorted run* is a sequence of SSTables with disjoint key ranges. Allowing more runs per level lowers write
+/// amplification, but gives each read more runs to search. Most stores should use one of the aliases Lazy, Leveled and
+/// Tiered. You can change the strategy when you reopen a store; later compactions reshape the tree.
+///
+/// Source: Dayan and Idreos, "Dostoevsky: Better Space-Time Trade-Offs for LSM-Tree Based Key-Value Stores via Adaptive
+/// Removal of Superfluous Merging", 2018.
+///
+/// @tparam Ratio The factor by which the size limit grows from one level to the next. Must be at least 2.
+/// @tparam RunsUpper The maximum number of runs in every level but the last. Must be at least 1. Level 0 always allows
+///   at least three runs.
+/// @tparam RunsLast The maximum number of runs in the last level. Must be at least 1.
 template <std::uint32_t Ratio, std::uint32_t RunsUpper, std::uint32_t RunsLast>
     requires(Ratio >= 2 && RunsUpper >= 1 && RunsLast >= 1)
 struct Fluid {
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "compaction::Fluid";
-    static constexpr std::uint32_t ratio = Ratio;
-    static constexpr std::uint32_t runs_upper = RunsUpper;
-    static constexpr std::uint32_t runs_last = RunsLast;
+    static constexpr std::uint32_t ratio = Ratio;          ///< The size ratio between adjacent levels.
+    static constexpr std::uint32_t runs_upper = RunsUpper; ///< The run limit of every level but the last.
+    static constexpr std::uint32_t runs_last = RunsLast;   ///< The run limit of the last level.
 };
 
-using Lazy = Fluid<8, 3, 1>;     // the default: nearly all data in one run, and cheap merges above it
-using Leveled = Fluid<10, 1, 1>; // fewest runs, most bytes rewritten
-using Tiered = Fluid<8, 7, 7>;   // fewest bytes rewritten, most runs
+/// Lazy leveling, the default: nearly all data is in one run, with cheap tiered merges in the levels above it.
+using Lazy = Fluid<8, 3, 1>;
+/// Leveled compaction, as in LevelDB: the fewest runs to search, but the highest write amplification.
+using Leveled = Fluid<10, 1, 1>;
+/// Tiered compaction: the lowest write amplification, but the most runs to search.
+using Tiered = Fluid<8, 7, 7>;
 
 } // namespace compaction
 
-// compaction::Fluid, also by its names Lazy, Leveled and Tiered.
+/// A compaction strategy for table::Lsm: a type with a `name` and the three parameters of compaction::Fluid.
 template <class C>
 concept CompactionPolicy = requires {
     { C::name } -> std::convertible_to<std::string_view>;
@@ -44,17 +59,18 @@ concept CompactionPolicy = requires {
 
 namespace table {
 
+/// @cond
 inline constexpr std::uint32_t levels_max = 64;
-inline constexpr std::size_t small_files_min = 4; // a compaction merges this many small files in a row, or more
+inline constexpr std::size_t small_files_min = 4; // the minimum number of adjacent small files worth merging
 
-// The limits of each level.
+// The run and size limits of the levels.
 struct Shape {
     std::uint32_t ratio = 8;
     std::uint32_t runs_upper = 3;
     std::uint32_t runs_last = 1;
-    std::uint64_t level_bytes_base = 512_MiB; // size of level 1 if it is a single run
+    std::uint64_t level_bytes_base = 512_MiB; // the size limit of level 1 if it is a single run
 
-    // Flushes add runs to level 0. If it had room for one only, each flush would rewrite level 1.
+    // Every flush adds a run to level 0. With a limit of one run, every flush would rewrite level 1.
     static constexpr std::uint32_t level0_runs_min = 3;
 
     KVILT_DECL std::uint32_t runs_max(std::uint32_t level, std::uint32_t last) const noexcept;
@@ -62,7 +78,7 @@ struct Shape {
     KVILT_DECL std::uint64_t bytes_max(std::uint32_t level) const noexcept;
 };
 
-// A run of a version: the files [begin, end), sorted by key.
+// One sorted run of a version: the files with indexes in [begin, end), in key order.
 struct RunBounds {
     std::uint32_t level = 0;
     std::uint64_t run = 0;
@@ -71,42 +87,42 @@ struct RunBounds {
     Sequence sequence_lowest = sequence_max;
 };
 
-// The order of files in a version: newest run first, by key within a run.
+// Orders the files of a version: newest run first, and by key within a run.
 KVILT_DECL bool run_order(const TableFile& a, const TableFile& b) noexcept;
 
-// What to merge.
+// The inputs and the destination of one compaction.
 struct CompactionPlan {
     std::vector<std::size_t> inputs{};  // indexes of files in the version, ascending
     std::uint32_t level = 0;            // output level
-    std::optional<std::uint64_t> run{}; // an existing run that takes the output; otherwise it becomes the newest
-    bool rewrite = false;               // also rewrite a file that overlaps no other, if that removes something from it
+    std::optional<std::uint64_t> run{}; // the existing run that receives the output; if empty, the output is a new run
+    bool rewrite = false;               // also rewrite files that overlap no other input, if that drops records
 };
 
-// Chooses compactions; changes nothing. `files` are in the order of run_order.
+// Chooses compactions without modifying anything. `files` must be sorted by run_order().
 class CompactionPicker {
 public:
     KVILT_DECL CompactionPicker(const Shape& shape, std::span<const TableFile> files, std::span<const RunBounds> runs);
 
-    // Compacts the level that is furthest over its limit into the next one. Nothing if no level is over its limit.
+    // Plans to merge the level that is furthest over its limit into the next level, if any level is over its limit.
     KVILT_DECL std::optional<CompactionPlan> pick() const;
 
-    // Rewrites a file of which a quarter has expired, where it is. Begins with the oldest run, where expired records
-    // leave completely.
+    // Plans to rewrite, within its own run, a file in which at least a quarter of the data has expired. Older runs are
+    // tried first, because expired records can be dropped completely there.
     KVILT_DECL std::optional<CompactionPlan> pick_expired(Deadline now) const;
 
-    // Merges neighbouring files of a run that are each smaller than `small_bytes`. If the keys only ascend, no other
-    // compaction ever touches them again. Nothing while the store has only a few files.
+    // Plans to merge adjacent files of a run that are each smaller than `small_bytes`. When keys are written in
+    // ascending order, no other compaction would ever touch them. Does nothing while the store has only a few files.
     KVILT_DECL std::optional<CompactionPlan> pick_small_files(std::uint64_t small_bytes) const;
 
-    // Merges everything into one run, at the first level that has room for it.
+    // Plans to merge all files into one run, at the first level that is large enough to hold it.
     KVILT_DECL std::optional<CompactionPlan> pick_everything() const;
 
-    // Merges the runs of the first levels, as many levels as reads have paid for. Each of the `reads` look-ups has
-    // searched every run. Searching one run too many pays for rewriting one entry.
+    // Plans a read-triggered compaction. Each of the `reads` lookups searched every run, and each extra run searched
+    // earns the right to rewrite one entry. The plan merges as many of the upper levels as this budget covers.
     KVILT_DECL std::optional<CompactionPlan> pick_for_reads(std::uint64_t reads) const;
 
-    // The bytes in runs beyond a level's limit, and the bytes beyond its size limit. Does not count what a compaction
-    // could move without rewriting it.
+    // Returns the compaction debt: the bytes in excess of each level's run limit or size limit. Data that a compaction
+    // could move without rewriting is not counted.
     KVILT_DECL std::uint64_t debt_bytes() const noexcept;
 
 private:
@@ -115,32 +131,34 @@ private:
         std::uint64_t bytes = 0;
         std::uint64_t entries = 0;
         std::uint64_t tombstones = 0;
-        std::size_t newest = 0; // its first run
+        std::size_t newest = 0; // the index of the level's newest run
     };
 
     std::uint32_t last() const noexcept { return level_count_ == 0 ? 0 : level_count_ - 1; }
 
-    // The longest row of small files from `begin` on that is worth merging, or none. Unless the row is tiny, no file
-    // may hold more than half of its bytes, so each byte is rewritten only a logarithmic number of times.
+    // Returns the longest sequence of small files starting at `begin` that is worth merging, or an empty list. Unless
+    // the sequence is tiny, no file may hold more than half of its bytes. This ensures that each byte is rewritten only
+    // a logarithmic number of times.
     KVILT_DECL std::vector<std::size_t> small_files_from(std::size_t begin, std::size_t end,
                                                          std::uint64_t small_bytes) const;
 
-    // A level is over its limit if the score is above 1. Tombstones add to the score if there is a level below, where
-    // merging them would free space.
+    // A score above 1 means that the level is over its limit. Tombstones raise the score of every level but the last,
+    // because merging them downward frees space.
     KVILT_DECL double score_of(std::uint32_t level) const noexcept;
 
     KVILT_DECL CompactionPlan compaction_of(std::uint32_t level) const;
 
-    // Adds the output level to the plan. If it has one run, its overlapping files are merged too. If it may have
-    // several, the outputs become a new run, or part of its newest run if they overlap none of its files.
+    // Adds the output level to the plan. If that level is limited to one run, its overlapping files become inputs.
+    // Otherwise the output forms a new run, or joins the level's newest run if the two do not overlap.
     KVILT_DECL void add_target(CompactionPlan& plan) const;
 
     KVILT_DECL std::vector<std::size_t> overlapping_files(const CompactionPlan& plan, const RunBounds& run) const;
 
-    // Chooses the file that frees most, relative to the bytes below that have to be rewritten with it.
+    // Returns the file with the least overlap in the next level relative to its own size, favoring files with many
+    // tombstones.
     KVILT_DECL std::size_t least_overlapping(std::uint32_t level) const;
 
-    // The index of the run's first file whose last key is at or above `key`.
+    // Returns the index of the first file in `run` whose last key is at or after `key`.
     KVILT_DECL std::size_t find_file(const RunBounds& run, Bytes key) const noexcept;
 
     KVILT_DECL static void add_all(CompactionPlan& plan, const RunBounds& run);
@@ -150,8 +168,9 @@ private:
     std::span<const TableFile> files_;
     std::span<const RunBounds> runs_;
     std::array<Level, levels_max> levels_{};
-    std::uint32_t level_count_ = 0; // up to the last one with files
+    std::uint32_t level_count_ = 0; // the number of levels, up to and including the last non-empty one
 };
+/// @endcond
 
 } // namespace table
 

@@ -115,7 +115,7 @@ KVILT_DECL std::uint64_t CompactionPicker::debt_bytes() const noexcept {
 
 KVILT_DECL std::vector<std::size_t> CompactionPicker::small_files_from(std::size_t begin, std::size_t end,
                                                                        std::uint64_t small_bytes) const {
-    constexpr std::size_t row_max = 32; // they are open at the same time
+    constexpr std::size_t row_max = 32; // limits the number of input files that are open at once
     std::vector<std::size_t> row;
     std::size_t length = 0;
     std::uint64_t sum = 0;
@@ -150,8 +150,8 @@ KVILT_DECL CompactionPlan CompactionPicker::compaction_of(std::uint32_t level) c
     if (single && level < last()) {
         plan.inputs.push_back(least_overlapping(level));
     } else {
-        // This includes a last level that has outgrown its size: as nothing is below it, its files are moved and
-        // not rewritten.
+        // This branch also handles a last level that has outgrown its size limit. Nothing lies below that level, so its
+        // files are moved rather than rewritten.
         for (std::size_t run = here.newest; run < here.newest + here.runs; ++run) add_all(plan, runs_[run]);
     }
     add_target(plan);
@@ -168,14 +168,14 @@ KVILT_DECL void CompactionPicker::add_target(CompactionPlan& plan) const {
     } else if (target.runs == 1) {
         plan.run = newest.run;
         for (const std::size_t file : overlapping) plan.inputs.push_back(file);
-    } else { // it has more runs than it may: the store was opened with another compaction policy before
+    } else { // too many runs, left behind by a different compaction policy
         for (std::size_t run = target.newest; run < target.newest + target.runs; ++run) add_all(plan, runs_[run]);
     }
 }
 
 KVILT_DECL std::vector<std::size_t> CompactionPicker::overlapping_files(const CompactionPlan& plan,
                                                                         const RunBounds& run) const {
-    std::vector<std::size_t> overlaps(run.end - run.begin); // with how many inputs each file overlaps
+    std::vector<std::size_t> overlaps(run.end - run.begin); // for each file, the number of inputs that it overlaps
     for (const std::size_t file : plan.inputs) {
         std::size_t at = find_file(run, files_[file].key_first);
         for (; at < run.end && files_[at].key_first <= files_[file].key_last; ++at) ++overlaps[at - run.begin];

@@ -1,4 +1,4 @@
-// The compression of blocks in table files.
+// Block compression for SSTables.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -9,21 +9,33 @@
 
 namespace kvilt::compression {
 
-// Files store it: the numbers are part of the format.
-enum class Kind : std::uint8_t { none = 0, lz4 = 1, zstd = 2 };
+/// Identifies the algorithm that compressed a block. The numeric values are part of the SSTable format.
+enum class Kind : std::uint8_t {
+    none = 0, ///< The block is not compressed.
+    lz4 = 1,  ///< The block is compressed with LZ4.
+    zstd = 2, ///< The block is compressed with Zstandard.
+};
+
+/// The number of enumerators in Kind.
 inline constexpr std::uint8_t kinds = 3;
 
+/// Returns the lowercase name of an algorithm, such as `"lz4"`.
 constexpr std::string_view name_of(Kind kind) noexcept {
     constexpr std::string_view names[] = {"none", "lz4", "zstd"};
     return names[static_cast<std::size_t>(kind)];
 }
 
-// A compression policy is stateless and thread-safe.
-//   static bool compress(Bytes from, std::string& to)                replaces `to`; false: store it uncompressed
-//   static bool decompress(Bytes from, char* to, std::size_t bytes)  false unless it gives `bytes`; any input is safe
-// If it can also read what another one has written, it has in addition:
-//   static bool reads(Kind kind)
-//   static bool decompress(Kind kind, Bytes from, char* to, std::size_t bytes)
+/// A block compression algorithm for table::Lsm. It must be stateless and thread-safe.
+///
+/// A compression policy defines the constants `name` and `kind`, and two static functions:
+///
+/// - `bool compress(Bytes from, std::string& to)` replaces the contents of `to` with the compressed block. If it
+///   returns false, the block is stored uncompressed.
+/// - `bool decompress(Bytes from, char* to, std::size_t bytes)` returns true only if `from` decompresses to exactly
+///   `bytes` bytes. It must handle arbitrary input safely.
+///
+/// A policy that can also read blocks written by other algorithms additionally defines `bool reads(Kind kind)` and
+/// `bool decompress(Kind kind, Bytes from, char* to, std::size_t bytes)`.
 template <class C>
 concept CompressionPolicy = requires(Bytes from, std::string& packed, char* to, std::size_t bytes) {
     { C::name } -> std::convertible_to<std::string_view>;
@@ -32,6 +44,7 @@ concept CompressionPolicy = requires(Bytes from, std::string& packed, char* to, 
     { C::decompress(from, to, bytes) } -> std::same_as<bool>;
 };
 
+/// Returns whether policy `C` can read blocks of the given kind. Every policy can read uncompressed blocks.
 template <CompressionPolicy C>
 bool reads(Kind kind) noexcept {
     if constexpr (requires { C::reads(kind); })
@@ -39,6 +52,9 @@ bool reads(Kind kind) noexcept {
     else
         return kind == Kind::none || kind == C::kind;
 }
+
+/// Decompresses a block of the given kind into `to`, using policy `C`. Returns false unless the output is exactly
+/// `bytes` bytes long. `C` must be able to read `kind`.
 template <CompressionPolicy C>
 bool decompress(Kind kind, Bytes from, char* to, std::size_t bytes) {
     if constexpr (requires { C::reads(kind); })
@@ -47,11 +63,15 @@ bool decompress(Kind kind, Bytes from, char* to, std::size_t bytes) {
         return C::decompress(from, to, bytes);
 }
 
-// No compression. Only such blocks can be read in place.
+/// Stores blocks uncompressed. This is the default, and the only choice that works with reads::Mapped.
 struct None {
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "compression::None";
+    /// Blocks are marked as uncompressed.
     static constexpr Kind kind = Kind::none;
+    /// Always returns false, so that the block is stored as it is.
     static bool compress(Bytes, std::string&) noexcept { return false; }
+    /// Always returns false, because this policy cannot read compressed blocks.
     static bool decompress(Bytes, char*, std::size_t) noexcept { return false; }
 };
 

@@ -1,4 +1,4 @@
-// LZ4 compression: blocks take about half the size, for a few hundred nanoseconds each. Needs liblz4.
+// LZ4 compression for SSTable blocks.
 #pragma once
 
 #include <kvilt/table/compression.hpp>
@@ -7,10 +7,16 @@
 
 namespace kvilt::compression {
 
+/// Compresses SSTable blocks with LZ4, which is very fast and typically halves their size.
+///
+/// Requires reads::Cached, and the program must link against liblz4.
 struct Lz4 {
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "compression::Lz4";
+    /// Compressed blocks are marked as LZ4.
     static constexpr Kind kind = Kind::lz4;
 
+    /// Replaces the contents of `to` with the compressed form of `from`. Returns false if LZ4 cannot compress it.
     static bool compress(Bytes from, std::string& to) {
         if (from.size() > LZ4_MAX_INPUT_SIZE) return false;
         to.resize(static_cast<std::size_t>(LZ4_compressBound(static_cast<int>(from.size()))));
@@ -21,6 +27,7 @@ struct Lz4 {
         return true;
     }
 
+    /// Decompresses `from` into `to`. Returns false if the input is malformed or does not yield exactly `bytes` bytes.
     static bool decompress(Bytes from, char* to, std::size_t bytes) noexcept {
         if (from.size() > LZ4_MAX_INPUT_SIZE || bytes > LZ4_MAX_INPUT_SIZE) return false;
         return LZ4_decompress_safe(from.data(), to, static_cast<int>(from.size()), static_cast<int>(bytes)) ==

@@ -1,4 +1,4 @@
-// Zstandard compression: smaller blocks than with LZ4, and several times slower to unpack. Needs libzstd.
+// Zstandard compression for SSTable blocks.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -10,11 +10,19 @@
 
 namespace kvilt::compression {
 
+/// Compresses SSTable blocks with Zstandard. Blocks are smaller than with LZ4, but take several times longer to
+/// decompress.
+///
+/// Requires reads::Cached, and the program must link against libzstd.
 struct Zstd {
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "compression::Zstd";
+    /// Compressed blocks are marked as Zstandard.
     static constexpr Kind kind = Kind::zstd;
+    /// The compression level, which is the default level of libzstd.
     static constexpr int level = 3;
 
+    /// Replaces the contents of `to` with the compressed form of `from`. Returns false if libzstd reports an error.
     static bool compress(Bytes from, std::string& to) {
         const auto& context = detail::PerThread<Context<ZSTD_CCtx, ZSTD_createCCtx, ZSTD_freeCCtx>>::current();
         to.resize(ZSTD_compressBound(from.size()));
@@ -25,6 +33,7 @@ struct Zstd {
         return true;
     }
 
+    /// Decompresses `from` into `to`. Returns false if the input is malformed or does not yield exactly `bytes` bytes.
     static bool decompress(Bytes from, char* to, std::size_t bytes) {
         const auto& context = detail::PerThread<Context<ZSTD_DCtx, ZSTD_createDCtx, ZSTD_freeDCtx>>::current();
         const std::size_t unpacked = ZSTD_decompressDCtx(context.get(), to, bytes, from.data(), from.size());
@@ -32,8 +41,7 @@ struct Zstd {
     }
 
 private:
-    // The compression context of each thread. Creating one for each block of 4 KiB took 24 times as long as unpacking
-    // it.
+    // Each thread reuses its contexts, because creating one took 24 times as long as decompressing a 4 KiB block.
     template <class T, T* (*make)(), std::size_t (*free)(T*)>
     class Context {
     public:

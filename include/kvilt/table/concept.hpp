@@ -1,5 +1,5 @@
-// The contract of the table slot: sorted, immutable runs of files.
-// docs/policies/table.md
+// The contract for table policies, which manage a store's SSTables.
+// See docs/policies/table.md.
 #pragma once
 
 #include <kvilt/core/policy.hpp>
@@ -15,32 +15,41 @@
 
 namespace kvilt {
 
-// What the manifest stores about one table file. The files of one (level, run) have disjoint keys and form a sorted
-// run. A run at a lower level is newer, and within a level the run with the higher number.
+/// The manifest's description of one SSTable.
+///
+/// Files with the same `level` and `run` have disjoint key ranges and form a sorted run. A run at a lower-numbered
+/// level is newer, and within a level the run with the higher number is newer.
 struct TableFile {
-    std::uint64_t number = 0; // of the file's name; reused only after the file is gone
-    std::uint32_t level = 0;
-    std::uint64_t run = 0;
-    std::uint64_t bytes = 0;
-    std::uint64_t entries = 0;
-    std::uint64_t tombstones = 0;
-    Sequence sequence_lowest = 0;
-    Sequence sequence_highest = 0;
-    std::string key_first{};
-    std::string key_last{};
-    FileDeadlines deadlines{}; // only in the manifest
-    Sequence erased_until = 0; // no range tombstone up to here hides a record in it; only in memory
+    std::uint64_t number = 0;      ///< The number in the file's name. It is not reused while the file exists.
+    std::uint32_t level = 0;       ///< The level of the LSM tree. Flushes write to level 0.
+    std::uint64_t run = 0;         ///< The number of the sorted run that the file belongs to.
+    std::uint64_t bytes = 0;       ///< The size of the file in bytes.
+    std::uint64_t entries = 0;     ///< The number of records, including tombstones and old versions.
+    std::uint64_t tombstones = 0;  ///< The number of tombstones.
+    Sequence sequence_lowest = 0;  ///< The lowest sequence number in the file.
+    Sequence sequence_highest = 0; ///< The highest sequence number in the file.
+    std::string key_first{};       ///< The smallest key in the file.
+    std::string key_last{};        ///< The largest key in the file.
 
+    /// A summary of when the file's records expire. It is stored in the manifest, not in the file.
+    FileDeadlines deadlines{};
+    /// No range tombstone with a sequence number up to this value covers a record in the file. Not persisted.
+    Sequence erased_until = 0;
+
+    /// Compares all fields.
     friend bool operator==(const TableFile&, const TableFile&) = default;
 };
 
-// An edit that moves a file to another level or run without rewriting it both removes and adds its number.
+/// A change to the set of SSTables. To move a file to another level or run without rewriting it, an edit lists the file
+/// as both removed and added.
 struct TableEdit {
-    std::vector<TableFile> added{};
-    std::vector<std::uint64_t> removed{};
+    std::vector<TableFile> added{};       ///< The files to add.
+    std::vector<std::uint64_t> removed{}; ///< The numbers of the files to remove.
+
+    /// Returns true if the edit neither adds nor removes a file.
     bool empty() const noexcept { return added.empty() && removed.empty(); }
 
-    // The size of the added files, without those that only move.
+    /// Returns the total size of the added files in bytes, excluding files that are only moved.
     std::uint64_t bytes_written() const noexcept {
         std::uint64_t bytes = 0;
         for (const TableFile& file : added)
@@ -49,109 +58,130 @@ struct TableEdit {
     }
 };
 
+/// The location and owner of a set of SSTables, which the engine passes to `Tables::open()`.
 struct TableContext {
-    Environment environment{};
-    std::string directory{};
-    std::uint64_t identity = 0; // identity of the store: part of the seed of every checksum
-    bool read_only = false;
+    Environment environment{};  ///< The file system, clock and executor to use.
+    std::string directory{};    ///< The directory that holds the files.
+    std::uint64_t identity = 0; ///< The unique ID of the store, which is mixed into every checksum.
+    bool read_only = false;     ///< If true, no file may be modified.
 };
 
+/// Statistics about the SSTables of one version, and about the block cache. The cache fields are 0 with reads::Mapped.
 struct TableStats {
-    std::uint64_t files = 0;
-    std::uint64_t runs = 0;
-    std::uint64_t bytes = 0;
-    std::uint64_t entries = 0; // records, including tombstones and old versions
-    std::uint64_t tombstones = 0;
-    std::uint64_t cache_bytes = 0;
-    std::uint64_t cache_hits = 0;
-    std::uint64_t cache_misses = 0;
+    std::uint64_t files = 0;        ///< The number of SSTables.
+    std::uint64_t runs = 0;         ///< The number of sorted runs.
+    std::uint64_t bytes = 0;        ///< The total size of the files in bytes.
+    std::uint64_t entries = 0;      ///< The number of records, including tombstones and old versions.
+    std::uint64_t tombstones = 0;   ///< The number of tombstones.
+    std::uint64_t cache_bytes = 0;  ///< The memory used by the block cache, in bytes.
+    std::uint64_t cache_hits = 0;   ///< The number of block reads served from the cache.
+    std::uint64_t cache_misses = 0; ///< The number of block reads that missed the cache.
 };
 
-// A table policy names Tables<Threads>. None has `present` = false and nothing else.
-//
-//   static Result<std::unique_ptr<Tables>> open(const TableContext&, const Options&, std::vector<TableFile> live)
-//       `live` are the files in the manifest. Other files with names of tables are leftovers of a crash.
-//   Result<void> check_leftovers(Sequence newest) const
-//       Errc::corruption if a leftover was once part of the store and has records that neither the tables nor the log
-//       have, whose newest record is `newest`.
-//   void remove_leftovers()
-//       Call it only after a manifest that names exactly `live` has been synced. The one that was read at opening may
-//       not be durable if the last process died.
-//
-//   class Version: an immutable set of runs. A reader holds an epoch pin while it uses one.
-//
-//   For maintenance:
-//   const Version* current() const                       the newest version
-//   const Version* apply(const TableEdit&)
-//       Makes and returns the next version. The edit must be durable in the manifest. The caller publishes the version,
-//       then retires the former one with retire_delete. A file is deleted from disk with the last version that has it.
-//   Prepared prepare(const TableEdit&); const Version* install(Prepared) noexcept
-//       apply() in two steps, of which only the first may throw.
-//
-//   For readers, from any thread:
-//   Result<bool> find(const Version&, Bytes key, Sequence at, Found&) const
-//       Finds the newest record of `key` at or below `at`, which may be a tombstone. Found has the record and a pin:
-//       the record's bytes are valid as long as both the Found and the epoch pin live.
-//   class Version::Search(const Version&, Bytes key, Sequence at)
-//       The same look-up in steps, as in memtable/concept.hpp; Result<bool> find(Found&) completes it. A default
-//       constructed one has no steps.
-//   Cursor(const Tables&, const Version&, std::size_t run)
-//       Reads all versions of all keys of one run, by ascending key and descending sequence; run 0 is the newest.
-//       seek(key) goes to the newest version of the first key at or above `key`; seek_before(key) to the OLDEST version
-//       of the last key below it. Also seek_first, seek_last, next, previous, valid, record (valid until the cursor
-//       moves) and status: after an error the cursor is not valid.
-//       seek_index(key), seek_block(key), seek_entry(key) are seek(key) in three steps, each of which prefetches what
-//       the next one reads. peek_next(forwards) returns the record that next() or previous() would go to, or null if it
-//       is not at hand. It is valid until the cursor moves or peek_next is called again.
-//   static constexpr bool stable_records                   whether a cursor's record is valid as long as the version
-//
-//   For maintenance, one call at a time:
-//   Result<TableEdit> flush(Source& source, const std::vector<Sequence>& snapshots)
-//       Writes a new run at level 0 and syncs files and directory. The source has valid, next and record, and yields
-//       all versions in the order of Cursor. flush keeps the newest version of each key, and the newest one that each
-//       snapshot sees; `snapshots` ascend.
-//   plan_flush(Source, snapshots)                        the same as a job with step() and edit(), see below
-//   std::unique_ptr<Job> plan(const Version&, const std::vector<Sequence>& snapshots, bool everything)
-//       The next compaction, or null if there is nothing to do. `everything` asks for a compaction into one run,
-//       without hidden versions and without tombstones that hide nothing.
-//   plan_for_reads(const Version&, snapshots, std::uint64_t reads)
-//       A job that merges runs so that reads have fewer to search, or null if that does not pay yet. `reads` are the
-//       look-ups in several runs since the last flush or compaction.
-//   These three take a last argument: the RangeTombstones whose hidden records no reader sees, now or later, or null.
-//       Their jobs leave those records out.
-//   ErasedFiles find_erased(const Version&, const RangeTombstones&) const
-//       The files of which a tombstone hides every record, and the tombstones that hide nothing in the others.
-//   std::uint64_t hidden_bytes(const Version&, const RangeTombstone&) const              an estimate
-//   std::uint64_t merge_after_reads() const              how many look-ups lie between two such calls; 0: never call it
-//   class Job: Result<bool> step(std::size_t bytes_budget) returns true when the job is done and its outputs are
-//       synced; then TableEdit edit(). A job that is destroyed earlier removes its outputs.
-//   std::unique_ptr<Job> plan_small_files(const Version&, const Snapshots&, const RangeTombstonesPtr& erased)
-//       Plans to merge small neighbouring files, which short-lived processes leave. Called while a store is opened,
-//       until it returns null.
-//   std::uint64_t debt_bytes(const Version&) const       bytes that compactions should have merged already: to
-//                                                        slow down writers
-//   Result<bool> check_ahead(std::size_t bytes)
-//       For idle time: checks about so many bytes of the files written here, as their first read would. Returns true if
-//       there is more. It reports an error once; reads that meet the damage report it again.
-//   Result<std::uint64_t> verify(const Version&) const   reads and checks all bytes of all files; returns their number
-//   Result<bool> verify_next(const Version&, std::uint64_t& number) const               the same for one file: the
-//   first
-//       above `number`. Optional: without it, the maintenance of a ring checks all files at once.
-//   Result<Bytes> verify_at(const Version&, const char* address) const                  for any thread
-//       Verifies again the mapped block that contains a byte of a record, and returns the block. The result is empty if
-//       the address is in no mapped block: blocks that are read with system calls are verified by each such read.
-//   Result<void> verify_copy(std::uint64_t number, FileSystem& files, const std::string& path) const
-//       Verifies the checksums of a copy, which is in `files`. If the original is damaged, the error names the
-//       original.
-//   Result<void> link(const Version&, const std::string& directory) const
-//       Makes synced hard links of all files, or verified copies if the file system has no links.
-//   std::vector<TableFile> files(const Version&) const
-//   Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number, std::string& name) const
-//       Opens a file of a version that the caller keeps, for reading, and says which name it must have.
-//   TableStats stats(const Version&) const
-//
-// A job drops a tombstone only if its inputs include every older run that may contain the key.
-// Laws: testing/laws/table.hpp. Models: None, Lsm.
+/// A policy for the table slot, which stores flushed data in sorted, immutable files (SSTables).
+///
+/// In addition to the members of Policy, a table policy defines the constant `present`. If `present` is true, it also
+/// defines a class template `Tables<Threads>` with the members listed below. `Tables::Version` is an immutable set of
+/// sorted runs, and a reader must hold an epoch pin while it uses one.
+///
+/// **Opening**
+///
+/// - `static Result<std::unique_ptr<Tables>> open(const TableContext&, const Options&, std::vector<TableFile> live)`
+///   opens the files listed in the manifest. Any other SSTables in the directory are leftovers from a crash.
+/// - `Result<void> check_leftovers(Sequence newest) const` returns `Errc::corruption` if a leftover was once part of
+///   the store and contains records that are in neither the live files nor the log. `newest` is the newest sequence
+///   number that was recovered.
+/// - `void remove_leftovers()` deletes the leftovers. Call it only after syncing a manifest that lists exactly the
+///   `live` files, because the manifest read on open may not be durable if the previous process crashed.
+///
+/// **Versions**, for the maintenance thread
+///
+/// - `const Version* current() const` returns the newest version.
+/// - `const Version* apply(const TableEdit&)` creates and returns the next version. The edit must already be durable in
+///   the manifest. The caller publishes the new version and then retires the previous one with `retire_delete`. A file
+///   is deleted from disk when the last version that contains it is destroyed.
+/// - `Prepared prepare(const TableEdit&)` and `const Version* install(Prepared) noexcept` split `apply()` into two
+///   steps, of which only the first can throw.
+///
+/// **Reading**, from any thread
+///
+/// - `Result<bool> find(const Version&, Bytes key, Sequence at, Found&)
+///   const` finds the newest record for `key` whose sequence number is at most `at`. The record may be a tombstone. Its
+///   bytes stay valid as long as both the `Found` object and the epoch pin exist.
+/// - `Version::Search(const Version&, Bytes key, Sequence at)` performs that lookup in steps, as described for
+///   SteppedLookupIndex, and its `Result<bool> find(Found&)` completes it. A default-constructed search has no steps.
+/// - `Cursor(const Tables&, const Version&, std::size_t run)` iterates over every record of one run, by ascending key
+///   and then descending sequence number. Run 0 is the newest.
+/// - `static constexpr bool stable_records` is true if a cursor's record stays valid as long as the version does.
+///   Otherwise it is valid only until the cursor moves.
+///
+/// A cursor has `seek_first()`, `seek_last()`, `next()`, `previous()`, `valid()`, `record()` and `status()`, and
+/// becomes invalid after an error. It also has these members:
+///
+/// - `seek(key)` moves to the *newest* record of the first key at or after `key`.
+/// - `seek_before(key)` moves to the *oldest* record of the last key before `key`.
+/// - `seek_index(key)`, `seek_block(key)` and `seek_entry(key)` perform `seek(key)` in three steps, each of which
+///   prefetches the memory that the next step reads.
+/// - `peek_next(forwards)` returns the record that `next()` or `previous()` would move to, or null if that record is
+///   not readily available. The result is valid until the cursor moves or `peek_next()` is called again.
+///
+/// **Flushing and compaction**, one call at a time
+///
+/// Long-running work is represented by a `Job`. Its `Result<bool> step(std::size_t bytes_budget)` returns true once the
+/// job has finished and its output is synced, after which `TableEdit edit()` returns the result. Destroying an
+/// unfinished job deletes its output. A job may drop a tombstone only if its inputs include every older run that might
+/// contain the key. In the following calls, `snapshots` is an ascending `std::vector<Sequence>`.
+///
+/// - `Result<TableEdit> flush(Source& source, snapshots)` writes a new run at level 0 and syncs the files and the
+///   directory. The source has `valid()`, `next()` and `record()`, and yields its records in the same order as a
+///   cursor. The flush keeps the newest record of each key, and the newest record visible to each snapshot.
+/// - `plan_flush(source, snapshots)` returns the same work as a job.
+/// - `std::unique_ptr<Job> plan(const Version&, snapshots, bool everything)` returns the next compaction, or null if
+///   there is nothing to do. If `everything` is true, the job merges all files into one run and drops all obsolete
+///   records and tombstones.
+/// - `plan_for_reads(const Version&, snapshots, std::uint64_t reads)` returns a job that merges runs to speed up reads,
+///   or null if that is not yet worthwhile. `reads` is the number of lookups that have searched several runs since the
+///   last flush or compaction.
+/// - `std::unique_ptr<Job> plan_small_files(const Version&, snapshots)` returns a job that merges the small adjacent
+///   files left by short-lived processes. The engine calls it on open until it returns null.
+///
+/// The four planning functions take one more argument, which may be null: the `RangeTombstones` that are visible to
+/// every current and future reader. Their jobs omit the records that these tombstones cover.
+///
+/// **Other maintenance**
+///
+/// - `ErasedFiles find_erased(const Version&, const RangeTombstones&) const` returns the files that are entirely
+///   covered by a range tombstone, and the tombstones that cover nothing in the remaining files.
+/// - `std::uint64_t hidden_bytes(const Version&, const RangeTombstone&) const` estimates the bytes that a range
+///   tombstone covers.
+/// - `std::uint64_t merge_after_reads() const` returns the number of lookups between calls to `plan_for_reads()`, or 0
+///   to disable those calls.
+/// - `std::uint64_t debt_bytes(const Version&) const` returns the number of bytes that are overdue for compaction. The
+///   engine uses it to throttle writers.
+/// - `std::vector<TableFile> files(const Version&) const` lists the files of a version, and
+///   `TableStats stats(const Version&) const` summarizes them.
+///
+/// **Verification and backup**
+///
+/// - `Result<bool> check_ahead(std::size_t bytes)` uses idle time to verify about `bytes` bytes of newly written files,
+///   sparing the first reader that work. It returns true if more remains. It reports each error only once, but reads of
+///   the damaged data report the error again.
+/// - `Result<std::uint64_t> verify(const Version&) const` verifies all files and returns the number of bytes checked.
+/// - `Result<bool> verify_next(const Version&, std::uint64_t& number) const` verifies the first file whose number is
+///   greater than `number`. It is optional; without it, ring maintenance scrubs all files in one step.
+/// - `Result<Bytes> verify_at(const Version&, const char* address) const` verifies the mapped block that contains
+///   `address` again and returns the block. Any thread may call it. The result is empty if the address is not in a
+///   mapped block; blocks read with system calls are verified on every read anyway.
+/// - `Result<void> verify_copy(std::uint64_t number, FileSystem& files, const std::string& path)
+///   const` verifies the checksums of a copy of file `number`, located at `path` in `files`. If the original is
+///   damaged, the error names the original.
+/// - `Result<void> link(const Version&, const std::string& directory) const` creates hard links to all files in
+///   `directory` and syncs them. If the file system does not support links, it makes verified copies.
+/// - `Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number, std::string& name)
+///   const` opens a file for reading and sets `name` to the name that its copy must have. The caller must keep a
+///   version that contains the file alive.
+///
+/// To test a policy, use the checks in `<kvilt/testing/laws/table.hpp>`.
 template <class T>
 concept TablePolicy = Policy<T> && T::slot == Slot::table && requires {
     { T::present } -> std::convertible_to<bool>;

@@ -1,5 +1,5 @@
-// Filters of table files: they tell whether a key may be in the file, and some of them also where.
-// docs/formats/table.md
+// The contract for SSTable filters.
+// See docs/formats/table.md.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -11,27 +11,43 @@
 
 namespace kvilt::filter {
 
-// The kind of a file's filter. Files store it: the numbers are part of the format. If a reader has another filter
-// policy it ignores the filter and uses the index alone.
-enum class Kind : std::uint8_t { none = 0, locator = 1, locator_wide = 2, bloom = 3 };
-inline constexpr std::uint8_t kinds = 4;
-
-// A finished filter.
-struct BuiltFilter {
-    Kind kind = Kind::none;
-    std::string bytes{}; // the size is a multiple of 64
+/// Identifies the type of filter in an SSTable. The numeric values are part of the file format.
+///
+/// A store that uses a different filter policy ignores the file's filter and searches its index instead.
+enum class Kind : std::uint8_t {
+    none = 0,         ///< The file has no filter.
+    locator = 1,      ///< A Locator with 24-bit addresses, for up to 128 MiB of data.
+    locator_wide = 2, ///< A Locator with 32-bit addresses, for up to 32 GiB of data.
+    bloom = 3,        ///< A blocked Bloom filter.
 };
 
-// A filter policy. `Builder` gets every distinct key of a file once, with the address of its entry in units of
-// entry_unit (see docs/formats/table.md). `View` reads the finished filter. Its bytes are 64-byte aligned and outlive
-// it; their checksum has been checked, but hostile bytes must be safe too.
-//
-//   class Builder: void add(std::uint64_t hash, std::uint64_t address); Built finish();
-//   class View:    static std::optional<View> open(Kind, Bytes);      nothing if of another kind, or malformed
-//                  void prefetch(std::uint64_t hash) const;
-//                  bool may_contain(std::uint64_t hash) const;        if !locates
-//                  template <class Visit> bool find(std::uint64_t hash, Visit) const;   if locates: calls the visitor
-//                      with addresses until it returns true, for the key's entry; false: the key is not in the file
+/// The number of enumerators in Kind.
+inline constexpr std::uint8_t kinds = 4;
+
+/// A serialized filter, ready to be written to an SSTable.
+struct BuiltFilter {
+    Kind kind = Kind::none; ///< The format of `bytes`.
+    std::string bytes{};    ///< The filter data. Its size is a multiple of 64 bytes.
+};
+
+/// A filter for table::Lsm, which tells a lookup whether a key may be in an SSTable, and optionally where.
+///
+/// A filter policy defines the constants `name` and `locates`, and two classes. `Builder` creates the filter while a
+/// file is being written:
+///
+/// - `void add(std::uint64_t hash, std::uint64_t address)` is called once for each distinct key, with the key's hash
+///   and the address of its entry in units of 8 bytes.
+/// - `BuiltFilter finish()` returns the serialized filter.
+///
+/// `View` reads a serialized filter. The bytes are 64-byte aligned and outlive the view. Their checksum has been
+/// verified, but the view must still handle maliciously crafted data safely.
+///
+/// - `static std::optional<View> open(Kind, Bytes)` returns nothing if the filter is of another kind or malformed.
+/// - `void prefetch(std::uint64_t hash) const` prefetches the memory that a lookup of `hash` will read.
+/// - `bool may_contain(std::uint64_t hash) const` returns false only if the key is definitely absent. It is required if
+///   `locates` is false.
+/// - `bool find(std::uint64_t hash, Visit visit) const` calls `visit` with each candidate address until `visit` returns
+///   true, and returns false if the key is not in the file. It is required if `locates` is true.
 template <class F>
 concept FilterPolicy = requires(typename F::Builder& builder, const typename F::View& view, std::uint64_t hash) {
     { F::name } -> std::convertible_to<std::string_view>;

@@ -1,4 +1,4 @@
-// A blocked Bloom filter: each look-up reads one cache line. About 1 % false positives with 10 bits a key.
+// A blocked Bloom filter for SSTables.
 #pragma once
 
 #include <kvilt/detail/core/coding.hpp>
@@ -11,26 +11,46 @@
 
 namespace kvilt::filter {
 
-// Consists of blocks of 512 bits. The high half of a key's hash chooses the block. The low half, multiplied by a
-// constant once for each probe, gives the bits: the top nine bits of each product. A last block stores the number of
-// probes, and zeros.
+// The filter is an array of 512-bit blocks. The high half of a key's hash selects the block. For each probe, the low
+// half is multiplied by a constant, and the top nine bits of the product select a bit. A final block holds the number
+// of probes, padded with zeros.
+
+/// A blocked Bloom filter, which reads a single cache line per lookup.
+///
+/// It needs far less memory than filter::Locator, which makes it the better choice when the data set is much larger
+/// than RAM. However, a lookup that passes the filter must still search the file's index.
+///
+/// Source: Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters", 2007.
+///
+/// @tparam bits_per_key The size of the filter, from 2 to 64 bits per key. More bits give fewer false positives but
+///   use more memory. The default gives a false positive rate of about 1%.
 template <std::size_t bits_per_key = 10>
 struct Bloom {
     static_assert(bits_per_key >= 2 && bits_per_key <= 64, "kvilt: filter::Bloom takes 2 to 64 bits a key");
+
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "filter::Bloom";
+    /// A Bloom filter can rule a key out, but cannot say where it is.
     static constexpr bool locates = false;
+    /// The size of a filter block in bytes, which is one cache line.
     static constexpr std::size_t block_bytes = 64;
+    /// The maximum number of probes in a valid filter.
     static constexpr std::uint32_t probes_max = 30;
-    // bits * ln 2 would be the best number for an unblocked filter; a blocked one needs a little less.
+
+    /// The number of bits set for each key. This is slightly below `bits_per_key * ln 2`, the optimum for an unblocked
+    /// filter.
     static constexpr std::uint32_t probes =
         static_cast<std::uint32_t>(std::clamp<std::size_t>(bits_per_key * 6 / 10, 1, probes_max));
 
     class View;
 
+    /// Builds the filter for one SSTable.
     class Builder {
     public:
+        /// Adds a key by its hash. The address is ignored.
         void add(std::uint64_t hash, std::uint64_t) { hashes_.push_back(hash); }
 
+        /// Returns the serialized filter for the keys added so far.
         BuiltFilter finish() const {
             const std::size_t blocks = hashes_.size() * bits_per_key / (block_bytes * 8) + 1;
             std::string bytes((blocks + 1) * block_bytes, '\0');
@@ -50,9 +70,10 @@ struct Bloom {
         std::vector<std::uint64_t> hashes_;
     };
 
-    // Reads filters with any number of bits a key.
+    /// Reads a serialized Bloom filter, regardless of the number of bits per key that it was built with.
     class View {
     public:
+        /// Returns a view of `bytes`, or nothing if they are not a valid Bloom filter.
         static std::optional<View> open(Kind kind, Bytes bytes) noexcept {
             if (kind != Kind::bloom || bytes.size() < 2 * block_bytes || bytes.size() % block_bytes != 0)
                 return std::nullopt;
@@ -62,10 +83,12 @@ struct Bloom {
             return View(bytes.data(), blocks, stored);
         }
 
+        /// Prefetches the block for `hash`.
         void prefetch(std::uint64_t hash) const noexcept {
             prefetch_line(blocks_ + block_of(hash, count_) * block_bytes);
         }
 
+        /// Returns false if the key with this hash is definitely not in the file.
         bool may_contain(std::uint64_t hash) const noexcept {
             const char* const block = blocks_ + block_of(hash, count_) * block_bytes;
             auto mixed = static_cast<std::uint32_t>(hash);

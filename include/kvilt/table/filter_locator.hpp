@@ -1,4 +1,4 @@
-// A filter that also locates the entry: a hash table from the fingerprint of a key to the address of its entry.
+// The default SSTable filter: a hash table that maps key fingerprints to entry addresses.
 #pragma once
 
 #include <kvilt/detail/core/coding.hpp>
@@ -12,10 +12,13 @@ namespace kvilt::filter {
 
 namespace detail {
 
-// A bucket of 64 bytes, one cache line:  u16 fingerprints[slots] | addresses[slots] | u8 count | u8 overflow | zeros
-// The high half of a key's hash chooses the bucket, and the low 16 bits are its fingerprint. If the bucket is full the
-// key goes to the next one with room, and each full bucket on the way is marked with `overflow`. A narrow bucket has 12
-// slots with addresses of 24 bits (for 128 MiB of data), a wide one 10 slots with 32 bits (for 32 GiB).
+// A bucket fills one 64-byte cache line:
+//
+//     u16 fingerprints[slots] | addresses[slots] | u8 count | u8 overflow | zeros
+//
+// The high half of a key's hash selects the bucket, and the low 16 bits are the fingerprint. If the bucket is full, the
+// key goes into the next bucket with room, and `overflow` is set in every bucket that it skips. A narrow bucket has 12
+// slots with 24-bit addresses (for 128 MiB of data), and a wide bucket has 10 slots with 32-bit addresses (for 32 GiB).
 template <std::size_t slots, std::size_t address_bytes>
 struct LocatorBucket {
     static constexpr std::size_t bytes = 64;
@@ -29,7 +32,8 @@ struct LocatorBucket {
         return coding::load<std::uint32_t>(bucket + addresses_at + slot * address_bytes) & address_mask;
     }
 
-    // Bit 16 * k + 15 of word w is set exactly if slot 4 * w + k has the fingerprint.
+    // Compares four fingerprints at once. Bit 16 * k + 15 of the result is set if and only if slot 4 * word + k
+    // matches.
     static std::uint64_t matches(const char* bucket, std::size_t word, std::uint64_t pattern) noexcept {
         constexpr std::uint64_t low = 0x7fff'7fff'7fff'7fffULL;
         const std::uint64_t x = coding::load<std::uint64_t>(bucket + word * 8) ^ pattern;
@@ -71,20 +75,30 @@ inline std::size_t bucket_of(std::uint64_t hash, std::size_t buckets) noexcept {
 
 } // namespace detail
 
-// Takes seven bytes for each key. For one absent key in about 5,000 a look-up reads an entry in vain; it compares the
-// key, so the answer is always right. If the data are far larger than memory use Bloom<10>, which takes less than a
-// fifth.
+/// A filter that maps each key's fingerprint to the address of its entry, so that a lookup bypasses the SSTable's
+/// index. This is the default filter.
+///
+/// It takes 7 to 9 bytes per key. About one in 5,000 lookups of an absent key reads an entry unnecessarily; the keys
+/// are then compared, so the result is still correct. If the data set is much larger than RAM, use `Bloom<10>`, which
+/// is less than a fifth of the size.
 struct Locator {
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "filter::Locator";
+    /// This filter returns the addresses of candidate entries.
     static constexpr bool locates = true;
+    /// The size of a hash bucket in bytes, which is one cache line.
     static constexpr std::size_t bucket_bytes = 64;
 
+    /// Builds the filter for one SSTable.
     class Builder {
     public:
+        /// Adds a key by its hash and the address of its entry.
         void add(std::uint64_t hash, std::uint64_t address) { keys_.push_back({hash, address}); }
 
-        void clear() noexcept { keys_.clear(); } // and keeps the memory
+        /// Removes all keys, but keeps the allocated memory for reuse.
+        void clear() noexcept { keys_.clear(); }
 
+        /// Returns the serialized filter. Its kind is `Kind::none` if there are no keys or an address exceeds 32 bits.
         BuiltFilter finish() const {
             std::uint64_t highest = 0;
             for (const Key& key : keys_) highest = key.address > highest ? key.address : highest;
@@ -103,7 +117,8 @@ struct Locator {
         template <class Bucket>
         std::string fill(std::size_t buckets) const {
             std::string bytes(buckets * bucket_bytes, '\0');
-            constexpr std::size_t ahead = 16; // each key has another cache line
+            constexpr std::size_t ahead =
+                16; // prefetch distance, since nearly every key touches a different cache line
             for (std::size_t n = 0; n < keys_.size(); ++n) {
                 if (n + ahead < keys_.size())
                     prefetch_line(bytes.data() + detail::bucket_of(keys_[n + ahead].hash, buckets) * bucket_bytes);
@@ -119,8 +134,10 @@ struct Locator {
         std::vector<Key> keys_;
     };
 
+    /// Reads a serialized locator.
     class View {
     public:
+        /// Returns a view of `bytes`, or nothing if they are not a valid locator.
         static std::optional<View> open(Kind kind, Bytes bytes) noexcept {
             if ((kind != Kind::locator && kind != Kind::locator_wide) || bytes.empty() ||
                 bytes.size() % bucket_bytes != 0)
@@ -128,8 +145,11 @@ struct Locator {
             return View(bytes, kind == Kind::locator_wide);
         }
 
+        /// Prefetches the bucket for `hash`.
         void prefetch(std::uint64_t hash) const noexcept { prefetch_line(bucket(hash)); }
 
+        /// Calls `visit(address)` for each entry whose fingerprint matches `hash`, until `visit` returns true. Returns
+        /// whether it did.
         template <class Visit>
         bool find(std::uint64_t hash, Visit visit) const {
             return wide_ ? find_in<detail::WideBucket>(hash, visit) : find_in<detail::NarrowBucket>(hash, visit);

@@ -1,24 +1,36 @@
-// No filter: every look-up in a file searches its index and a block. For scans, or if all keys that are read exist.
+// The filter policy for SSTables without a filter.
 #pragma once
 
 #include <kvilt/table/filter.hpp>
 
 namespace kvilt::filter {
 
+/// Writes no filter, so a lookup searches the index and one block of every SSTable that might contain the key.
+///
+/// This saves space in stores that are mostly scanned, or that rarely look up absent keys.
 struct None {
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "filter::None";
+    /// Lookups always go through the file's index.
     static constexpr bool locates = false;
 
+    /// A builder that produces an empty filter.
     class Builder {
     public:
+        /// Ignores the key.
         void add(std::uint64_t, std::uint64_t) noexcept {}
+        /// Returns an empty filter of kind `Kind::none`.
         BuiltFilter finish() const { return {}; }
     };
 
+    /// A view that never rules out a key.
     class View {
     public:
+        /// Always returns nothing, so any filter already in the file is ignored.
         static std::optional<View> open(Kind, Bytes) noexcept { return std::nullopt; }
+        /// Does nothing.
         void prefetch(std::uint64_t) const noexcept {}
+        /// Always returns true.
         bool may_contain(std::uint64_t) const noexcept { return true; }
     };
 };

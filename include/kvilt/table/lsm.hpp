@@ -1,5 +1,5 @@
-// A log-structured merge tree: sorted runs on disk, which background compactions merge.
-// docs/policies/table.md
+// The table policy for a log-structured merge (LSM) tree.
+// See docs/policies/table.md.
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>
@@ -12,31 +12,41 @@
 
 namespace kvilt::table {
 
-// Users write Lsm<...>, which puts the parts in this order.
-// Provides: tables; compression, if there is one; block_cache, with reads::Cached. Needs: nothing. A flush sorts the
-// records of a memtable without order.
+/// The table policy that table::Lsm expands to, with its four components in canonical order. Write `Lsm<...>` rather
+/// than naming this type directly.
 template <CompactionPolicy Compaction_, filter::FilterPolicy Filter_, compression::CompressionPolicy Compression_,
           reads::ReadsPolicy Reads_>
 struct LsmOf {
-    using Compaction = Compaction_;
-    using Filter = Filter_;
-    using Compression = Compression_;
-    using Reads = Reads_;
-    using Options = table::Options;
+    using Compaction = Compaction_;   ///< The compaction strategy.
+    using Filter = Filter_;           ///< The filter written to new SSTables.
+    using Compression = Compression_; ///< The algorithm that compresses new blocks.
+    using Reads = Reads_;             ///< The way blocks are read from disk.
+    using Options = table::Options;   ///< The file, level, block and cache sizes.
 
+    /// This policy fills the table slot.
     static constexpr Slot slot = Slot::table;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "table::Lsm";
-    // The same for all parts: files say which filter and compression they have, and compactions change one shape into
-    // another.
+
+    /// The identifier of the on-disk format. It does not depend on the components, because each file records its own
+    /// filter and compression, and compaction adapts the tree to a new strategy.
     static constexpr std::string_view format = "lsm/1";
+
+    /// Provides SSTables, plus compression and a block cache if the corresponding components are selected.
     static constexpr Capabilities provides =
         Capabilities{Capability::tables} |
         (Compression::kind == compression::Kind::none ? Capabilities{} : Capabilities{Capability::compression}) |
         (Reads::mapped ? Capabilities{} : Capabilities{Capability::block_cache});
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// This policy stores data in SSTables.
     static constexpr bool present = true;
+
+    /// Checks the options.
+    /// @retval Errc::invalid_option An option is outside the range documented in table::Options.
     static Result<void> validate(const Options& options) { return check_options(options); }
 
+    /// The set of SSTables of one engine. TablePolicy describes its operations.
     template <ThreadsTag Threads, class Retention = table::Retention>
     using Tables = table::Tables<Compaction, Filter, Compression, Reads, Threads, Retention>;
 };
@@ -47,7 +57,7 @@ template <class Part>
 constexpr int lsm_places = CompactionPolicy<Part> + filter::FilterPolicy<Part> + compression::CompressionPolicy<Part> +
                            reads::ReadsPolicy<Part>;
 
-// The first of Parts for which `Is` is true, or Default.
+// Selects the first type in Parts that satisfies `Is`, or Default if none does.
 template <class Default, template <class> class Is, class... Parts>
 struct Chosen {
     using type = Default;
@@ -82,9 +92,19 @@ struct LsmParts {
 
 } // namespace detail
 
-// A merge tree of any of compaction::{Lazy, Leveled, Tiered, Fluid}, filter::{Locator, Bloom, None},
-// compression::{None, Lz4, Zstd} and reads::{Mapped, Cached}, in any order: all orders give the same type. The default
-// is the first of each.
+/// A log-structured merge (LSM) tree, for data sets that are larger than memory.
+///
+/// Full memtables are flushed to sorted files (SSTables), which background compactions then merge. The template takes
+/// at most one argument from each row of this table, in any order; the order does not affect the resulting type.
+///
+/// | Component | Default | Alternatives |
+/// | --- | --- | --- |
+/// | Compaction | compaction::Lazy | compaction::Leveled, compaction::Tiered, compaction::Fluid |
+/// | Filter | filter::Locator | filter::Bloom, filter::None |
+/// | Compression | compression::None | compression::Lz4, compression::Zstd |
+/// | Reads | reads::Mapped | reads::Cached, which compression requires |
+///
+/// You can reopen a store with different components, as long as it can still decompress the existing files.
 template <class... Parts>
 using Lsm = typename detail::LsmParts<Parts...>::type;
 
@@ -95,7 +115,7 @@ template <ThreadsTag Threads>
 using DefaultReader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped, Threads>;
 } // namespace detail
 
-// The parts of Lsm<>.
+// The instantiations used by Lsm<>.
 KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::One, Retention>);
 KVILT_PRECOMPILED(
     Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::Many, Retention>);

@@ -1,19 +1,30 @@
-// No tables: log and memtable hold all data.
+// The table policy for stores without SSTables.
 #pragma once
 
 #include <kvilt/table/concept.hpp>
 
 namespace kvilt::table {
 
-// The cleaner reclaims log segments, and nothing is flushed. Provides: nothing. Needs: nothing.
+/// Uses no SSTables, so the log and the memtable hold all data. This is the default table policy.
+///
+/// The memtable is never flushed. Instead, a cleaner reclaims the space of overwritten and erased records by copying
+/// the live records out of old log segments.
 struct None {
+    /// This policy has no options.
     using Options = NoOptions;
+    /// This policy fills the table slot.
     static constexpr Slot slot = Slot::table;
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "table::None";
+    /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "none";
+    /// This policy adds no capabilities to the store.
     static constexpr Capabilities provides{};
+    /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
+    /// This policy has no SSTables.
     static constexpr bool present = false;
+    /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 };
 

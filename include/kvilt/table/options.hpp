@@ -1,4 +1,4 @@
-// The options of tables.
+// Options for table::Lsm.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -8,17 +8,36 @@
 
 namespace kvilt::table {
 
+/// Options for the LSM tree. Set them through the `.table` field of the store's options.
 struct Options {
-    std::size_t file_bytes_max = 64_MiB; // a file ends before the first key beyond this size; 4 KiB to 1 GiB
-    std::size_t level_bytes_base =
-        512_MiB;                 // size of level 1 if it is a single run; each further level: `ratio` times more
-    std::size_t block_bytes = 0; // size of blocks in new files; 0: 4 KiB, or 16 KiB if compressed
-    std::size_t cache_bytes_max = 64_MiB; // memory for unpacked blocks, with reads::Cached
-    // With threads::Many: after so many look-ups of a thread in several runs, the store checks whether it pays to merge
-    // them; 0: never. docs/decisions/0023-runs-that-are-read-much-become-one.md
+    /// The target size of an SSTable in bytes, from 4 KiB to 1 GiB. A file ends at the first key boundary after it
+    /// reaches this size. Larger files keep the file count down, but make each compaction rewrite more data at a time.
+    std::size_t file_bytes_max = 64_MiB;
+
+    /// The size limit of level 1 in bytes. Each deeper level may be `Ratio` times larger (see compaction::Fluid). The
+    /// limit applies only to levels that are restricted to a single run, and must be at least `file_bytes_max`.
+    /// Raising it gives the tree fewer levels, but makes each merge into level 1 larger.
+    std::size_t level_bytes_base = 512_MiB;
+
+    /// The block size of new SSTables in bytes: a power of two from 512 bytes to 256 KiB, or 0 to use 4 KiB without
+    /// compression and 16 KiB with it. Larger blocks compress better and shrink the index, but each point lookup has to
+    /// read more data.
+    std::size_t block_bytes = 0;
+
+    /// The capacity of the block cache in bytes, at least 64 KiB. A larger cache trades memory for fewer disk reads and
+    /// less decompression. Only reads::Cached uses this option.
+    std::size_t cache_bytes_max = 64_MiB;
+
+    /// How often to consider a read-triggered compaction, as a number of lookups, or 0 to disable such compactions.
+    ///
+    /// Each time a thread has performed this many lookups across several sorted runs, the store checks whether merging
+    /// the runs would pay off. A higher value delays these merges, which saves writes but leaves reads slower for
+    /// longer. Only stores with `threads::Many` use this option.
     std::size_t merge_after_reads = 16 << 10;
 };
 
+/// Checks the options of the LSM tree.
+/// @retval Errc::invalid_option An option is outside the range documented in Options.
 KVILT_DECL Result<void> check_options(const Options& options);
 
 } // namespace kvilt::table

@@ -1,4 +1,4 @@
-// The two ways to read the blocks of table files: from a mapping, or through a cache.
+// The two ways to read SSTable blocks: from a memory mapping, or through a block cache.
 #pragma once
 
 #include <kvilt/core/threads.hpp>
@@ -12,35 +12,50 @@
 
 namespace kvilt::reads {
 
-// The cache of policies that keep none.
+/// A placeholder for read policies that have no block cache.
 struct NoCache {
+    /// Ignores the requested capacity.
     explicit NoCache(std::size_t = 0) noexcept {}
+    /// Returns statistics that are all zero.
     table_file::BlockCacheStats stats() const noexcept { return {}; }
 };
 
-// Maps the files and reads them in place; the kernel's page cache is the only cache. A block is checked when it is
-// first read, or earlier by an idle worker. If the device fails to read, the process gets a signal (SIGBUS) and not an
-// error: use Cached where that matters. Does not allow compression.
+/// Memory-maps SSTables and reads them in place, relying on the kernel's page cache. This is the default.
+///
+/// Each block's checksum is verified when the block is first read, or earlier by an idle background worker. Compression
+/// is not supported. If the disk fails to read a page, the process receives `SIGBUS` instead of an error; use
+/// reads::Cached if that is a concern.
 struct Mapped {
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "reads::Mapped";
+    /// Records are read directly from the mapping, without copying.
     static constexpr bool mapped = true;
+    /// There is no block cache.
     template <ThreadsTag Threads>
     using Cache = NoCache;
+    /// The internal reader for the blocks of one file.
     template <class Compression, ThreadsTag Threads>
     using Blocks = table_file::MappedBlocks;
 };
 
-// Reads blocks with system calls, into a cache of limited size that holds checked and unpacked blocks.
+/// Reads SSTable blocks with system calls and keeps them, verified and decompressed, in a block cache.
+///
+/// table::Options::cache_bytes_max sets the capacity. The cache uses SIEVE eviction, so a scan does not displace
+/// frequently read blocks. This policy supports compression, and it reports a failed disk read as `Errc::io`.
 struct Cached {
+    /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "reads::Cached";
+    /// Files are not memory-mapped.
     static constexpr bool mapped = false;
+    /// The block cache, which all SSTables of an engine share.
     template <ThreadsTag Threads>
     using Cache = table_file::BlockCache<Threads>;
+    /// The internal reader for the blocks of one file.
     template <class Compression, ThreadsTag Threads>
     using Blocks = table_file::CachedBlocks<Compression, Threads>;
 };
 
-// reads::Mapped or reads::Cached.
+/// A way for table::Lsm to read blocks: reads::Mapped or reads::Cached.
 template <class R>
 concept ReadsPolicy = requires {
     { R::name } -> std::convertible_to<std::string_view>;

@@ -1,4 +1,4 @@
-// Reads the blocks of a table file with system calls, through a cache.
+// The block reader behind reads::Cached.
 #pragma once
 
 #include <kvilt/detail/table/block_cache.hpp>
@@ -8,13 +8,14 @@
 
 namespace kvilt::table_file {
 
-// Checks a block each time that it reads it from the file. Thread-safe after prepare() under threads::Many.
+// Reads blocks with system calls and verifies each block every time it comes from the file. With threads::Many, it is
+// thread-safe once prepare() has returned.
 template <class Compression, class Threads>
 class CachedBlocks {
 public:
     using Cache = BlockCache<Threads>;
     using Pin = typename Cache::Pin;
-    static constexpr bool stable_records = false; // only as long as the pin of its block
+    static constexpr bool stable_records = false; // a record is valid only while its block is pinned
     static constexpr bool checked_once = false;
 
     explicit CachedBlocks(std::shared_ptr<Cache> cache) noexcept : cache_(std::move(cache)) {}
@@ -27,7 +28,8 @@ public:
         return bytes;
     }
 
-    // The bytes from `offset` to the end of the file; valid until the next call, at most as long as this object.
+    // Returns the bytes from `offset` to the end of the file. They stay valid until the next call to tail() or until
+    // this object is destroyed.
     Result<Bytes> tail(const std::string& path, std::uint64_t offset) {
         const auto bytes = static_cast<std::size_t>(file_bytes_ - offset);
         tail_.reset(static_cast<char*>(::operator new(bytes, std::align_val_t{filter_alignment})));
@@ -52,9 +54,9 @@ public:
 
     void prefetch(const FileParts&, std::uint64_t) const noexcept {}
     void prefetch_heads(const FileParts&, std::size_t) const noexcept {}
-    void read_ahead(const FileParts&, std::size_t, std::size_t) const noexcept {} // the kernel does it
+    void read_ahead(const FileParts&, std::size_t, std::size_t) const noexcept {} // left to the kernel
 
-    // Reads the entry at an address that came from a filter.
+    // Reads the entry at an address supplied by the filter.
     Result<void> entry(const FileParts& parts, std::uint64_t address, Record& record, Pin& pin) const {
         const std::size_t number = parts.index.block_at(address);
         const std::uint64_t offset = address - parts.index.address(number);
@@ -65,7 +67,7 @@ public:
         return {};
     }
 
-    // Reads the block from the file, past the cache.
+    // Reads and verifies the block, bypassing the cache.
     Result<BlockView> verify(const FileParts& parts, std::size_t block, Pin& pin) const {
         const std::uint64_t offset = parts.index.place(block).offset;
         const auto bytes = static_cast<std::size_t>(parts.index.end(block) - offset);
@@ -106,3 +108,4 @@ private:
 };
 
 } // namespace kvilt::table_file
+/// @endcond

@@ -1,4 +1,4 @@
-// Reads the blocks of a table file in place, from a mapping.
+// The block reader behind reads::Mapped.
 #pragma once
 
 #include <kvilt/detail/core/prefetch.hpp>
@@ -10,7 +10,7 @@
 
 namespace kvilt::table_file {
 
-// A set of bits; thread-safe.
+// A fixed-size, thread-safe bitset.
 class AtomicBits {
 public:
     AtomicBits() = default;
@@ -27,12 +27,13 @@ public:
     }
 
 private:
-    std::size_t count_ = 0; // of words
+    std::size_t count_ = 0; // the number of words
     std::unique_ptr<std::atomic<std::uint64_t>[]> words_;
 };
 
-// Checks a block when it is first read, and remembers that for each block. A locator points directly to an entry, so
-// there is also a bit for each page: whether all blocks that have bytes in it are checked. Thread-safe after prepare().
+// Reads blocks in place from a mapping. Each block is verified on first use, and one bit per block records that.
+// Because a locator points straight at an entry without identifying its block, there is also one bit per page, which is
+// set once every block that overlaps the page has been verified. Thread-safe once prepare() has returned.
 class MappedBlocks {
 public:
     struct Pin {};
@@ -44,7 +45,7 @@ public:
 
     KVILT_DECL Result<std::uint64_t> open(const TableContext& context, const std::string& path);
 
-    // The bytes from `offset` to the end of the file; valid as long as this object.
+    // Returns the bytes from `offset` to the end of the file. They stay valid for the lifetime of this object.
     KVILT_DECL Result<Bytes> tail(const std::string&, std::uint64_t offset);
 
     Result<void> prepare(const FileParts& parts) {
@@ -58,18 +59,18 @@ public:
         return view(parts, block);
     }
 
-    // Copies the block to `buffer` and verifies the copy, which no later change of the file can reach.
+    // Copies the block into `buffer` and verifies the copy, so that later changes to the file cannot affect it.
     KVILT_DECL Result<BlockView> copy(const FileParts& parts, std::size_t block, std::vector<char>& buffer) const;
 
-    // Verifies the block that contains `address` and returns its bytes. They are empty if the address is in no block.
+    // Verifies the block that contains `address` and returns its bytes, or an empty range if there is no such block.
     KVILT_DECL Result<Bytes> verify_at(const FileParts& parts, const char* address) const;
 
-    // Makes the next read of each block verify it again. Called when the file is found damaged, so that reads do not
-    // return bytes that are known to be wrong.
+    // Forces every block to be verified again on its next read. Called when corruption is detected, so that reads do
+    // not keep returning data from a file that is known to be damaged.
     KVILT_DECL void forget_checks() const noexcept;
 
-    // Checks blocks from `first` on, `bytes` bytes or a little more, and returns the next one to check. If the blocks
-    // are not in memory it checks none and returns the number of blocks.
+    // Verifies at least `bytes` bytes of blocks, starting with block `first`, and returns the next block to verify. If
+    // the blocks are not in memory, it skips them and returns the total number of blocks.
     KVILT_DECL Result<std::size_t> check_ahead(const FileParts& parts, std::size_t first, std::size_t bytes) const;
 
     void prefetch(const FileParts& parts, std::uint64_t address) const noexcept {
@@ -77,18 +78,18 @@ public:
         prefetch_lines(data_ + address, 3); // enough for most entries
     }
 
-    // For a cursor that will come to the blocks [first, last): asks the kernel to read them ahead. Asking costs as much
-    // as tens of steps. So if it was useless many times in a row, only one call in read_ahead_one_in asks.
+    // Asks the kernel to read the blocks [first, last) ahead of a cursor. The request costs as much as tens of cursor
+    // steps, so after many useless requests in a row, only one in every `read_ahead_one_in` calls makes it.
     KVILT_DECL void read_ahead(const FileParts& parts, std::size_t first, std::size_t last) const noexcept;
 
-    // Prefetches what a search in the block reads first: the heads of its keys.
+    // Prefetches the key heads, which a search within the block reads first.
     void prefetch_heads(const FileParts& parts, std::size_t block) const noexcept {
         const std::uint64_t end = parts.index.end(block);
         const std::uint64_t bytes = BlockTrailer::bytes + BlockView::tail_bytes(parts.index.place(block).count);
         for (std::uint64_t at = end - std::min(end, bytes); at < end; at += cache_line_bytes) prefetch_line(data_ + at);
     }
 
-    // Reads the entry at an address that came from a filter.
+    // Reads the entry at an address supplied by the filter.
     Result<void> entry(const FileParts& parts, std::uint64_t address, Record& record, Pin&) const {
         if (address >= parts.footer.data_bytes) return parts.damaged(address, "its filter points beyond the data");
         if (!checked_pages_.test(address / page_bytes)) KVILT_TRY(check_at(parts, address));
@@ -97,7 +98,7 @@ public:
         return {};
     }
 
-    // Reads and checks the block, even if it has been checked before.
+    // Verifies and returns the block, even if it has been verified before.
     Result<BlockView> verify(const FileParts& parts, std::size_t block, Pin&) const {
         KVILT_TRY(check(parts, block));
         return view(parts, block);
@@ -114,7 +115,7 @@ private:
                 place.skip};
     }
 
-    // The index is mapped as well, so it may have changed since it was verified.
+    // Checks the block's bounds, because the index is also mapped and may have changed since it was verified.
     Result<Bytes> stored(const FileParts& parts, std::size_t block) const {
         const std::uint64_t offset = parts.index.place(block).offset;
         const std::uint64_t end = parts.index.end(block);
@@ -130,7 +131,7 @@ private:
             return std::unexpected(std::move(trailer).error());
         }
         const BlockView view(bytes.substr(0, bytes.size() - BlockTrailer::bytes), trailer->count, trailer->skip);
-        if (checked_blocks_.test(block)) return view; // the checksum proves that the body is still the same
+        if (checked_blocks_.test(block)) return view; // a matching checksum proves that the body is unchanged
         if (const char* why = view.body_defect()) return parts.damaged(parts.index.place(block).offset, why);
         checked_blocks_.set(block);
         return view;
@@ -138,18 +139,20 @@ private:
 
     KVILT_DECL Result<void> check(const FileParts& parts, std::size_t block) const;
 
-    // Checks the block that contains the address, but not the others on its page, which may not be in memory.
+    // Verifies the block that contains `address`. Other blocks on the page are left alone, because they may extend into
+    // pages that are not in memory.
     KVILT_DECL Result<void> check_at(const FileParts& parts, std::uint64_t address) const;
 
     std::unique_ptr<Mapping> mapping_;
     const char* data_ = nullptr;
     AtomicBits checked_blocks_;
     AtomicBits checked_pages_;
-    // Calls in a row that were useless or did not ask. Of two concurrent calls one may not be counted.
+    // The number of consecutive read_ahead() calls that were useless or skipped. Concurrent calls may lose an update.
     mutable std::atomic<unsigned> useless_read_aheads_{0};
 };
 
 } // namespace kvilt::table_file
+/// @endcond
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/table/reads_mapped.ipp>

@@ -12,7 +12,7 @@ KVILT_DECL Result<std::uint64_t> MappedBlocks::open(const TableContext& context,
     KVILT_TRY_ASSIGN(mapping, file->map(MapMode::read));
     mapping_ = std::move(mapping);
     data_ = mapping_->data();
-    mapping_->advise(Mapping::Advice::random, 0, mapping_->bytes()); // no read-ahead: a look-up needs one block
+    mapping_->advise(Mapping::Advice::random, 0, mapping_->bytes()); // a lookup needs only one block
     return std::uint64_t{mapping_->bytes()};
 }
 

@@ -1,4 +1,4 @@
-// How a store reaches its Redis servers.
+// Options and statistics of the Redis client.
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>
@@ -12,51 +12,73 @@
 
 namespace kvilt::remote::redis {
 
-/// Which servers the client accepts on a new connection. It never sends a key to a server that fails the check.
+/// Determines how the client confirms that a new connection leads to the same Redis deployment as before. It never
+/// sends a key to a server that fails the check.
 enum class IdentityCheck : std::uint8_t {
-    /// A cluster node must know a node that the client knows. A single server must be the same process, a promoted
-    /// replica of it, or a new process in the same data directory. A single server can be checked only if the user may
-    /// call INFO.
+    /// A cluster node must know at least one node that the client knows. A standalone server must be the same process
+    /// as before, a promoted replica of that process, or a new process with the same data directory. The check for a
+    /// standalone server requires permission to run `INFO`.
     standard,
-    /// Like `standard`, but a restarted single server is refused until the store is opened again. For containers, in
-    /// which all servers have the same directory.
+
+    /// Like `standard`, but a standalone server that has restarted is rejected until the store is reopened. Use this
+    /// with containers, where unrelated servers often have the same data directory path.
     strict,
-    /// Any server is accepted. For caches that are re-created at the same address.
+
+    /// Accepts any server. Use this for caches that are re-created at the same address.
     off,
 };
 
+/// Options for connecting to a Redis Cluster or a standalone Redis server.
 struct Options {
-    // Some servers of the cluster, which know the others: "10.0.0.1:6379". Or a single server that is in no cluster.
+    /// The addresses of one or more cluster nodes, or of a standalone server, each as `HOST:PORT`. The client discovers
+    /// the remaining cluster nodes automatically.
     std::vector<std::string> endpoints{"127.0.0.1:6379"};
-    std::string prefix{}; // of all keys of this store; without braces
+
+    /// A prefix for all of the store's keys. It must not contain braces, which Redis would treat as a hash tag.
+    std::string prefix{};
+    /// The user name and password, if the servers require authentication.
     Credentials credentials{};
+    /// The TLS settings. Connections are unencrypted by default.
     Tls tls{};
-    Timeout call_time_max = 5s; // a call returns by then, with all that it tries again
 
-    // A write succeeds only once so many replicas have it, as by Redis' WAIT. A failover can still lose it, if it
-    // chooses another replica. 0: the primary alone, so that a failover may lose the last acknowledged writes.
+    /// The timeout for one operation, including all retries. Must be at least 1 ms. A longer timeout rides out longer
+    /// outages, but blocks the caller for longer before reporting a failure.
+    Timeout call_time_max = 5s;
+
+    /// The number of Redis replicas that must confirm a write before it succeeds, using the `WAIT` command.
+    ///
+    /// With 0, only the primary has the write when the call returns, so a failover can lose it. Higher values make that
+    /// less likely but add latency. A write can still be lost if the failover promotes a replica that did not confirm
+    /// it.
     std::size_t replicas_min = 0;
-    Timeout replicas_time_max = 1s; // then the outcome is Errc::unknown
 
-    // Of a value. Redis refuses more by default: proto-max-bulk-len.
+    /// How long a write waits for `replicas_min` confirmations before it fails with `Errc::unknown`. Must be at least 1
+    /// ms. A longer timeout tolerates more replication lag, but blocks the caller for longer.
+    Timeout replicas_time_max = 1s;
+
+    /// The maximum size of a value in bytes. The default matches the default of Redis's `proto-max-bulk-len` setting,
+    /// so raise it only if you have raised that setting on the servers.
     std::size_t value_bytes_max = std::size_t{512} << 20;
 
+    /// How `prefix` and a key are combined into the key's name in Redis.
     KeyLayout key_layout = KeyLayout::automatic;
+    /// How the client verifies the identity of a server when it reconnects.
     IdentityCheck identity_check = IdentityCheck::standard;
 
-    /// How often a background thread fetches the slot map of a cluster, so that an idle client learns of failovers and
-    /// new nodes. Each refresh costs two small requests to one node. 0: no thread; only errors trigger a refresh.
+    /// How often a background thread refreshes the cluster's slot map, so that an idle client learns about failovers
+    /// and new nodes. Each refresh sends two small requests to one node. With 0, no thread is started and only errors
+    /// trigger a refresh. Must not be negative.
     Timeout refresh_interval = 3s;
 };
 
-// Counters of a client since it was opened.
+/// Statistics of a Redis client since it was opened.
 struct Stats {
-    std::uint64_t requests = 0; // without those that were tried again
-    std::uint64_t retries = 0;
-    std::uint64_t redirections = 0;        // to another server, because slots have moved
-    std::uint64_t errors = 0;              // requests that have failed
-    std::chrono::microseconds wait_time{}; // that threads have waited for all requests
-    std::uint64_t connections = 0;         // that were opened
+    std::uint64_t requests = 0;            ///< The number of requests, not counting retries.
+    std::uint64_t retries = 0;             ///< The number of times that a request was retried.
+    std::uint64_t redirections = 0;        ///< The number of redirections to another server because a slot moved.
+    std::uint64_t errors = 0;              ///< The number of requests that failed.
+    std::chrono::microseconds wait_time{}; ///< The total time that threads have spent waiting for requests.
+    std::uint64_t connections = 0;         ///< The number of connections that have been opened.
 };
 
 } // namespace kvilt::remote::redis

@@ -1,4 +1,4 @@
-// Several writes that Redis commits together.
+// Atomic write batches for Redis.
 #pragma once
 
 #include <kvilt/core/codec.hpp>
@@ -10,19 +10,25 @@
 
 namespace kvilt::remote {
 
-// Redis keeps the keys with one hash tag on one server, so it can commit them together. All keys of this batch begin
-// with the tag in braces:
-//
-//     kvilt::remote::TaggedBatch batch("ann");
-//     batch.put(".cart", "3 apples"); // the key {ann}.cart
-//     batch.erase(".old_cart");
-//     sessions.apply(batch).value();
-//
-// Owns copies of its keys and values. If it writes a key several times the last write wins. For one thread at a time.
+/// A batch of writes that Redis applies atomically because all of its keys share a hash tag.
+///
+/// Redis Cluster stores keys with the same hash tag on the same server. The batch prefixes every key with its tag in
+/// braces:
+///
+///     kvilt::remote::TaggedBatch batch("ann");
+///     batch.put(".cart", "3 apples"); // writes the key {ann}.cart
+///     batch.erase(".old_cart");
+///     sessions.apply(batch).value();
+///
+/// The batch owns copies of its keys and values. If it writes a key more than once, the last write wins. It is not
+/// thread-safe.
 class TaggedBatch {
 public:
+    /// Creates an empty batch for the hash tag `tag`, which is given without braces.
     explicit TaggedBatch(std::string tag) : tag_(std::move(tag)) {}
 
+    /// Adds a put of `value` under the key `{tag}key`. If `options` specifies a deadline that has already passed, the
+    /// key is erased instead.
     template <class Value>
     void put(KeyView key, const Value& value, const ExpiringWriteOptions& options = {}) {
         redis::Expiry expiry(options);
@@ -31,13 +37,19 @@ public:
         writes_.push_back({name_of(key), std::string(erases ? Bytes() : bytes), erases,
                            erases ? redis::Expiry() : std::move(expiry)});
     }
+
+    /// Adds an erase of the key `{tag}key`.
     void erase(KeyView key) { writes_.push_back({name_of(key), {}, true, {}}); }
+    /// Removes all writes from the batch, but keeps its tag.
     void clear() noexcept { writes_.clear(); }
 
+    /// Returns the number of writes in the batch.
     std::size_t count() const noexcept { return writes_.size(); }
+    /// Returns true if the batch contains no writes.
     bool empty() const noexcept { return writes_.empty(); }
 
-    // For the store.
+    /// @cond
+    // The store's view of the batch.
     struct Write {
         std::string key{};
         std::string value{};
@@ -46,7 +58,8 @@ public:
     };
     const std::string& tag() const noexcept { return tag_; }
     const std::vector<Write>& writes() const noexcept { return writes_; }
-    static Result<void> check_rows(const void*) { return {}; } // no row of a map begins with a brace
+    static Result<void> check_rows(const void*) { return {}; } // the keys of maps and tables never start with a brace
+    /// @endcond
 
 private:
     std::string name_of(Bytes key) const { return std::string("{").append(tag_).append("}").append(key); }
