@@ -39,10 +39,9 @@ struct Crdt : VectorClock<> {
         /// Fails to compile, with a message that points to Counters and Sets.
         template <class None = void>
         PutOptions() {
-            static_assert(
-                !std::is_void_v<None>,
-                "kvilt: a store with conflict::Crdt has counters and sets, and a plain put would replace what "
-                "others have added. Include <kvilt/ring/crdt.hpp> and use kvilt::Counters or kvilt::Sets.");
+            static_assert(!std::is_void_v<None>,
+                          "kvilt: a store with conflict::Crdt holds counters and sets, and a plain put would overwrite "
+                          "concurrent updates. Include <kvilt/ring/crdt.hpp> and use kvilt::Counters or kvilt::Sets.");
         }
         std::string context{};                               ///< Unused; mirrors RingWriteOptions::context.
         ConsistencyLevel level = ConsistencyLevel::standard; ///< Unused; mirrors RingWriteOptions::level.
@@ -141,7 +140,7 @@ struct Crdt : VectorClock<> {
         if (value.starts_with('i')) return insert(there, argument, by, scratch);
         if (value.starts_with('r')) return remove(there, argument, by, scratch);
         return failure(Errc::invalid_argument, "write",
-                       "this is no operation on a counter or a set: use kvilt::Counters or kvilt::Sets");
+                       "the value is not a counter or set operation: use kvilt::Counters or kvilt::Sets");
     }
 
     // ---- Pruning
@@ -264,8 +263,8 @@ private:
         Siblings::for_each_value(there, [&](Bytes sibling) { other = other || !sibling.starts_with(type); });
         if (!other) return {};
         return failure(Errc::incompatible, "use key",
-                       type == detail::CounterPart::type ? "the key has a set, no counter: use another key"
-                                                         : "the key has a counter, no set: use another key");
+                       type == detail::CounterPart::type ? "the key holds a set, not a counter: use another key"
+                                                         : "the key holds a counter, not a set: use another key");
     }
 };
 

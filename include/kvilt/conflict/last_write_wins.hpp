@@ -45,7 +45,7 @@ struct LastWriteWins {
     static constexpr bool needs_current_value = false;
 
     /// Checks the options of the clock.
-    /// @retval Errc::invalid_option `drift_max` is out of range.
+    /// @retval Errc::invalid_option `drift_max` is negative or more than 24 hours.
     static Result<void> validate(const Options& options) { return clocks::validate_options(options); }
 
     /// Returns the winner of the two cells.
@@ -87,7 +87,7 @@ struct LastWriteWins {
                               std::string& scratch) {
         if (!context.empty())
             return failure(Errc::invalid_argument, "write",
-                           "a context was given, but conflict::LastWriteWins does not use any: leave it empty");
+                           "a context was given, but conflict::LastWriteWins does not use contexts: leave it empty");
         const bool erases = kind == Kind::tombstone;
         scratch.resize_and_overwrite(stamp_bytes, [&](char* stamp, std::size_t bytes) {
             coding::store(stamp, by.time);

@@ -151,9 +151,9 @@ struct VectorClock {
             return failure(Errc::full, "write",
                            "the write counter of this node for the key is at its limit; use another key");
         if (kind == Kind::tombstone && context.empty() && values(there) != 0)
-            return failure(
-                Errc::conflict, "erase",
-                "without a context it could erase values that nobody has read; read, then erase with that context");
+            return failure(Errc::conflict, "erase",
+                           "an erase without a context could delete values that were never read; fetch the key and "
+                           "pass its context");
         const detail::JoinInput left(there), right(context);
         const detail::NewSibling added = kind == Kind::put
                                              ? detail::NewSibling{.actor = own, .counter = given + 1, .value = value}
@@ -205,15 +205,15 @@ private:
                                std::to_string(siblings_max) + " are kept; fetch them and write one with their context");
         if (kind == Kind::put && summary.value_bytes > siblings_value_bytes_max)
             return failure(Errc::invalid_argument, "write",
-                           "the concurrent values of a key may have " + std::to_string(siblings_value_bytes_max) +
-                               " bytes together, and would have " + std::to_string(summary.value_bytes) +
-                               "; split the value, or fetch and write one with their context");
+                           "the concurrent values of a key are limited to " + std::to_string(siblings_value_bytes_max) +
+                               " bytes in total, but would take " + std::to_string(summary.value_bytes) +
+                               "; split the value, or fetch them and write one value with their context");
         if (summary.stamp_bytes() > bytes_max)
             return failure(Errc::full, "write",
                            "the vector of the key would have " + std::to_string(summary.entries) +
                                " entries, one for each incarnation of a node that wrote it, and take " +
                                std::to_string(summary.stamp_bytes()) + " bytes of " + std::to_string(bytes_max) +
-                               "; call repair() while all nodes are up: it prunes them");
+                               "; call repair() while all nodes are up to prune them");
         return {};
     }
 };

@@ -94,8 +94,8 @@ struct Version {
         const Bytes there = present != nullptr ? named(*present) : Bytes();
         if (context.empty() ? live : context != there)
             return failure(Errc::conflict, "write",
-                           "the present version is " + describe(there) + ", the write names " + describe(context) +
-                               "; read again and write with the context of that read");
+                           "the current version is " + describe(there) + ", but the write expects " +
+                               describe(context) + "; read again and write with the context of that read");
         const std::uint64_t before = present != nullptr ? version(*present) : 0;
         if (before >= version_max)
             return failure(Errc::full, "write", "the key has reached the last version number; use another key");

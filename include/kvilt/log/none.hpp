@@ -98,11 +98,11 @@ public:
     /// @retval Errc::full The memory for the segment could not be allocated.
     Result<void> rotate(std::size_t body_bytes) {
         if (body_bytes > detail::body_bytes_max)
-            return failure(Errc::invalid_argument, "rotate log", "a batch is at most 2 GiB");
+            return failure(Errc::invalid_argument, "rotate log", "the batch exceeds the limit of 2 GiB");
         auto next = std::make_unique<Segment>();
         KVILT_TRY_BLOCK { next->pages = pages(body_bytes); }
         KVILT_CATCH(const std::bad_alloc&) {
-            return failure(Errc::full, "rotate log", "there is no memory for a new segment");
+            return failure(Errc::full, "rotate log", "cannot allocate memory for a new segment");
         }
         next->number = next_;
         const std::lock_guard lock(mutex_);

@@ -173,7 +173,7 @@ private:
 template <LogPolicy L>
 struct WithHistory {
     static_assert(L::provides.has(Capability::durable),
-                  "kvilt: this log has no files, so it keeps no history. Use log::WithHistory<log::Mapped>.");
+                  "kvilt: log::WithHistory requires a log that uses files. Use log::WithHistory<log::Mapped>.");
 
     /// The options of `L`, plus the retention limit.
     using Options = HistoryOptions;

@@ -72,8 +72,8 @@ Result<void> check_nodes(const typename P::Options& options, std::size_t replica
         count = options.nodes.size();
         if constexpr (!P::provides.has(Capability::sharded))
             if (replication_factor == 1 && (count > 1 || !(*options.nodes.begin()).directory.empty()))
-                return refuse("a store with one shard and no replicas is one engine in the directory of the store: "
-                              "leave .nodes out, or choose a partition with several shards, or a replication policy");
+                return refuse("an unsharded, unreplicated store keeps its data in its own directory: leave .nodes out, "
+                              "or choose a sharded partition policy or a replication policy");
     } else {
         count = typename P::Map(options, replication_factor).nodes().size();
     }

@@ -61,8 +61,8 @@ struct Jump {
         for (const NodeSpec& node : options.nodes)
             if (node.capacity != (*options.nodes.begin()).capacity)
                 return failure(Errc::invalid_option, "partition::Jump",
-                               "the nodes have different capacities, which this policy does not support: give all the "
-                               "same capacity, or choose partition::Ring, Slots or Rendezvous");
+                               "the nodes have different capacities, which this policy does not support: give every "
+                               "node the same capacity, or choose partition::Ring, Slots or Rendezvous");
         return {};
     }
 

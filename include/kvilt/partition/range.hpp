@@ -119,14 +119,15 @@ inline Result<void> Range::validate(const Options& options) {
     const auto refuse = [](std::string why) { return failure(Errc::invalid_option, "partition::Range", why); };
     const auto& splits = options.splits;
     if (splits.size() > splits_max)
-        return refuse(std::to_string(splits.size()) + " splits are too many, at most " + std::to_string(splits_max));
+        return refuse(std::to_string(splits.size()) + " splits are too many; the limit is " +
+                      std::to_string(splits_max));
     for (std::size_t i = 0; i < splits.size(); ++i) {
-        if (splits[i].empty()) return refuse("a split is empty: no key is below it, so leave it out");
-        if (splits[i].size() > key_bytes_max) return refuse("a split is longer than a key may be");
+        if (splits[i].empty()) return refuse("a split is empty: remove it, because no key sorts before it");
+        if (splits[i].size() > key_bytes_max) return refuse("a split is longer than the maximum key size");
         if (i == 0 || splits[i - 1] < splits[i]) continue;
-        std::string why = "splits must ascend, but \"";
+        std::string why = "splits must be in ascending order, but \"";
         detail::append_escaped(why, splits[i - 1]);
-        why += "\" stands before \"";
+        why += "\" comes before \"";
         detail::append_escaped(why, splits[i]);
         return refuse(why + "\": sort them and remove duplicates");
     }

@@ -58,7 +58,8 @@ private:
 ///   with the square root of the number of points, but every point is a shard and takes memory.
 template <std::size_t VirtualNodes = 128>
 struct Ring {
-    static_assert(VirtualNodes >= 1, "kvilt: a node of a ring needs a point: take partition::Ring<128>.");
+    static_assert(VirtualNodes >= 1,
+                  "kvilt: partition::Ring requires at least one virtual node. Use the default, partition::Ring<128>.");
 
     /// The nodes of the store. Set them through the `.partition` field of the store's options.
     struct Options {
@@ -91,8 +92,8 @@ struct Ring {
         for (const NodeSpec& node : options.nodes) points += detail::RingPoints::count_of(node, VirtualNodes);
         if (points >= 1 && points <= static_cast<double>(points_max)) return {};
         return failure(Errc::invalid_option, "partition::Ring",
-                       "the capacities make " + detail::text_of(points) + " points, but must make 1 to " +
-                           std::to_string(points_max) + ": state them relative to a usual node of capacity 1");
+                       "the node capacities yield " + detail::text_of(points) + " points, but must yield 1 to " +
+                           std::to_string(points_max) + ": scale them so that a typical node has capacity 1");
     }
 
     /// The hash ring. Each point defines one shard, which covers the hashes since the previous point.

@@ -12,8 +12,8 @@ namespace kvilt::partition {
 /// Keys are placed exactly as `P` places them, so you can add or remove this wrapper when you reopen a store.
 template <PartitionPolicy P>
 struct ScatterGather {
-    static_assert(!P::Map::ordered, "kvilt: this partition keeps keys in order by itself, so its scans need no "
-                                    "merging. Use it without partition::ScatterGather.");
+    static_assert(!P::Map::ordered,
+                  "kvilt: this partition policy already keeps keys in order. Use it without partition::ScatterGather.");
 
     /// The options of `P`.
     using Options = typename P::Options;

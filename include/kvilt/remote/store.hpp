@@ -55,7 +55,7 @@ public:
     /// @retval Errc::invalid_option An option is invalid, a TLS file cannot be read, or the endpoints belong to
     ///   different clusters.
     /// @retval Errc::unavailable No server could be reached in time.
-    /// @retval Errc::incompatible The key layout recorded on the server conflicts with `options`.
+    /// @retval Errc::incompatible The store has a key layout that this version of kvilt does not support.
     /// @retval Errc::io The servers rejected the connection. `os_code` is `EACCES` if they rejected the credentials,
     ///   and `ENOTSUP` if a forked child process tried to use etcd.
     [[nodiscard]] static Result<RemoteStore> open(const Options& options = {}) {
@@ -86,6 +86,7 @@ private:
     Owner backend_;
 };
 
+/// @cond
 namespace compose {
 template <remote::Engine E>
 struct Assembled<E> {

@@ -39,7 +39,7 @@ namespace kvilt::replication {
 template <std::size_t N = 3, Ack ack = Ack::majority>
 struct LeaderFollower {
     static_assert(N >= 2 && N <= 16,
-                  "kvilt: LeaderFollower<N, ack> has 2 to 16 copies: one copy is replication::None.");
+                  "kvilt: LeaderFollower<N, ack> requires 2 to 16 replicas. For a single copy, use replication::None.");
 
     /// Controls how lagging followers catch up. Set these through the `.replication` field of the store's options.
     struct Options {

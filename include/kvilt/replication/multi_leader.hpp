@@ -27,9 +27,10 @@ namespace kvilt::replication {
 /// @tparam N The number of replicas of each key at each site. `Sites * N` must not exceed 16.
 template <std::size_t Sites = 2, std::size_t N = 3>
 struct MultiLeader {
-    static_assert(Sites >= 2, "kvilt: MultiLeader<Sites, N> is for two sites or more: for one, use Quorum<N, R, W>.");
-    static_assert(N >= 1 && Sites <= 16 && Sites * N <= 16,
-                  "kvilt: MultiLeader<Sites, N> has N copies at each site, and at most 16 in all: choose fewer.");
+    static_assert(Sites >= 2,
+                  "kvilt: MultiLeader<Sites, N> requires at least two sites. For a single site, use Quorum<N, R, W>.");
+    static_assert(N >= 1 && Sites <= 16 && Sites * N <= 16, "kvilt: MultiLeader<Sites, N> requires N >= 1 and Sites * "
+                                                            "N <= 16. Use fewer sites or fewer replicas per site.");
 
     /// Options for multi-site replication. Set them through the `.replication` field of the store's options.
     struct Options {
@@ -87,16 +88,17 @@ struct MultiLeader {
             else
                 ++at->second;
         }
-        const std::string wanted = std::to_string(Sites) + " sites with " + std::to_string(N) + " nodes or more each";
+        const std::string wanted = std::to_string(Sites) + " sites with at least " + std::to_string(N) + " nodes each";
         for (const auto& [site, count] : found) {
-            if (site.empty()) return refuse("a node has no site: name " + wanted + ", as {.site = \"bern\"}");
+            if (site.empty())
+                return refuse("a node has no site: specify " + wanted + ", using for example {.site = \"bern\"}");
             if (count < N)
                 return refuse("site " + site + " has " + std::to_string(count) + " of the " + std::to_string(N) +
-                              " nodes that it needs: name " + wanted);
+                              " nodes that it needs: specify " + wanted);
         }
         if (found.size() != Sites)
             return refuse("the nodes are at " + std::to_string(found.size()) +
-                          (found.size() == 1 ? " site" : " sites") + ": name " + wanted);
+                          (found.size() == 1 ? " site" : " sites") + ": specify " + wanted);
         const auto is_chosen = [&](const auto& site) { return site.first == options.site; };
         if (options.site.empty() || std::any_of(found.begin(), found.end(), is_chosen)) return {};
         return refuse("no node is at the site " + options.site + ": choose one that has nodes");
@@ -138,7 +140,7 @@ private:
                            "level linearizable needs replication::Quorum<N, R, W, Mode::linearizable>");
         if (level == ConsistencyLevel::two && N < 2)
             return failure(Errc::invalid_argument, "choose level",
-                           "level two needs two copies at a site, there is one");
+                           "level two needs two replicas per site, but there is only one");
         return {};
     }
 };

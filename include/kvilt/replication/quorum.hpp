@@ -59,7 +59,7 @@ namespace kvilt::replication {
 /// @tparam mode Whether the quorum is strict, linearizable or sloppy.
 template <std::size_t N = 3, std::size_t R = 2, std::size_t W = 2, Mode mode = Mode::strict>
 struct Quorum {
-    static_assert(N >= 1 && N <= 16, "kvilt: Quorum<N, R, W> has 1 to 16 copies: more replicas only cost time.");
+    static_assert(N >= 1 && N <= 16, "kvilt: Quorum<N, R, W> requires 1 to 16 replicas. Choose an N in that range.");
     static_assert(1 <= R && R <= N && 1 <= W && W <= N,
                   "kvilt: Quorum<N, R, W> must have 1 <= R <= N and 1 <= W <= N: at most N replicas can answer.");
 
@@ -144,7 +144,8 @@ private:
             return failure(Errc::invalid_argument, "choose level",
                            "level linearizable needs replication::Quorum<N, R, W, Mode::linearizable>");
         if (level == ConsistencyLevel::two && N < 2)
-            return failure(Errc::invalid_argument, "choose level", "level two needs two copies, there is one");
+            return failure(Errc::invalid_argument, "choose level",
+                           "level two needs two replicas, but there is only one");
         return {};
     }
 };
@@ -153,10 +154,11 @@ private:
 
 namespace kvilt::unsafe {
 
-/// Allows `Replication` to be combined with a log that can lose acknowledged writes in a crash.
+/// Lets a linearizable replication policy use a log that can lose acknowledged writes in a crash or a power failure.
 ///
-/// Such combinations are normally rejected at compile time. Use this wrapper only if the loss is acceptable, for
-/// example because the ring's data is never reopened after the process exits.
+/// A linearizable ring normally requires a log that survives a process crash and is synced on every write. Use this
+/// wrapper only if the loss is acceptable, for example because the ring's data is never reopened after the process
+/// exits.
 template <class Replication>
 struct volatile_replicas : Replication {
     /// The capabilities of `Replication`, plus the marker that disables the check.

@@ -30,7 +30,7 @@ namespace kvilt {
 ///
 /// **Storage errors.** An operation that reads or writes a node's data passes on that node's errors: `Errc::io` if a
 /// system call fails, `Errc::full` if the node is out of space, `Errc::corruption` if its data is damaged, and
-/// `Errc::read_only` if it was opened read-only or an earlier write failed.
+/// `Errc::read_only` if it stopped accepting writes after an earlier failure.
 ///
 /// **Membership changes.** join(), leave(), remove(), replace(), set_capacity(), split() and continue_moves() compile
 /// only for rings that use partition::Slots or partition::Range together with replication::Quorum or
@@ -252,10 +252,8 @@ public:
     ///
     /// @throws Exception With `Errc::closed` if the store has been closed.
     void maintain_every(Duration interval, const MaintainOptions& options = {}) {
-        static_assert(
-            Ring::Threads::many && Ring::P::on_disk,
-            "kvilt: only a ring on disk with threads::Many has a thread for maintenance: call maintain() from "
-            "time to time instead.");
+        static_assert(Ring::Threads::many && Ring::P::on_disk, "kvilt: maintain_every() requires an on-disk ring with "
+                                                               "threads::Many. Call maintain() periodically instead.");
         maintenance().run_every(interval, options);
     }
 
@@ -404,10 +402,9 @@ public:
     /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> split(KeyView key, const MoveProgress& progress = {}) {
-        static_assert(
-            cluster::shards_can_split<Ring>,
-            "kvilt: only a ring with partition::Range splits shards, and only if its nodes can join and leave: choose "
-            "that, or partition::Slots with more slots.");
+        static_assert(cluster::shards_can_split<Ring>,
+                      "kvilt: split() requires a ring that uses partition::Range and supports membership changes. Use "
+                      "such a ring, or use partition::Slots with more slots.");
         KVILT_TRY(cluster_.check());
         KVILT_TRY(check_no_row_key(key));
         return changes().split({std::string(key)}, progress);
@@ -457,11 +454,10 @@ private:
     }
 
     auto changes() const {
-        static_assert(
-            cluster::members_can_change<Ring>,
-            "kvilt: nodes can join and leave only a ring with partition::Slots or Range, and with replication::Quorum "
-            "or LeaderFollower<N>, where N is at least 3 and a majority acknowledges writes: choose these, or copy the "
-            "store into a new one with other nodes.");
+        static_assert(cluster::members_can_change<Ring>,
+                      "kvilt: membership changes require partition::Slots or Range, and either replication::Quorum or "
+                      "LeaderFollower<N> with N >= 3 and without Ack::async. Use these policies, or copy the data into "
+                      "a new store with the nodes that you want.");
         if constexpr (cluster::members_can_change<Ring>)
             return cluster::MemberChanges<Ring>(*cluster_);
         else

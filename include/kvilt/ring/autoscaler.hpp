@@ -148,10 +148,11 @@ private:
         const auto refuse = [](const char* why) { return failure(Errc::invalid_option, "scale ring", why); };
         options.nodes_min = std::max(options.nodes_min, copies);
         if (!(options.requests_per_second_per_node > 0))
-            return refuse("requests_per_second_per_node must be above 0: measure what one node should take");
+            return refuse(
+                "requests_per_second_per_node must be positive: set it to the request rate that one node can handle");
         if (options.nodes_max < options.nodes_min)
-            return refuse("nodes_max is below nodes_min, or below the number of replicas");
-        if (!options.new_node) return refuse("new_node is no function");
+            return refuse("nodes_max must not be less than nodes_min or the replication factor");
+        if (!options.new_node) return refuse("new_node must not be empty");
         return options;
     }
 

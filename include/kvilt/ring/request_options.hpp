@@ -17,7 +17,7 @@ struct NeedsExpiringRing {
     template <class Time>
     constexpr NeedsExpiringRing(const Time&) { // must convert implicitly from any time type
         static_assert(std::is_void_v<Time>,
-                      "kvilt: on a ring only values that are put with conflict::ExpiringLastWriteWins can expire. "
+                      "kvilt: on a ring, a TTL can only be set on a put, and requires conflict::ExpiringLastWriteWins. "
                       "Include <kvilt/expiry.hpp> and add this policy to the store.");
     }
 };

@@ -26,7 +26,7 @@ namespace kvilt::filter {
 ///   use more memory. The default gives a false positive rate of about 1%.
 template <std::size_t bits_per_key = 10>
 struct Bloom {
-    static_assert(bits_per_key >= 2 && bits_per_key <= 64, "kvilt: filter::Bloom takes 2 to 64 bits a key");
+    static_assert(bits_per_key >= 2 && bits_per_key <= 64, "kvilt: filter::Bloom requires 2 to 64 bits per key");
 
     /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "filter::Bloom";

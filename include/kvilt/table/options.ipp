@@ -10,7 +10,7 @@ KVILT_DECL Result<void> check_options(const Options& options) {
         return failure(Errc::invalid_option, "table options", "file_bytes_max must be from 4 KiB to 1 GiB");
     if (options.level_bytes_base < options.file_bytes_max)
         return failure(Errc::invalid_option, "table options",
-                       "level_bytes_base is below file_bytes_max: a level must have room for one file");
+                       "level_bytes_base must be at least file_bytes_max, so that a level can hold one file");
     const std::size_t block = options.block_bytes;
     if (block != 0 && (block < 512 || block > 256_KiB || (block & (block - 1)) != 0))
         return failure(Errc::invalid_option, "table options",

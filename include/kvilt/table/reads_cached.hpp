@@ -6,6 +6,7 @@
 
 #include <memory>
 
+/// @cond
 namespace kvilt::table_file {
 
 // Reads blocks with system calls and verifies each block every time it comes from the file. With threads::Many, it is
@@ -97,7 +98,8 @@ private:
     Result<void> read(const std::string& path, std::uint64_t offset, char* to, std::size_t bytes) const {
         KVILT_TRY_ASSIGN(got, file_->read_at(offset, to, bytes));
         if (got != bytes)
-            return failure(Errc::corruption, "read table", path + ": was cut short while it was open" + damage_cure);
+            return failure(Errc::corruption, "read table",
+                           path + ": the file was truncated while it was open" + damage_cure);
         return {};
     }
 

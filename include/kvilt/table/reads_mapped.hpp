@@ -8,6 +8,7 @@
 #include <memory>
 #include <vector>
 
+/// @cond
 namespace kvilt::table_file {
 
 // A fixed-size, thread-safe bitset.

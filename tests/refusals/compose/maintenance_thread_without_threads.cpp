@@ -1,4 +1,4 @@
-// expect: kvilt: only a ring on disk with threads::Many has a thread for maintenance
+// expect: kvilt: maintain_every() requires an on-disk ring with threads::Many
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: MultiLeader<Sites, N> has N copies at each site, and at most 16 in all: choose fewer.
+// expect: kvilt: MultiLeader<Sites, N> requires N >= 1 and Sites * N <= 16
 #include <kvilt/replication/multi_leader.hpp>
 
 template struct kvilt::replication::MultiLeader<6, 3>;

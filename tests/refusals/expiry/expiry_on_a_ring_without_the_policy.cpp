@@ -1,4 +1,4 @@
-// expect: kvilt: on a ring only values that are put with conflict::ExpiringLastWriteWins can expire
+// expect: kvilt: on a ring, a TTL can only be set on a put, and requires conflict::ExpiringLastWriteWins
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/presets.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: nodes can join and leave only a ring with partition::Slots
+// expect: kvilt: membership changes require partition::Slots or Range, and either replication::Quorum
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/multi_leader.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: a store with conflict::Crdt has counters and sets, and a plain put would replace what others have
+// expect: kvilt: a store with conflict::Crdt holds counters and sets, and a plain put would overwrite
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/crdt.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: a Rebalancer moves shards between nodes, so these must be able to join and leave
+// expect: kvilt: Rebalancer requires a ring that supports membership changes
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/rebalancer.hpp>
 

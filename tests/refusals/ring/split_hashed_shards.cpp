@@ -1,4 +1,4 @@
-// expect: kvilt: only a ring with partition::Range splits shards
+// expect: kvilt: split() requires a ring that uses partition::Range
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

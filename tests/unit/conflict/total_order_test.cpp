@@ -146,13 +146,13 @@ TEST_CASE("a write must name the present version, and the error names both versi
     const Cell present = second.cell();
     const auto stale = Version::write(&present, Version::context(first.cell()), by, Kind::put, "3", scratch);
     REQUIRE_FALSE(stale);
-    CHECK(stale.error().message() ==
-          "write: version conflict: the present version is 2 of node 2 (incarnation 1), the write names 1 of node 2 "
-          "(incarnation 1); read again and write with the context of that read");
+    CHECK(stale.error().message() == "write: version conflict: the current version is 2 of node 2 (incarnation 1), but "
+                                     "the write expects 1 of node 2 "
+                                     "(incarnation 1); read again and write with the context of that read");
     const auto blind = Version::write(&present, "", by, Kind::put, "3", scratch);
     REQUIRE_FALSE(blind);
     CHECK(blind.error() == Errc::conflict);
-    CHECK(blind.error().message().find("the write names none") != std::string::npos);
+    CHECK(blind.error().message().find("the write expects none") != std::string::npos);
     CHECK(Version::write(nullptr, Version::context(present), by, Kind::put, "3", scratch).error() == Errc::conflict);
     CHECK(Version::write(&present, "xyz", by, Kind::put, "3", scratch).error() == Errc::invalid_argument);
     CHECK(Version::write(&present, Version::context(present), by, Kind::put, "3", scratch));

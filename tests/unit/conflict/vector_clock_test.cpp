@@ -122,9 +122,8 @@ TEST_CASE("an erase without context is refused for an existing key, and has no e
     node.put("", "a");
     const auto refused = node.write("", Kind::tombstone, "");
     REQUIRE_FALSE(refused);
-    CHECK(refused.error().message() ==
-          "erase: version conflict: without a context it could erase values that nobody has "
-          "read; read, then erase with that context");
+    CHECK(refused.error().message() == "erase: version conflict: an erase without a context could delete values that "
+                                       "were never read; fetch the key and pass its context");
     CHECK(node.values() == Values{"a"});
 }
 

@@ -324,8 +324,9 @@ TEST_CASE("a key is found among any splits, whatever they have in common") {
 TEST_CASE("splits must ascend, and the error names the two that do not") {
     const auto refused = partition::Range::validate({.splits = {"a", "c", "b\n"}});
     REQUIRE_FALSE(refused);
-    CHECK(refused.error().message() == "partition::Range: invalid option: splits must ascend, but \"c\" stands before "
-                                       "\"b%0A\": sort them and remove duplicates");
+    CHECK(refused.error().message() ==
+          "partition::Range: invalid option: splits must be in ascending order, but \"c\" comes before "
+          "\"b%0A\": sort them and remove duplicates");
     CHECK_FALSE(partition::Range::validate({.splits = {"a", "a"}}));
     CHECK_FALSE(partition::Range::validate({.splits = {""}}));
     CHECK(partition::Range::validate({.splits = {"a", "b"}}));

@@ -232,7 +232,7 @@ TEST_CASE("items may have other types, and errors say what is wrong") {
     for (const int number : {300, -1, 7}) sets.insert("numbers", number).value();
     CHECK(sets.get<int>("numbers").value() == std::vector{-1, 7, 300});
     CHECK(sets.get<double>("numbers").error() == Errc::incompatible);
-    CHECK(Counters(store).add("numbers").error().message().find("the key has a set") != std::string::npos);
+    CHECK(Counters(store).add("numbers").error().message().find("the key holds a set") != std::string::npos);
     CHECK(Counters(store).get("numbers").error() == Errc::incompatible);
     Counters(store).add("likes").value();
     CHECK(sets.get("likes").error() == Errc::incompatible);

@@ -171,10 +171,11 @@ TEST_CASE("a store whose nodes are not at the right sites is refused with a sent
     CHECK(why({here, here, here, there, there, there}, "oslo") == "");
     CHECK(why({here, here, here, there, there, there}, "rome").find("no node is at the site rome") !=
           std::string::npos);
-    CHECK(why({}).find("a node has no site: name 2 sites with 3 nodes or more each") != std::string::npos);
+    CHECK(why({}).find("a node has no site: specify 2 sites with at least 3 nodes each") != std::string::npos);
     CHECK(why(6).find("a node has no site") != std::string::npos);
     CHECK(why({here, here, here, here, there, there}).find("site oslo has 2 of the 3 nodes") != std::string::npos);
-    CHECK(why({here, here, here, here, here, here}).find("the nodes are at 1 site: name 2 sites") != std::string::npos);
+    CHECK(why({here, here, here, here, here, here}).find("the nodes are at 1 site: specify 2 sites") !=
+          std::string::npos);
 }
 
 TEST_CASE("a map works on a ring with several sites") {

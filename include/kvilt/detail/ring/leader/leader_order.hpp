@@ -67,8 +67,8 @@ struct LeaderOrder {
             const Bytes there = present == nullptr ? Bytes() : named(*present);
             if (context.empty() ? present == nullptr || erased(*present) : context == there) return {};
             return failure(Errc::conflict, "write",
-                           "the present version is " + describe(there) + ", the write names " + describe(context) +
-                               "; read again and write with the context of that read");
+                           "the current version is " + describe(there) + ", but the write expects " +
+                               describe(context) + "; read again and write with the context of that read");
         }
     }
 
