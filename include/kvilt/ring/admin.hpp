@@ -28,10 +28,6 @@ namespace kvilt {
 /// The handle remains valid if the store is moved. Once the store is closed or destroyed, operations fail with
 /// `Errc::closed`; those that do not return a `Result` throw the error as a kvilt::Exception.
 ///
-/// **Storage errors.** An operation that reads or writes a node's data passes on that node's errors: `Errc::io` if a
-/// system call fails, `Errc::full` if the node is out of space, `Errc::corruption` if its data is damaged, and
-/// `Errc::read_only` if it stopped accepting writes after an earlier failure.
-///
 /// **Membership changes.** join(), leave(), remove(), replace(), set_capacity(), split() and continue_moves() compile
 /// only for rings that use partition::Slots or partition::Range together with replication::Quorum or
 /// replication::LeaderFollower. With LeaderFollower, the ring must have at least three replicas and must not use
@@ -90,11 +86,13 @@ public:
     /// Shuts a node down cleanly, syncing its log if the log policy supports that.
     ///
     /// maintain() does not restart a stopped node, so it stays down until you call start(). You can also stop a node
-    /// that is already down, to keep it from being restarted.
+    /// that is already down, to keep it from being restarted. If closing the node fails, it is stopped regardless.
     ///
     /// @retval Errc::invalid_argument The ring has no such node.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only The node could not be closed cleanly. It is
-    ///   stopped regardless.
+    /// @retval Errc::io A system call failed while closing the node.
+    /// @retval Errc::full The node ran out of space while closing.
+    /// @retval Errc::corruption The node's data is damaged.
+    /// @retval Errc::read_only The node had stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<void> stop(NodeId node) {
         KVILT_TRY(cluster_.check());
@@ -132,7 +130,9 @@ public:
     /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
     /// @retval Errc::locked Another store has the node's directory open.
     /// @retval Errc::unavailable The node started, but its hints could not be delivered.
-    /// @retval Errc::io, Errc::full, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<void> start(NodeId node) {
         KVILT_TRY(cluster_.check());
@@ -156,8 +156,10 @@ public:
     ///   replica; in both cases the node's files are left intact. Also returned if a node stops responding during the
     ///   rebuild.
     /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
-    /// @retval Errc::locked Another store has the node's directory open.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     OwningResult<RebuildReport> rebuild(NodeId node) { return rebuild({node}, cluster::AcceptedLoss::some_writes); }
 
@@ -168,8 +170,10 @@ public:
     /// @retval Errc::invalid_argument One of the nodes is not in the ring.
     /// @retval Errc::unavailable Another node is down and must be started first, or a node stopped responding.
     /// @retval Errc::incompatible A directory belongs to another node, ring or composition.
-    /// @retval Errc::locked Another store has one of the directories open.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     OwningResult<RebuildReport> rebuild(const std::vector<NodeId>& nodes) {
         return rebuild(nodes, cluster::AcceptedLoss::everything);
@@ -208,7 +212,10 @@ public:
     ///
     /// @retval Errc::unavailable No node is running, a node stopped responding, or a damaged node could not be rebuilt
     ///   because another node is down.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     OwningResult<RepairReport> repair() {
         KVILT_TRY(cluster_.check());
@@ -262,7 +269,10 @@ public:
     /// @return The number of nodes that were rebuilt.
     /// @retval Errc::unavailable A damaged node could not be rebuilt because another node is down or a shard has no
     ///   other replica.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error prevented a rebuild.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<std::uint64_t> scrub() {
         KVILT_TRY(cluster_.check());
@@ -279,7 +289,8 @@ public:
     ///
     /// @return The number of differing keys, summed over every pair of running nodes that can reach each other.
     /// @retval Errc::unavailable A node stopped responding.
-    /// @retval Errc::io, Errc::corruption A node's data could not be read.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::closed The store has been closed.
     Result<std::uint64_t> differences() {
         KVILT_TRY(cluster_.check());
@@ -314,7 +325,10 @@ public:
     /// @retval Errc::exists The directory is not empty, or overlaps another node's directory.
     /// @retval Errc::not_found The parent of the directory does not exist.
     /// @retval Errc::incompatible The directory belongs to another ring.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> join(const NodeSpec& spec = {}, const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
@@ -327,7 +341,10 @@ public:
     /// @param progress An optional callback, invoked after each batch of shards.
     /// @retval Errc::invalid_argument The ring has no such node, or would be left with fewer nodes than replicas.
     /// @retval Errc::unavailable A node is down or unreachable.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> leave(NodeId node, const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
@@ -346,7 +363,10 @@ public:
     ///   replicas.
     /// @retval Errc::unavailable A shard has no other running replica, or another node is down and must be started
     ///   first.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> remove(NodeId node, const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
@@ -368,7 +388,10 @@ public:
     /// @retval Errc::exists The directory is not empty, or overlaps another node's directory.
     /// @retval Errc::not_found The parent of the directory does not exist.
     /// @retval Errc::incompatible The old or the new directory belongs to another node or ring.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     OwningResult<RebuildReport> replace(NodeId node, const NodeSpec& spec) {
         KVILT_TRY(cluster_.check());
@@ -382,7 +405,10 @@ public:
     /// @param progress An optional callback, invoked after each batch of shards.
     /// @retval Errc::invalid_argument The ring has no such node, or `capacity` is out of range.
     /// @retval Errc::unavailable A node is down or unreachable.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> set_capacity(NodeId node, double capacity, const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
@@ -399,7 +425,10 @@ public:
     /// @retval Errc::invalid_argument The key is empty, exceeds 64 KiB or has the prefix reserved for maps and tables,
     ///   or the ring already has the maximum of 4,096 shards.
     /// @retval Errc::unavailable A node is down or unreachable.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> split(KeyView key, const MoveProgress& progress = {}) {
         static_assert(cluster::shards_can_split<Ring>,
@@ -415,7 +444,10 @@ public:
     ///
     /// @param progress An optional callback, invoked after each batch of shards.
     /// @retval Errc::unavailable A node is down or unreachable.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> continue_moves(const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());

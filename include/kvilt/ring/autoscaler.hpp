@@ -114,9 +114,14 @@ public:
     /// AutoscalerOptions::new_node are passed on unchanged.
     ///
     /// @retval Errc::unavailable A node is down or unreachable, so the membership cannot change.
-    /// @retval Errc::invalid_argument, Errc::exists, Errc::not_found, Errc::incompatible ClusterAdmin::join() rejected
-    ///   the new node.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::invalid_argument The new node's capacity is out of range, or the ring has no node numbers left.
+    /// @retval Errc::exists The new node's directory is not empty, or overlaps another node's directory.
+    /// @retval Errc::not_found The parent of the new node's directory does not exist.
+    /// @retval Errc::incompatible The new node's directory belongs to another ring.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     [[nodiscard]] OwningResult<ScalingReport> step() {
         KVILT_TRY(store_.check());

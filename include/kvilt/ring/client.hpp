@@ -155,7 +155,8 @@ public:
     /// @retval Errc::invalid_argument The replication policy does not support `options.level`, or the key has the
     ///   prefix reserved for maps and tables.
     /// @retval Errc::incompatible A value cannot be decoded as `Value`.
-    /// @retval Errc::corruption, Errc::io The replicas could not read the key.
+    /// @retval Errc::corruption Every replica that answered has damaged data.
+    /// @retval Errc::io In a ring with leaders, a system call failed on the node that served the read.
     /// @retval Errc::closed The store has been closed.
     template <class Value = std::string>
     [[nodiscard]] OwningResult<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const {

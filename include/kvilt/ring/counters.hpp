@@ -38,7 +38,9 @@ public:
     /// @retval Errc::invalid_argument The key is too long or reserved, or the store does not support `options`.
     /// @retval Errc::full A replica is out of space, or the counter has accumulated too much per-node state. In the
     ///   latter case, start all nodes and call ClusterAdmin::repair().
-    /// @retval Errc::io, Errc::corruption, Errc::read_only The replicas could not store the write.
+    /// @retval Errc::io A system call failed on the replicas.
+    /// @retval Errc::corruption The replicas' data is damaged.
+    /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<WriteSummary> add(KeyView key, std::int64_t amount = 1, const RingWriteOptions& options = {}) {
         return client_.write(key, Ring::Conflict::add(amount), options);
@@ -49,7 +51,7 @@ public:
     /// @retval Errc::unavailable Too few replicas answered.
     /// @retval Errc::incompatible The key holds a set.
     /// @retval Errc::invalid_argument The key is reserved, or the store does not support `options.level`.
-    /// @retval Errc::corruption, Errc::io The replicas could not read the key.
+    /// @retval Errc::corruption Every replica that answered has damaged data.
     /// @retval Errc::closed The store has been closed.
     [[nodiscard]] Result<std::int64_t> get(KeyView key, const ReadOptions& options = {}) const {
         std::int64_t sum = 0;
@@ -68,7 +70,10 @@ public:
     /// @retval Errc::unavailable Too few replicas are reachable. The counter is unchanged.
     /// @retval Errc::unknown Too few replicas confirmed the deletion. It may or may not have been applied.
     /// @retval Errc::invalid_argument The key is too long or reserved, or `options` is not valid for this store.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only The replicas could not store the write.
+    /// @retval Errc::io A system call failed on the replicas.
+    /// @retval Errc::full The replicas are out of space.
+    /// @retval Errc::corruption The replicas' data is damaged.
+    /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<WriteSummary> erase(KeyView key, const RingWriteOptions& options = {}) {
         return client_.erase(key, options);

@@ -96,7 +96,10 @@ public:
     ///
     /// @retval Errc::unavailable A node is down or unreachable, so shards cannot move.
     /// @retval Errc::invalid_argument A concurrent membership change invalidated the planned move or split.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only A storage error occurred on one of the nodes.
+    /// @retval Errc::io A system call failed on one of the nodes.
+    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::corruption A node's data is damaged.
+    /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     [[nodiscard]] OwningResult<RebalancingReport> step() {
         KVILT_TRY(store_.check());

@@ -39,7 +39,9 @@ public:
     /// @retval Errc::invalid_argument The key or item is too long, the key is reserved, or the store does not support
     ///   `options`.
     /// @retval Errc::full The set has reached its size limit, or a replica is out of space.
-    /// @retval Errc::io, Errc::corruption, Errc::read_only The replicas could not store the write.
+    /// @retval Errc::io A system call failed on the replicas.
+    /// @retval Errc::corruption The replicas' data is damaged.
+    /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     template <class Item>
     Result<WriteSummary> insert(KeyView key, const Item& item, const RingWriteOptions& options = {}) {
@@ -57,7 +59,10 @@ public:
     /// @retval Errc::conflict A tombstone purge ran between the read and the write on three consecutive attempts.
     /// @retval Errc::incompatible The key holds a counter.
     /// @retval Errc::invalid_argument The key is too long or reserved, or the store does not support `options`.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only The replicas could not store the write.
+    /// @retval Errc::io A system call failed on the replicas.
+    /// @retval Errc::full The replicas are out of space.
+    /// @retval Errc::corruption The replicas' data is damaged.
+    /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     template <class Item>
     Answer<bool> remove(KeyView key, const Item& item, const RingWriteOptions& options = {}) {
@@ -85,7 +90,7 @@ public:
     /// @retval Errc::unavailable Too few replicas answered.
     /// @retval Errc::incompatible The key holds a counter, or an item cannot be decoded as `Item`.
     /// @retval Errc::invalid_argument The key is reserved, or the store does not support `options.level`.
-    /// @retval Errc::corruption, Errc::io The replicas could not read the key.
+    /// @retval Errc::corruption Every replica that answered has damaged data.
     /// @retval Errc::closed The store has been closed.
     template <class Item = std::string>
     [[nodiscard]] OwningResult<std::vector<Item>> get(KeyView key, const ReadOptions& options = {}) const {
@@ -109,7 +114,10 @@ public:
     /// @retval Errc::unavailable Too few replicas are reachable. The set is unchanged.
     /// @retval Errc::unknown Too few replicas confirmed the removal. It is safe to retry.
     /// @retval Errc::invalid_argument The key is too long or reserved, or `options` is not valid for this store.
-    /// @retval Errc::io, Errc::full, Errc::corruption, Errc::read_only The replicas could not store the write.
+    /// @retval Errc::io A system call failed on the replicas.
+    /// @retval Errc::full The replicas are out of space.
+    /// @retval Errc::corruption The replicas' data is damaged.
+    /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<WriteSummary> erase(KeyView key, const RingWriteOptions& options = {}) {
         return client_.erase(key, options);
