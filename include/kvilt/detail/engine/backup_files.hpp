@@ -1,4 +1,4 @@
-// The files of a backup: their list, and the writer that shares with an earlier backup what has not changed.
+// The file list of a backup, and the writer that shares unchanged files with the previous backup.
 // docs/formats/backup.md
 #pragma once
 
@@ -19,7 +19,7 @@
 
 namespace kvilt::engine {
 
-// XXH3 of bytes that come in parts: what `xxhsum -H3` says of a file.
+// A streaming XXH3 hash. For a whole file, the result matches the output of `xxhsum -H3`.
 class ContentHash {
 public:
     ContentHash() noexcept { XXH3_64bits_reset(&state_); }
@@ -30,11 +30,11 @@ private:
     XXH3_state_t state_;
 };
 
-// Calls Result<void> use(Bytes) for all parts of a file in order.
+// Reads a file in chunks, and calls `use(Bytes)`, which returns Result<void>, for each chunk in order.
 template <class Use>
 Result<void> read_parts(const File& file, Use&& use) {
     KVILT_TRY_ASSIGN(bytes, file.size());
-    // One byte more than a small file has, so that the first read finds its end.
+    // The extra byte lets the first read of a small file detect its end.
     std::string part(static_cast<std::size_t>(std::min<std::uint64_t>(bytes + 1, 1_MiB)), '\0');
     for (std::uint64_t offset = 0;;) {
         KVILT_TRY_ASSIGN(count, file.read_at(offset, part.data(), part.size()));
@@ -44,53 +44,53 @@ Result<void> read_parts(const File& file, Use&& use) {
     }
 }
 
-// The content of a small file; empty if it does not exist.
+// Returns the contents of a small file, or an empty string if it does not exist.
 KVILT_DECL Result<std::string> read_text(FileSystem& files, const std::string& path);
 
-// The store that a backup was made of. All copies of a store have its identity. A restored backup or a checkpoint has
-// another lineage; a copy that was made with `cp -r` differs only in its location.
+// Identifies the store that a backup was taken from. All copies of a store share its identity. A restored backup or a
+// checkpoint has a new lineage, whereas a copy made with `cp -r` differs only in its location.
 struct BackupSource {
     static constexpr const char* name = "/SOURCE";
-    std::string lineage{};   // empty for a store that kvilt has not made as a copy, and in backups of version 0.6.0
-    FileId id{};             // of the directory; only the inode is stored
-    std::string directory{}; // where the store was; empty in backups of version 0.6.0
+    std::string lineage{};   // empty unless kvilt created the store as a copy; empty in 0.6.0 backups
+    FileId id{};             // identifies the directory; only the inode is stored
+    std::string directory{}; // the store's path; empty in 0.6.0 backups
 
     KVILT_DECL static Result<BackupSource> of_store(FileSystem& files, const std::string& directory);
 
     KVILT_DECL static Result<BackupSource> of_backup(FileSystem& files, const std::string& backup);
 
-    // Whether this is the same copy of the store as `earlier`. Either the path or the inode may have changed: a store
-    // can be renamed, and some file systems number their inodes anew at each mount.
+    // Returns true if this is the same copy of the store as `earlier`. Either the path or the inode may differ, because
+    // a store can be renamed and some file systems assign new inode numbers on every mount.
     KVILT_DECL bool continues(const BackupSource& earlier) const noexcept;
 
     std::string encode() const { return lineage + "\n" + std::to_string(id.inode) + "\n" + directory + "\n"; }
 };
 
-// A file of a log is stored in parts, with the offset of each at the end of its name. Removes it from the name, and
-// returns it; 0 for other files.
+// A log file is stored in parts whose names end with their offsets. Strips that suffix from `path` and returns the
+// offset, or returns 0 for any other file.
 KVILT_DECL std::uint64_t take_offset(std::string& path);
 
 struct BackupFile {
-    std::string path{};       // within the backup
-    std::uint64_t bytes = 0;  //
+    std::string path{}; // relative to the backup
+    std::uint64_t bytes = 0;
     std::uint64_t hash = 0;   // ContentHash
-    std::uint64_t origin = 0; // number of the backup that wrote the file: later ones have a hard link to it
+    std::uint64_t origin = 0; // the backup that wrote the file; later backups hard-link to it
 };
 
 struct BackupList {
     static constexpr const char* name = "/FILES";
 
-    std::uint64_t made_s = 0; // since 1970
+    std::uint64_t made_s = 0; // creation time in seconds since the Unix epoch
     std::vector<BackupFile> files{};
 
     KVILT_DECL const BackupFile* find(Bytes path) const noexcept;
 
     KVILT_DECL std::string encode() const;
 
-    // Returns nothing for text that encode() has not made.
+    // Returns nullopt unless `text` is a valid result of encode().
     KVILT_DECL static std::optional<BackupList> decode(Bytes text);
 
-    // Reads the list of a backup. It has no files if it is damaged.
+    // Reads a backup's file list. Returns an empty list if it is missing or damaged.
     KVILT_DECL static BackupList read(const Environment& environment, const std::string& directory);
 
 private:
@@ -98,7 +98,7 @@ private:
     KVILT_DECL static bool parse(Bytes digits, int base, std::uint64_t& to) noexcept;
 };
 
-// For a display of how far a long call is.
+// Reports the progress of a long-running copy.
 struct CopyProgress {
     std::function<void(std::uint64_t done, std::uint64_t all)> show{};
     std::uint64_t done = 0; // bytes
@@ -108,11 +108,12 @@ struct CopyProgress {
     KVILT_DECL void add(std::uint64_t bytes);
 };
 
-// Copies a file of a backup and syncs it; only reads it if `to` is empty. Returns whether it is as it was written.
+// Copies and syncs one file of a backup, or only reads it if `to` is empty. Returns true if the file exists and its
+// size and hash match the list.
 KVILT_DECL Result<bool> copy_backup_file(const Environment& environment, const std::string& path,
                                          const BackupFile& file, std::string to, CopyProgress& progress);
 
-// Writes one backup. Files that the earlier one has with the same bytes become hard links to those.
+// Writes one backup. Files that are unchanged since the previous backup become hard links to its files.
 class BackupWriter {
 public:
     struct Place {
@@ -128,15 +129,15 @@ public:
     const std::string& directory() const noexcept { return to_.directory; }
     BackupList& list() noexcept { return to_.list; }
 
-    // Refuses another store, and a copy of the store while the one that made the last backup is still there: restore()
-    // would give the data of the copy to the owner of the original.
+    // Rejects a different store. It also rejects a copy of the store while the source of the previous backup still
+    // exists, because restore() would then hand the copy's data to the owner of the original.
     KVILT_DECL Result<void> check_same_store(std::uint64_t identity, const BackupSource& source) const;
 
-    // The size of a file in the earlier backup; 0 if it has none with this path.
+    // Returns the size of the file at `path` in the previous backup, or 0 if there is no such file.
     KVILT_DECL std::uint64_t earlier_bytes(const std::string& path) const noexcept;
 
-    // `read(use)` calls Result<void> use(Bytes) for all parts of the content, and returns their errors. We call it
-    // again to write what is not shared.
+    // Adds a file. `read(use)` must call `use(Bytes)` for each chunk of the contents, and propagate its errors. It is
+    // called a second time if the file turns out not to be shareable.
     template <class Read>
     Result<void> add(const std::string& path, std::uint64_t bytes, Read&& read) {
         const BackupFile* const same = earlier_ == nullptr ? nullptr : earlier_->list.find(path);
@@ -156,7 +157,7 @@ public:
         return write(path, read);
     }
 
-    // Lists a file that is there already.
+    // Adds a file that is already in the backup directory to the list.
     KVILT_DECL Result<void> add_present(const std::string& path);
 
 private:
@@ -164,7 +165,8 @@ private:
 
     KVILT_DECL Result<void> check_same_identity(std::uint64_t identity) const;
 
-    // If this fails there is a copy instead: the earlier file is damaged or unreadable, or has too many links.
+    // Hard-links to the previous backup's file. Returns false if that file is damaged, is unreadable or has too many
+    // links, in which case the caller writes a copy.
     KVILT_DECL bool share(const BackupFile& file) const;
 
     template <class Read>

@@ -147,7 +147,7 @@ KVILT_DECL Result<void> BackupWriter::check_same_store(std::uint64_t identity, c
     const auto there = BackupSource::of_store(files, last.directory);
     if (!there || there->id == source.id || there->lineage != last.lineage) return {};
     if (source.lineage == last.lineage && source.id.inode == last.id.inode && there->id.inode != last.id.inode)
-        return {}; // the store was renamed, and a copy has taken its place
+        return {}; // the store was renamed, and a copy now occupies its old path
     const auto manifest = Manifest::read(environment_, last.directory);
     if (!manifest || manifest->identity() != identity) return {};
     return failure(Errc::exists, "back up",
@@ -178,7 +178,7 @@ KVILT_DECL Result<void> BackupWriter::add_present(const std::string& path) {
 KVILT_DECL Result<void> BackupWriter::check_same_identity(std::uint64_t identity) const {
     const auto file = environment_.files->open(earlier_->directory + "/" + manifest_name(1), OpenMode::read);
     char bytes[FileHeader::bytes] = {};
-    if (!file || !(*file)->read_at(0, bytes, sizeof bytes)) return {}; // verify() reports that
+    if (!file || !(*file)->read_at(0, bytes, sizeof bytes)) return {}; // left for verify() to report
     const auto header = FileHeader::read({bytes, sizeof bytes}, "man");
     if (!header || header->identity == identity) return {};
     return failure(Errc::exists, "back up",

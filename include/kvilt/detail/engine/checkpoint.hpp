@@ -1,4 +1,4 @@
-// Checkpoints: copies of a running store, which open as stores.
+// Checkpoints: copies of a running store that can themselves be opened as stores.
 #pragma once
 
 #include <kvilt/detail/core/thread_annotations.hpp>
@@ -10,8 +10,8 @@
 
 namespace kvilt::engine {
 
-// Creates `directory`, or checks that it is empty. It does not open as a store until its manifest is complete, which is
-// written last.
+// Creates `directory`, or checks that it is empty, and marks it as unfinished. It cannot be opened as a store until its
+// manifest, which is written last, is complete.
 inline Result<void> prepare_checkpoint(const Environment& environment, const std::string& directory) {
     FileSystem& files = *environment.files;
     KVILT_TRY_ASSIGN(there, files.exists(directory));
@@ -25,7 +25,7 @@ inline Result<void> prepare_checkpoint(const Environment& environment, const std
     return Manifest::mark_unfinished(environment, directory);
 }
 
-// Makes hard links to the tables and writes a new manifest. The caller holds the maintainer lock and has flushed.
+// Hard-links the SSTables and writes a new manifest. The caller holds the maintainer lock and has already flushed.
 template <class P>
 Result<void> checkpoint_tables(State<P>& state, const std::string& directory) {
     const typename Epochs<typename P::Threads>::Pin pin(state.epochs);
@@ -39,7 +39,7 @@ Result<void> checkpoint_tables(State<P>& state, const std::string& directory) {
     KVILT_TRY(state.tables->link(*view.tables, directory));
     const ManifestState& own = state.disk.manifest->state();
     auto made = Manifest::create(state.disk.environment, directory,
-                                 {.identity = own.identity, // the checksums in the tables depend on it
+                                 {.identity = own.identity, // the SSTable checksums depend on it
                                   .formats = own.formats,
                                   .sequence = own.sequence,
                                   .tables = state.tables->files(*view.tables),
@@ -48,7 +48,7 @@ Result<void> checkpoint_tables(State<P>& state, const std::string& directory) {
     return {};
 }
 
-// Without tables: writes the records that are live now to a new log.
+// Checkpoints a log-only store by writing its live records to a new log.
 template <class P>
 class LogCheckpoint {
 public:
@@ -56,7 +56,7 @@ public:
 
     Result<void> run() {
         const Environment& environment = state_.disk.environment;
-        KVILT_TRY(verify_source()); // so that the copy follows no damaged length
+        KVILT_TRY(verify_source()); // a corrupt length would derail the copy
         KVILT_TRY(prepare_checkpoint(environment, directory_));
         ManifestState manifest = empty_copy();
         KVILT_TRY_ASSIGN(
@@ -66,8 +66,8 @@ public:
         KVILT_TRY_ASSIGN(scanned, log_->scan(manifest.log));
         KVILT_TRY_ASSIGN(settled, log_->finish_recovery(scanned));
         KVILT_TRY(copy());
-        KVILT_TRY(verify_source()); // the cleaner frees no damaged segment, so damage that was copied is still there
-        manifest.formats = empty_copy().formats; // the first deadline may have come meanwhile, and adds a format
+        KVILT_TRY(verify_source()); // the cleaner never frees a corrupt segment, so this catches any that was copied
+        manifest.formats = empty_copy().formats; // the first TTL may have added a format marker during the copy
         KVILT_TRY(log_->seal());
         manifest.log.unlisted_from = log_->next_number();
         for (const SegmentNumber number : log_->segments())
@@ -83,14 +83,14 @@ private:
         return {};
     }
 
-    // The maintainer lock guards the manifest: the maintainer edits it when it frees segments.
+    // Takes the maintainer lock, because the maintainer edits the manifest when it frees segments.
     ManifestState empty_copy() const {
         const detail::MutexLock lock(state_.maintainer);
         const ManifestState& own = state_.disk.manifest->state();
         return {.identity = own.identity, .formats = own.formats};
     }
 
-    // Only the holder of the writer lock may walk an unordered index, so writers wait until the copy is complete.
+    // An unordered index can be traversed only under the writer lock, so in that case writers wait for the whole copy.
     Result<void> copy() {
         if constexpr (P::ordered) {
             Scan<P> scan(state_, all(), std::nullopt);

@@ -1,4 +1,8 @@
-// A storage engine for keys and values as bytes. It combines the parts in engine/ behind the calls that a Store makes.
+// The storage engine: a single-node store of byte strings, assembled from the components in this directory.
+//
+// The engine has two modes. In an LSM store (P::tables), the log is a write-ahead log (WAL) and memtables are flushed
+// to SSTables. In a log-only store, the log holds the data permanently, as in Bitcask, and a cleaner reclaims its
+// space.
 // docs/design/write_path.md, docs/design/read_path.md
 #pragma once
 
@@ -26,14 +30,14 @@
 namespace kvilt::engine {
 
 // Selects whether a commit performs a requested WAL sync itself or leaves it to the caller. A caller that commits many
-// frames, or that holds a lock, syncs once afterwards.
+// frames, or that holds a lock, can sync once at the end.
 enum class SyncBy : std::uint8_t { commit, caller };
 
 template <class Local>
 class OptimisticCommit;
 
-// The TTL part of an engine. It is empty unless records can expire; detail/engine/expiry/expiry.hpp supplies it for
-// that case, so other stores do not compile it.
+// The engine's TTL component. This primary template is empty. The real one is a specialization in
+// detail/engine/expiry/expiry.hpp, so that stores without TTLs do not have to compile it.
 template <class P>
 class Expiry {
 public:
@@ -43,7 +47,7 @@ public:
     Expiry(State<P>&, Writer<P>&, MaintenanceScheduler<P>&) noexcept {}
 };
 
-// A Backend: see docs/design/backend.md. Thread-safe under threads::Many.
+// Implements the Backend concept (docs/design/backend.md). Thread-safe under threads::Many.
 template <class P>
 class Engine {
     static constexpr bool expires = P::expires;
@@ -79,7 +83,7 @@ public:
         return start(std::move(state));
     }
 
-    // For a shard, whose router calls expiry().start(). Others use open().
+    // Used by the router to construct shards; the router then calls expiry().start(). All other callers use open().
     explicit Engine(std::unique_ptr<State<P>> state)
         : state_(std::move(state)), writer_(*state_), maintenance_(*state_, writer_), reader_(*state_),
           expiry_(*state_, writer_, maintenance_) {
@@ -137,8 +141,8 @@ public:
         return equal;
     }
 
-    // Writes a record about the owner of the engine, a node of cluster/. Such records are few and small, and each
-    // replaces the one before, so they may exceed the memory budget, as erases may.
+    // Writes a metadata record for the ring node that owns this engine. These records are few and small, and each one
+    // replaces its predecessor, so like erases they are exempt from the memory budget.
     Result<void> put_metadata(Bytes key, Bytes value) {
         const Record record{.key = key, .cell = {.kind = Kind::put, .value = value}};
         const std::size_t bytes = LogRecord::bytes_for(record);
@@ -146,8 +150,8 @@ public:
         return or_in_reserve(commit_frame(bytes, false, Always(), write, {}), bytes, write);
     }
 
-    // Commits `count` LogRecords, whose keys may be longer than those of users, without syncing them. For `grows` see
-    // Writer::prepare(), and for `is_metadata` see put_metadata().
+    // Commits `count` LogRecords without syncing them. Their keys may exceed the user limit. See Writer::prepare() for
+    // `grows`, and put_metadata() for `is_metadata`.
     Result<void> commit_unsynced(Bytes records, std::size_t count, bool grows, bool is_metadata) {
         bool had_room = false;
         const auto write = [&] {
@@ -173,7 +177,7 @@ public:
         return commit_if(batch, [&] { return kvilt::detail::all_equal(*this, condition); }, options);
     }
 
-    // Applies the batch if check() returns true, as a Result<bool>. Returns whether it did. See commit_frame().
+    // Applies the batch if `check()`, which returns Result<bool>, yields true. Returns the result of the check.
     template <class Check>
     Result<bool> commit_if(const Batch& batch, Check&& check, const WriteOptions& options) {
         KVILT_TRY(batch.check());
@@ -199,7 +203,7 @@ public:
 
     // ---- reading
 
-    // `use` may write to this engine.
+    // The callback `use` is allowed to write to this engine.
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         const auto entered = state_->exclusive_use.enter();
@@ -212,7 +216,7 @@ public:
         return use_record.live;
     }
 
-    // Without a snapshot, it overlaps the cache misses of several lookups.
+    // Without a snapshot, the lookups are interleaved so that their cache misses overlap.
     template <class Use>
     Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
         const auto entered = state_->exclusive_use.enter();
@@ -228,7 +232,7 @@ public:
         return {};
     }
 
-    // For the nodes of a ring, which take no snapshots and check deadlines themselves: reads the newest record.
+    // Reads the newest record of a key. Used by ring nodes, which take no snapshots and check deadlines themselves.
     template <class Use>
     [[gnu::always_inline]] Result<bool> read_newest(Bytes key, Use&& use) const
         requires(!expires)
@@ -246,7 +250,7 @@ public:
 
     Scan<P> cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
         const auto entered = state_->exclusive_use.enter();
-        if constexpr (counts_reads<P>) maintenance_.after_read(Pin(state_->epochs)); // counts the scans before this one
+        if constexpr (counts_reads<P>) maintenance_.after_read(Pin(state_->epochs)); // accounts for earlier scans
         return Scan<P>(*state_, std::move(range), at.snapshot != nullptr ? std::optional(*at.snapshot) : std::nullopt,
                        keys);
     }
@@ -263,14 +267,14 @@ public:
 
     // ---- TTL
 
-    // The time against which deadlines are compared.
+    // Returns the time against which deadlines are compared.
     Deadline now() const
         requires expires
     {
         return state_->snapshots.now();
     }
 
-    // The deadline of a value that is written now. The first deadline changes the format of a store on disk.
+    // Returns the deadline for a value written now. The first deadline in a store changes its on-disk format.
     Result<Deadline> deadline_of(const PutOptions& options)
         requires expires
     {
@@ -298,7 +302,7 @@ public:
 
     // ---- maintenance
 
-    // When it returns, everything committed before the call survives power loss.
+    // Makes everything committed before the call durable.
     Result<void> sync()
         requires P::durable
     {
@@ -307,7 +311,7 @@ public:
         return state_->check_present();
     }
 
-    // When it returns, everything committed before the call is in tables.
+    // Writes everything committed before the call to SSTables.
     Result<void> flush()
         requires P::tables
     {
@@ -322,7 +326,8 @@ public:
         return {};
     }
 
-    // Compacts all tables into one run. Without tables: cleans every segment. Drops what has expired before the call.
+    // Compacts all SSTables into a single run or, in a log-only store, cleans every segment. Records that expired
+    // before the call are dropped.
     Result<void> compact() {
         const auto entered = state_->exclusive_use.enter();
         if constexpr (expires) {
@@ -343,14 +348,14 @@ public:
         return {};
     }
 
-    // Reads and checks every byte on disk. Returns their number.
+    // Reads and verifies every file, and returns the number of bytes checked.
     Result<std::uint64_t> verify() const
         requires P::on_disk
     {
         const auto entered = state_->exclusive_use.enter();
         std::uint64_t bytes = 0;
         {
-            const detail::MutexLock lock(state_->maintainer); // its holder may replace the manifest file
+            const detail::MutexLock lock(state_->maintainer); // keeps the manifest file from being replaced
             KVILT_TRY_ASSIGN(manifest, Manifest::read(state_->disk.environment, state_->disk.directory));
             bytes += manifest.bytes();
         }
@@ -414,8 +419,8 @@ public:
     bool opened_read_only() const noexcept { return state_->options.read_only; }
     std::shared_ptr<void>& collections_in_use() noexcept { return state_->collections_in_use; }
 
-    // After a failed write or sync: writes to new files what may not be durable. Then the store accepts writes again.
-    // After damage it does so only if verify() finds none any more.
+    // Makes a read-only store writable again. After a failed write or sync, it first rewrites any data that may not be
+    // durable to new files. After damage, it succeeds only if verify() now passes.
     Result<void> resume()
         requires P::on_disk
     {
@@ -424,7 +429,7 @@ public:
         if (const detail::MutexLock lock(state_->maintainer); !state_->health.check_no_failure()) {
             KVILT_TRY(state_->check_present());
             KVILT_TRY(rewrite_log());
-            state_->health.clear_failure(); // last, because nothing may be appended to the old log
+            state_->health.clear_failure(); // must come last, so that nothing is appended to the old log
         }
         if (state_->health.check_no_damage()) return {};
         KVILT_TRY(verify());
@@ -432,13 +437,13 @@ public:
         return {};
     }
 
-    // A point read runs its callback, or a codec, under an epoch pin.
+    // Detects a close() from inside a read callback or a codec, both of which run under an epoch pin.
     Result<void> check_may_close() const {
         if (state_->epochs.pinned_by_this_thread()) return kvilt::detail::closed_by_callback();
         return {};
     }
 
-    // If it succeeds, everything acknowledged is durable. No member may be called afterwards.
+    // On success, every acknowledged write is durable. No other method may be called afterwards.
     Result<void> close() {
         const auto entered = state_->exclusive_use.enter();
         if constexpr (expires) expiry_.stop();
@@ -448,15 +453,15 @@ public:
         return closed;
     }
 
-    // ---- the engines of a store, for code that works on an engine and on a router alike
+    // ---- shard access, so that generic code can treat an engine like a router with one shard
 
     static constexpr std::size_t engine_count() noexcept { return 1; }
     Engine& engine_at(std::size_t) noexcept { return *this; }
     static constexpr std::size_t shard_index(Bytes) noexcept { return 0; }
 
-    // ---- the condition of the engine, for the nodes of a ring, change feeds, bulk loads and backups
+    // ---- engine status, for ring nodes, change feeds, bulk loads and backups
 
-    // The sequence of the last record that readers see.
+    // Returns the sequence of the newest record visible to readers.
     Sequence last_sequence() const noexcept { return state_->published.load(); }
     LogPosition log_end() const noexcept { return state_->log->end(); }
     const StoreDirectoryOf<P>& disk() const noexcept { return state_->disk; }
@@ -466,7 +471,7 @@ public:
     Result<void> check_present() { return state_->check_present(); }
     bool device_full() const noexcept { return writer_.device_full(); }
 
-    // Whether the WAL has more than two segments, whose average size is at most `segment_bytes`.
+    // Returns true if the WAL has more than two segments and their average size is at most `segment_bytes`.
     bool has_short_segments(std::size_t segment_bytes) const
         requires P::durable
     {
@@ -474,7 +479,7 @@ public:
         return segments > 2 && state_->log->disk_bytes() <= segments * segment_bytes;
     }
 
-    // ---- only for detail/engine/ and detail/shards/, which tests/tidy checks
+    // ---- internals, for use only in detail/engine/ and detail/shards/ (enforced by tests/tidy)
 
     State<P>& state() noexcept { return *state_; }
     Writer<P>& writer() noexcept { return writer_; }
@@ -493,7 +498,7 @@ public:
         return state_->sync_log();
     }
 
-    // Does what follows a commit that ends at `end`. The caller has released the writer lock.
+    // Applies back-pressure after a commit that ends at `end`, and syncs the log if necessary.
     [[gnu::always_inline]] Result<void> after_commit(LogPosition end, std::size_t bytes, const WriteOptions& options)
         KVILT_EXCLUDES(state_->writer) {
         maintenance_.after_commit(bytes);
@@ -502,7 +507,7 @@ public:
         return {};
     }
 
-    // Whether a write with these options must survive power loss when it returns.
+    // Returns true if a write with these options must be durable before it returns.
     bool syncs(const WriteOptions& options) const noexcept {
         if constexpr (P::durable)
             return options.sync || state_->options.log.sync == Sync::every_write;
@@ -537,8 +542,8 @@ public:
         });
     }
 
-    // Commits a frame whose size is known in advance: at most `body_bytes`. For `grows` see Writer::prepare(), and for
-    // check() and append() see commit_loop(). If the store is full, expired records make room.
+    // Commits a frame whose body is known to be at most `body_bytes`. See Writer::prepare() for `grows`, and
+    // commit_loop() for the callbacks. If the store is full, it drops expired records and retries.
     template <SyncBy sync_by = SyncBy::commit, class Check, class Append>
     Result<void> commit_frame(std::size_t body_bytes, bool grows, Check check, Append append,
                               const WriteOptions& options) {
@@ -551,20 +556,23 @@ public:
             return commit_loop(body_bytes, prepare, check, append, options, sync_by);
     }
 
-    // The commit protocol of one engine. Every write takes this path, except a batch that spans shards
-    // (detail/shards/batch_writer.hpp) and metadata that is written into the reserve of a full device.
-    //   prepare() -> Result<bool>         whether there is room for the frame; it may set `body_bytes`
-    //   check() -> Result<bool>           whether to commit
+    // The write path. Every write goes through this function, except for cross-shard batches
+    // (detail/shards/batch_writer.hpp) and metadata written to the reserve of a full device.
+    //
+    //   prepare() -> Result<bool>         returns true if there is room for the frame; may set `body_bytes`
+    //   check() -> Result<bool>           returns true if the commit should proceed
     //   append() -> Result<LogPosition>   appends the frame and returns its end
     //
-    // 1. All three run in one hold of the writer lock, so no other commit comes between a check and its append.
-    // 2. Without room, the writer waits without the writer lock, because making room takes the maintainer lock, which
-    //    precedes it in the lock order. Then it starts over.
-    // 3. check() runs only once there is room. So after it has returned true the commit never starts over, and check()
-    //    may release what the caller has held until then, such as a snapshot.
-    // 4. Readers see the frame as soon as it is appended. Back-pressure and the sync follow after the lock is released,
-    //    so that concurrent writers share one sync (group commit). A commit that check() declines causes neither.
-    // 5. An error from the sync comes after the frame has become visible. The store is then read-only.
+    // 1. All three callbacks run under one hold of the writer lock, so no commit can come between a check and its
+    //    append.
+    // 2. If there is no room, the writer releases the lock, waits, and starts over. It cannot keep the lock, because
+    //    making room requires the maintainer lock, which comes first in the lock order.
+    // 3. check() runs only when there is room, so the commit never restarts after check() has returned true. check()
+    //    may therefore release resources that the caller was holding, such as a snapshot.
+    // 4. The frame is visible to readers as soon as it is appended. Back-pressure and the sync happen after the lock is
+    //    released, so that concurrent writers can share a sync (see GroupCommitLock). If check() returns false, neither
+    //    happens.
+    // 5. If the sync fails, the frame is already visible. The write returns the error and the store becomes read-only.
     template <class Prepare, class Check, class Append>
     [[gnu::always_inline]] Result<void> commit_loop(const std::size_t& body_bytes, const Prepare& prepare,
                                                     [[maybe_unused]] const Check& check, const Append& append,
@@ -592,7 +600,7 @@ public:
     }
 
 private:
-    // Returns a predicate that tells whether a cell is neither a tombstone nor expired. Without TTLs it has no state.
+    // Returns a predicate that is true for cells that are neither tombstones nor expired. It is stateless without TTLs.
     auto liveness_at([[maybe_unused]] const ReadPoint* snapshot) const noexcept {
         if constexpr (expires)
             return [this, snapshot](const Cell& cell) {
@@ -602,7 +610,7 @@ private:
             return [](const Cell& cell) { return cell.kind == Kind::put; };
     }
 
-    // Passes a live record on to `use`. Not a closure, which would store a pointer to each member on every lookup.
+    // Forwards live records to `use`. A lambda would store a pointer to each capture on every lookup.
     template <class IsLive, class Use>
     struct UseIfLive {
         void operator()(const Record& record) {
@@ -610,7 +618,7 @@ private:
             if (live) use(record);
         }
 
-        Use use; // a reference, unless the caller has passed a temporary
+        Use use; // a reference, unless the caller passed a temporary
         IsLive is_live;
         bool live = false;
     };
@@ -628,7 +636,7 @@ private:
         return engine;
     }
 
-    // If the engine has refused metadata with `ended`, tries Writer::prepare_in_reserve() and appends it.
+    // If a metadata write failed (`ended`) because the store is full or read-only, retries it in the reserved space.
     template <class Append>
     Result<void> or_in_reserve(Result<void> ended, [[maybe_unused]] std::size_t body_bytes,
                                [[maybe_unused]] Append append) {
@@ -693,7 +701,8 @@ private:
     Result<void> flush_under_lock()
         requires P::tables
     {
-        KVILT_TRY(maintenance_.maintainer().flush_all()); // first: only a few memtables may be frozen at a time
+        KVILT_TRY(
+            maintenance_.maintainer().flush_all()); // flush first, because the number of frozen memtables is limited
         {
             const detail::MutexLock lock(state_->writer);
             KVILT_TRY(writer_.freeze());
@@ -713,14 +722,15 @@ private:
         }
     }
 
-    // Seals the log and lists its segments in the manifest: if one is missing later it was lost, not torn by a crash.
+    // Seals the log and lists its segments in the manifest, so that recovery treats missing data as corruption rather
+    // than as a torn tail.
     Result<void> seal_on_close() {
         if constexpr (P::durable) {
             const detail::MutexLock lock(state_->writer);
             state_->epochs.collect();
             state_->free_ready(); // a freed segment must not be listed
             auto& log = *state_->log;
-            state_->reserved_space.shrink(0, state_->disk, log); // a closed store needs none, nor spare files
+            state_->reserved_space.shrink(0, state_->disk, log); // a closed store needs no reserve or spare files
             auto sealed = log.seal();
             if (!sealed) return state_->health.enter_read_only(std::move(sealed).error());
             ManifestEdit edit{.unlisted_from = log.next_number()};

@@ -1,4 +1,4 @@
-// Whether the store accepts writes and, if not, why.
+// Tracks whether the store accepts writes and, if it does not, why.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -12,11 +12,13 @@
 
 namespace kvilt::engine {
 
-// A store refuses writes until resume() for two independent reasons, and returns the first error of each:
-//   1. Failure. After a failed log write, log sync or manifest edit, nobody knows what the file contains. Nothing more
-//      may be written to the files.
-//   2. Damage. A flush, a compaction or the cleaner cannot read its input, so further writes would make the store grow
-//      without bound. The files can still be written: sync(), flush() and close() save what was acknowledged.
+// A store rejects writes until resume() for either of two independent reasons, and keeps the first error of each kind:
+//
+// 1. Failure. After a failed WAL write, WAL sync or manifest edit, the contents of the file are unknown, so nothing
+//    more may be written to the store's files.
+// 2. Damage. A flush, a compaction or the log cleaner cannot read its input, so further writes would make the store
+//    grow without bound. The files are still writable: sync(), flush() and close() persist the acknowledged writes.
+//
 // Thread-safe under threads::Many.
 template <ThreadsTag Threads>
 class Health {
@@ -27,7 +29,7 @@ public:
         return first_refusal();
     }
 
-    // The two halves of check_writable().
+    // Each of these checks only one of the two conditions that check_writable() covers.
     Result<void> check_no_failure() const {
         const detail::MutexLock lock(mutex_);
         return failure_;
@@ -37,7 +39,7 @@ public:
         return damage_;
     }
 
-    // Makes the store read-only because of `error`, and returns it for the caller to pass on.
+    // Makes the store read-only because of `error`, and returns the error for the caller to propagate.
     std::unexpected<Error> enter_read_only(Error error) noexcept {
         refuse_writes_after(error);
         return std::unexpected(std::move(error));
@@ -50,13 +52,13 @@ public:
 
     void refuse_writes(Error refusal) noexcept { refuse(&failure_, std::move(refusal)); }
 
-    // For maintenance that cannot read its input.
+    // Records that maintenance could not read its input.
     void note_damage(const Error& error) noexcept {
         refuse(&damage_,
                refusal("damage keeps it from reclaiming space: ", error, error == Errc::corruption ? "" : damage_cure));
     }
 
-    // The same if `error` is Errc::corruption. Returns the error for the caller to pass on.
+    // Calls note_damage() if `error` is Errc::corruption. Returns the error for the caller to propagate.
     std::unexpected<Error> note_if_damage(Error error) noexcept {
         if (error == Errc::corruption) note_damage(error);
         return std::unexpected(std::move(error));
@@ -76,7 +78,7 @@ private:
     static Error refusal(const char* reason, const Error& cause, const char* cure) noexcept {
         Error made{Errc::read_only, cause.os_code, "write"};
         KVILT_TRY_BLOCK { made.subject = "the store is read-only because " + (reason + cause.message()) + cure; }
-        KVILT_CATCH(const std::bad_alloc&) { // then the refusal has no text
+        KVILT_CATCH(const std::bad_alloc&) { // return the error without a message
         }
         return made;
     }
@@ -94,7 +96,7 @@ private:
     }
 
     mutable detail::CheckedMutex<typename Threads::Mutex> mutex_;
-    typename Threads::template Atomic<bool> refusing_{false}; // one of the next two holds an error
+    typename Threads::template Atomic<bool> refusing_{false}; // failure_ or damage_ holds an error
     Result<void> failure_ KVILT_GUARDED_BY(mutex_){};
     Result<void> damage_ KVILT_GUARDED_BY(mutex_){};
 };

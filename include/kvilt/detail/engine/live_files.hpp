@@ -1,4 +1,4 @@
-// What an engine has on disk, as of one moment, for a copy that takes longer.
+// A point-in-time view of an engine's files, which a backup can copy while the engine keeps running.
 // docs/decisions/0038-backups-share-files.md
 #pragma once
 
@@ -17,7 +17,7 @@
 
 namespace kvilt::engine {
 
-// Keeps the tables and the log segments of the moment, while the engine goes on. The engine must outlive it.
+// Pins the SSTables and log segments that were live at construction. The engine must outlive this object.
 template <class P>
     requires P::on_disk
 class LiveFiles {
@@ -44,16 +44,16 @@ public:
 
     std::uint64_t identity() const noexcept { return manifest_.identity; }
 
-    // The copy has the same content as the engine at that moment. `place` is empty, or the name of a directory with a
-    // slash. It does not open as a store, because CURRENT says what it is. Errc::corruption: a file is damaged.
+    // Writes the pinned state to a backup. `place` is empty or a subdirectory name that ends with a slash. CURRENT
+    // marks the result as a backup, so it cannot be opened as a store. Returns Errc::corruption if a file is damaged.
     Result<void> write(BackupWriter& to, const std::string& place) {
         if constexpr (P::durable) {
             for (const Segment& segment : segments_) {
-                KVILT_TRY(verify(segment)); // so that the copy follows no damaged length
+                KVILT_TRY(verify(segment)); // a corrupt length would derail the copy
                 KVILT_TRY(write_segment(to, place, segment));
                 KVILT_TRY(verify(segment));
             }
-            segments_in_use_.reset(); // the log may free them
+            segments_in_use_.reset(); // the log may now free the segments
         }
         if constexpr (P::tables)
             for (const TableFile& table : state_->tables->files(*tables_)) {
@@ -77,7 +77,7 @@ public:
         if (!made) return std::unexpected(std::move(made).error());
         const std::string path = directory + manifest_name(1);
         KVILT_TRY_ASSIGN(file, to.environment().files->open(path, OpenMode::write));
-        KVILT_TRY(file->resize(made->bytes())); // nothing will be added to it
+        KVILT_TRY(file->resize(made->bytes())); // trim the space reserved for further edits
         KVILT_TRY(file->sync());
         KVILT_TRY(to.add_present(place + manifest_name(1)));
         return Manifest::mark_backup(to.environment(), directory);
@@ -87,7 +87,7 @@ private:
     struct Segment {
         SegmentNumber number;
         std::uint32_t end;
-        const char* begin; // in memory, where all logs have them
+        const char* begin; // every log keeps its segments in memory
     };
 
     static std::string name_of(SegmentNumber number) {
@@ -97,7 +97,7 @@ private:
 
     void add_segment(SegmentNumber number) {
         const Bytes contents = state_->log->contents(number);
-        if (contents.size() <= FileHeader::bytes + Frame::header_bytes) return; // it has only a seal
+        if (contents.size() <= FileHeader::bytes + Frame::header_bytes) return; // it contains at most a seal
         const auto end = static_cast<std::uint32_t>(contents.size());
         segments_.push_back({number, end, contents.data()});
         manifest_.log.sealed.push_back({number, end});
@@ -112,9 +112,9 @@ private:
         return {};
     }
 
-    // A segment grows from one backup to the next. So it is stored in parts, each of which has its offset in its name,
-    // and only the new end is written. A part that is small beside what follows is written again together with it:
-    // otherwise many small backups would leave many small files.
+    // A segment can grow between backups, so it is stored in parts that are named after their offsets, and only the new
+    // tail is written. A part that is small compared with the data after it is merged into the new part. Otherwise,
+    // frequent backups would accumulate many small files.
     static Result<void> write_segment(BackupWriter& to, const std::string& place, const Segment& segment) {
         constexpr std::uint64_t smallest_share = 16;
         for (std::uint64_t at = 0; at < segment.end;) {
@@ -128,8 +128,8 @@ private:
         return {};
     }
 
-    // Reads [begin, end) of a segment. The links of the records change while the program runs, and mean nothing in a
-    // file: they become zeros. So the same segment has the same bytes in every backup.
+    // Reads bytes [begin, end) of a segment, with the version-chain links zeroed. The links change at run time and are
+    // meaningless on disk, and zeroing them makes a segment's bytes identical in every backup.
     template <class Use>
     static Result<void> read_segment(const Segment& segment, std::size_t begin, std::size_t end, Use& use) {
         static constexpr char no_link[LogRecord::checksum_begin] = {};
@@ -167,7 +167,7 @@ private:
     std::shared_ptr<typename VersionOf<P>::type> tables_{};
 };
 
-// All engines of a store as of one moment, in the order of the shards.
+// Pins the files of all engines at a single point in time. The results are in shard order.
 template <class P>
 std::vector<std::unique_ptr<LiveFiles<P>>> pin_live_files(const std::vector<Engine<P>*>& engines) {
     std::vector<std::unique_lock<decltype(State<P>::maintainer)>> maintainers;

@@ -1,6 +1,5 @@
-// The manifest is the file that says which tables and log segments make up the store. Like the log it consists of
-// frames. Each frame is one edit: the keys of its records name the fields, the values are their contents. Every frame
-// is synced before the next one is written.
+// The manifest records which SSTables and log segments make up the store. It is a log of edits in the same frame format
+// as the WAL. Each frame is one edit, and each of its records is one field, with the field's name as its key.
 // docs/formats/manifest.md
 #pragma once
 
@@ -18,38 +17,48 @@
 
 namespace kvilt::engine {
 
-// For one thread at a time. After an edit failed, nothing more is appended to the file: the next edit begins a new one.
+// Reads and writes the manifest. Not thread-safe; an open engine protects it with the maintainer lock.
+//
+// 1. The CURRENT file names the live manifest. It is replaced by an atomic rename, and only after the new manifest and
+//    its directory entry are durable.
+// 2. A manifest starts with an edit that holds the complete state, so older manifests are never needed.
+// 3. Each edit is synced before the next is written. A bad frame is therefore a torn tail only if no later edit follows
+//    it.
+// 4. Each edit is written twice in a row, so that damage to one copy of the last edit is not mistaken for a torn tail.
+// 5. state() changes only after the edit is durable. Callers must not delete the files that an edit frees before then.
+// 6. After a failed write, nothing more is appended to the file. The next edit starts a new manifest.
 class Manifest {
 public:
-    static constexpr std::uint32_t version = 3;             // the newest one: see version_of()
-    static constexpr std::uint64_t rewrite_bytes = 8 << 20; // a longer manifest is replaced by a new one
+    static constexpr std::uint32_t version = 3;             // the newest format; see version_of()
+    static constexpr std::uint64_t rewrite_bytes = 8 << 20; // a manifest is rewritten once it reaches this size
 
-    // A copy of a store keeps the identity, on which the checksums depend. This file tells it from the original, so
-    // that their backups do not displace each other. docs/formats/backup.md
+    // A copy of a store keeps the original's identity, because the checksums depend on it. This file distinguishes the
+    // two, so that their backups do not replace each other. See docs/formats/backup.md.
     static constexpr const char* lineage_name = "/LINEAGE";
 
-    // The file that names the present manifest. Every store has one.
+    // Returns the path of CURRENT, which every store has.
     static std::string current_path(const std::string& directory) { return directory + "/CURRENT"; }
     KVILT_DECL static Result<bool> exists(FileSystem& files, const std::string& directory);
 
-    // Reads the manifest that CURRENT names. Errc: not_found if there is no store; incompatible for a later format
-    // version; corruption if CURRENT is missing or wrong and there are other files of a store.
+    // Reads the manifest that CURRENT names. Returns Errc::not_found if there is no store, Errc::incompatible for a
+    // backup or a newer format version, and Errc::corruption if CURRENT or the manifest is damaged or has been lost.
     KVILT_DECL static Result<Manifest> read(const Environment& environment, const std::string& directory);
 
-    // Creates a store in a directory without one. It gets a new identity, unless `state` has that of the store it
-    // copies.
+    // Creates the first manifest in a directory that does not contain a store. A new identity is generated unless
+    // `state` already has one, as it does for a copy.
     KVILT_DECL static Result<Manifest> create(const Environment& environment, const std::string& directory,
                                               ManifestState state);
 
-    // Whether the directory is a backup or an unfinished copy.
+    // Returns true if these contents of CURRENT mark a backup or an unfinished copy.
     static bool is_marked(Bytes current) noexcept { return current == unfinished || current == backup; }
 
-    // Marks the directory as unfinished: it does not open as a store, whatever it contains, until create() has
-    // succeeded. Every copy of a store begins with this call, so it also gets its lineage here.
+    // Marks the directory as an unfinished copy, which cannot be opened until create() succeeds. Every copy of a store
+    // starts with this call, so it also writes the LINEAGE file.
     KVILT_DECL static Result<void> mark_unfinished(const Environment& environment, const std::string& directory);
-    // The same for a backup, which may share files with others: nothing may write to them.
+    // Marks the directory as a backup. A backup may share files with other backups, so it must never be opened for
+    // writing.
     KVILT_DECL static Result<void> mark_backup(const Environment& environment, const std::string& directory);
-    // Makes the directory a store: it has the manifest that create() has written in another directory.
+    // Turns the directory into a store by pointing CURRENT at a first manifest that was copied in from elsewhere.
     KVILT_DECL static Result<void> name_first(const Environment& environment, const std::string& directory);
 
     const ManifestState& state() const noexcept { return state_; }
@@ -57,34 +66,34 @@ public:
 
     std::uint64_t bytes() const noexcept { return offset_; }
 
-    // Whether each edit is stored twice. Version 0.1.0 stored it once.
+    // Returns true if each edit is stored twice. Version 0.1.0 stored it only once.
     bool has_duplicate_frames() const noexcept { return has_duplicate_frames_; }
 
-    // Applies the edit, which is durable when the call returns. After an error or an exception, state() is as before.
-    // If the manifest is not broken() then, there was no room and nothing was written, and the caller may try again. If
-    // it is, the edit may or may not be on disk, so the caller must keep everything that the edit frees.
+    // Applies the edit and makes it durable. After an error or exception, state() is unchanged. If broken() is false at
+    // that point, nothing was written (there was no room) and the caller may retry. If it is true, the edit may or may
+    // not be on disk, so the caller must keep everything that the edit would free.
     KVILT_DECL Result<void> append(ManifestEdit edit);
 
-    // Writes the whole state to a new manifest, syncs it and its name, makes CURRENT name it, and removes the old one.
+    // Writes `state` to a new manifest, makes it durable, points CURRENT at it, and deletes the old manifest.
     KVILT_DECL Result<void> rewrite(ManifestState state);
 
-    // Whether a write failed that may have changed the file.
+    // Returns true if a failed write may have modified the file.
     bool broken() const noexcept { return broken_; }
 
 private:
-    static constexpr std::uint64_t spare_bytes = 8 << 10; // for edits that free space on a full device
-    static constexpr std::uint32_t duplicate_frames = 1;  // in the header, instead of an end
+    static constexpr std::uint64_t spare_bytes = 8 << 10; // lets edits that free space succeed on a full device
+    static constexpr std::uint32_t duplicate_frames = 1;  // a flag stored in the header's previous_end field
     static constexpr std::string_view unfinished = "a checkpoint that is not finished\n"; // in CURRENT
     static constexpr std::string_view backup = "a backup\n";
 
-    // The lowest version of the format that has what such a store needs.
+    // Returns the oldest format version that supports the features in `formats`.
     KVILT_DECL static std::uint32_t version_of(const Formats& formats) noexcept;
 
     Manifest(const Environment& environment, std::string directory)
         : files_(environment.files), directory_(std::move(directory)) {}
 
-    // Also removes those of failed rewrites. Does not throw, because the state has changed already. A manifest that
-    // cannot be removed does no harm, since CURRENT decides.
+    // Deletes older manifests, including any left by failed rewrites. It must not throw, because the state has already
+    // changed. A leftover manifest is harmless, since only the one named in CURRENT is used.
     KVILT_DECL void remove_old_manifests() noexcept;
 
     std::string path_of(std::uint32_t number) const { return directory_ + "/" + manifest_name(number); }
@@ -92,27 +101,27 @@ private:
 
     KVILT_DECL Result<std::uint32_t> read_current();
 
-    // A crash while a store is created leaves nothing but manifests. Any other file means that CURRENT was lost.
+    // A crash during store creation leaves only manifests behind. If there are data files, CURRENT has been lost.
     KVILT_DECL Result<std::uint32_t> missing_current();
 
     KVILT_DECL Result<void> read_frames();
 
     KVILT_DECL Result<void> replay(Bytes bytes);
 
-    // The first valid frame at `from` or later.
+    // Returns the first valid frame at or after `from`.
     KVILT_DECL std::optional<Frame> next_frame(Bytes bytes, LogPosition from) const;
 
     KVILT_DECL Result<void> damaged(std::uint64_t offset, const std::string& why) const;
 
-    // Reserves space after the last edit, so that edits that free something can be written when the device is full.
+    // Preallocates space after the last edit, so that edits that free space can still be written on a full device.
     KVILT_DECL Result<void> reserve(std::uint64_t end);
 
     KVILT_DECL Result<void> switch_to(std::uint32_t number, const ManifestState& state);
 
     KVILT_DECL Result<void> write_current(const std::string& text);
 
-    // Writes a frame and a copy of it, in one write and one sync. Without the copy, damage to the last edit would look
-    // like a torn tail, and the files that the edit freed are gone.
+    // Writes an edit and its duplicate with one write and one sync. Without the duplicate, recovery would discard a
+    // damaged last edit as a torn tail and then look for files that the edit had already freed.
     KVILT_DECL Result<void> write_edit(EditEncoder& edit, std::uint64_t identity);
 
     FileSystem* files_;
@@ -121,7 +130,7 @@ private:
     std::uint32_t oldest_ = 1; // the lowest number that may still have a file
     std::unique_ptr<File> file_{};
     std::uint64_t offset_ = 0;
-    std::uint64_t reserved_ = 0; // bytes from the start of the file
+    std::uint64_t reserved_ = 0; // preallocated length of the file
     bool broken_ = false;
     bool has_duplicate_frames_ = false;
     ManifestState state_{};

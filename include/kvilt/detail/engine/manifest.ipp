@@ -75,7 +75,7 @@ KVILT_DECL std::uint32_t Manifest::version_of(const Formats& formats) noexcept {
 
 KVILT_DECL void Manifest::remove_old_manifests() noexcept {
     KVILT_TRY_BLOCK {
-        // A process that was killed during a rewrite has left its predecessor.
+        // A process that was killed during a rewrite may have left earlier manifests behind.
         while (oldest_ > 1 && files_->exists(path_of(oldest_ - 1)).value_or(false)) --oldest_;
         for (; oldest_ < number_; ++oldest_) (void)files_->remove(path_of(oldest_));
     }
@@ -136,13 +136,12 @@ KVILT_DECL Result<void> Manifest::read_frames() {
 
 KVILT_DECL Result<void> Manifest::replay(Bytes bytes) {
     LogPosition at{number_, FileHeader::bytes};
-    LogPosition applied{}; // where the frame of the last edit begins,
-    std::uint64_t due = 0; // and the length of its copy, if that must follow
+    LogPosition applied{}; // start of the last applied edit
+    std::uint64_t due = 0; // length of that edit's duplicate, if one is still expected
     while (const auto frame = next_frame(bytes, at)) {
         const bool copy = frame->kind == FrameKind::copy;
         const LogPosition edit_begin = copy ? frame->synced : frame->position;
-        // Each edit was synced before the next one was written. So an edit after a damaged place proves that this
-        // is no torn tail.
+        // Each edit is synced before the next is written, so an edit after a gap means corruption, not a torn tail.
         const bool follows = frame->position == at || frame->position.offset == at.offset + due;
         if (!follows && edit_begin != at) return damaged(at.offset, "a frame is damaged, and so is its copy");
         if (edit_begin != applied) {
@@ -179,10 +178,10 @@ KVILT_DECL Result<void> Manifest::reserve(std::uint64_t end) {
 }
 
 KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const ManifestState& state) {
-    broken_ = true; // and stays so if anything below fails or throws
+    broken_ = true; // stays set if anything below fails or throws
     number_ = number;
     reserved_ = 0;
-    (void)files_->remove(path()); // a leftover of a crash
+    (void)files_->remove(path()); // may be left over from a crash
     KVILT_TRY_ASSIGN(file, files_->open(path(), OpenMode::create));
     file_ = std::move(file);
     char header[FileHeader::bytes];
@@ -225,7 +224,7 @@ KVILT_DECL Result<void> Manifest::write_edit(EditEncoder& edit, std::uint64_t id
     seal_frame(frame, identity, begin, begin, FrameKind::records, length);
     seal_frame(copy, identity, copy_begin, begin, FrameKind::copy, length);
     KVILT_TRY(reserve(offset_ + 2 * frame_bytes));
-    broken_ = true; // and stays so if anything below fails or throws
+    broken_ = true; // stays set if anything below fails or throws
     KVILT_TRY(file_->write_at(offset_, {frame, 2 * frame_bytes}));
     KVILT_TRY(file_->sync());
     offset_ += 2 * frame_bytes;

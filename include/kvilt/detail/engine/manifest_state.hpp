@@ -1,4 +1,4 @@
-// The content of a manifest, and an edit of it.
+// The in-memory state of a manifest, and the edits that change it.
 // docs/formats/manifest.md
 #pragma once
 
@@ -18,24 +18,24 @@ namespace kvilt::engine {
 
 using Formats = std::vector<std::pair<std::string, std::string>>; // slot, format
 
-// The slot of the format that a store has once it holds a record with a deadline.
+// The format marker that a store acquires before its first record with a deadline is written.
 inline constexpr const char* expiry_format = "expiry";
 
-// That of a store with tables once a range of keys was erased in it.
+// The format marker that a store acquires before its first range tombstone is written.
 inline constexpr const char* range_tombstone_format = "range tombstones";
 
 KVILT_DECL bool has_format(const Formats& formats, const char* slot) noexcept;
 
 KVILT_DECL std::string manifest_name(std::uint32_t number);
 
-// The content of CURRENT: the name of the manifest, a space, 16 hexadecimal digits of the name's XXH3, a line feed.
+// Returns the contents of CURRENT: the manifest's name, a space, the name's XXH3 as 16 hex digits, and a newline.
 KVILT_DECL std::string current_text(std::uint32_t number);
 
 KVILT_DECL std::optional<std::uint32_t> parse_current(Bytes text);
 
-// Encodes the fields of an edit as LogRecords, behind free space for the header of a frame. Version 0.1.0 also applies
-// the copy of an edit, which must not change the result. So a table is removed before it is added, and the log is
-// described as a whole, which replaces what was said before, or only loses segments.
+// Encodes the fields of an edit as LogRecords, leaving room in front for a frame header. Edits must be idempotent,
+// because version 0.1.0 also applies their duplicates. For that reason an SSTable is removed before it is added, and an
+// edit either replaces the whole log state or only frees segments.
 class EditEncoder {
 public:
     std::vector<std::uint64_t> words{};
@@ -58,16 +58,16 @@ private:
     KVILT_DECL static std::string text_of(const TableFile& file);
 };
 
-// A change of the manifest. Fields that are empty here stay as they are.
+// A change to the manifest. Empty fields leave the state unchanged.
 struct ManifestEdit {
     Formats formats{};
-    std::optional<Sequence> sequence{}; // at or above every sequence in the tables
+    std::optional<Sequence> sequence{}; // upper bound on the sequences in the SSTables
     TableEdit tables{};
     std::vector<SealedSegment> sealed{};
     std::optional<SegmentNumber> unlisted_from{};
     std::vector<SegmentNumber> freed{};
-    std::vector<RangeTombstone> range_tombstones{}; // new ones
-    std::vector<Sequence> hiding_nothing{};         // range tombstones that are no longer needed
+    std::vector<RangeTombstone> range_tombstones{}; // range tombstones to add
+    std::vector<Sequence> hiding_nothing{};         // range tombstones to remove
 
     KVILT_DECL static std::optional<ManifestEdit> decode(const Frame& frame);
 
@@ -82,7 +82,7 @@ struct ManifestState {
     Formats formats{};
     Sequence sequence = 0;
     std::vector<TableFile> tables{};
-    std::vector<RangeTombstone> range_tombstones{}; // by sequence; newer ones are in the log
+    std::vector<RangeTombstone> range_tombstones{}; // sorted by sequence; newer ones are still in the log
     LogState log{};
 
     KVILT_DECL void apply(ManifestEdit edit);
@@ -94,8 +94,8 @@ struct ManifestState {
 private:
     KVILT_DECL void remove_range_tombstone(Sequence its_sequence);
 
-    // Raises `unlisted_from` as far as possible: freed numbers below it need not be remembered. Segments are freed in
-    // order, or nearly so.
+    // Advances `unlisted_from` as far as possible, because freed segments below it need not be remembered. Segments are
+    // freed almost in order, so this keeps the list short.
     KVILT_DECL void forget_oldest_freed();
 };
 

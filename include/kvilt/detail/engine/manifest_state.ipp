@@ -203,7 +203,7 @@ KVILT_DECL void ManifestState::forget_oldest_freed() {
 }
 
 KVILT_DECL std::size_t ManifestState::most_runs_in_a_level() const {
-    std::vector<const TableFile*> runs; // one file of each
+    std::vector<const TableFile*> runs; // one file from each run
     std::size_t most = 0;
     for (const TableFile& file : tables) {
         std::size_t others = 0;

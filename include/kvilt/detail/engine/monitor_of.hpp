@@ -1,4 +1,4 @@
-// What an engine tells its monitor. Without a monitor, all of this is empty: <kvilt/monitoring.hpp> has the real one.
+// The engine's monitoring hooks. These defaults compile to nothing, and <kvilt/monitoring.hpp> specializes them.
 // docs/decisions/0037-a-monitor-is-part-of-the-type.md
 #pragma once
 
@@ -11,15 +11,15 @@ struct State;
 template <class P>
 struct TablesOf;
 
-// Exists while a call waits because of `cause`.
+// A scope guard that measures how long a call is blocked.
 template <class P>
 class Stall {
 public:
     Stall(const State<P>&, StallCause) noexcept {}
 };
 
-// Exists while a thread works on a piece of a task. When that was the last piece it calls finish(), with a function
-// that returns how many bytes the task has written or freed.
+// A scope guard that measures one slice of a background task. After the last slice, call finish() with a function that
+// returns the number of bytes that the task wrote or freed.
 template <class P>
 class TaskTimer {
 public:
@@ -28,20 +28,20 @@ public:
     void finish(Bytes) const noexcept {}
 };
 
-// What an engine knows of its monitor, and the option that it gets it by.
+// Selects the engine's handle to its monitor, and the type of the option that supplies it.
 template <class P>
 struct MonitorOf {
     struct type {};
     struct Options {};
 };
 
-// The snapshots of a State, which may also remember their times.
+// Selects the snapshot registry of a State. With a monitor, the registry also records the age of each snapshot.
 template <class P, class Snapshots>
 struct MonitoredSnapshotsOf {
     using type = Snapshots;
 };
 
-// Where a look-up in the tables puts what it finds.
+// Selects the type that receives the result of an SSTable lookup.
 template <class P>
 struct FoundIn {
     using type = typename TablesOf<P>::type::Found;
@@ -49,7 +49,7 @@ struct FoundIn {
 template <class P>
 using FoundOf = typename FoundIn<P>::type;
 
-// Whether the composition has a monitor.
+// True if the policies include a monitor.
 template <class P>
 concept Monitored = requires { typename P::MemTable::EventHook; };
 

@@ -1,4 +1,4 @@
-// Ties the directory of a ring node or a shard, if it is outside the store's directory, to one copy of the store.
+// Binds a ring node or shard whose directory is outside the store's directory to a single copy of that store.
 // docs/formats/stamps.md, docs/decisions/0054-node-directories-have-one-owner.md
 #pragma once
 
@@ -13,28 +13,29 @@
 
 namespace kvilt::engine {
 
-// A copy of a store's directory has the same bytes as the original, so it leads to the same external directories. If it
-// opened them, the nodes of a ring would learn generations that the original's own nodes never had, and these would
-// count as outdated. Shards would drop every batch whose other parts the copy lacks. Only the location tells a copy
-// from the original, so an external node or shard records the path and inode of its store's directory.
+// A copy of a store's directory is identical to the original, so it refers to the same external directories. Opening
+// them from the copy would be harmful. Ring nodes would advance to generations that the original's own nodes never
+// reached, which would make those nodes look outdated. Shards would drop every batch whose other parts are missing from
+// the copy. Only the location distinguishes a copy from the original, so an external node or shard records the path and
+// inode of its store's directory.
 //
-// 1. A node that is physically below the store's directory belongs to that store, and needs no record.
-// 2. A node below another copy of the store, or one whose recorded owner still exists elsewhere, is refused.
-// 3. If the owner is no longer at its path, it is recognised by its inode. Any other directory may be a copy of an
-//    owner that was renamed or is not mounted, so the operator must confirm it by removing the record.
-// 4. A record does not bind a copy of the node's directory.
+// 1. A node that is physically inside the store's directory belongs to that store and needs no record.
+// 2. A node is rejected if it is inside another copy of the store, or if its recorded owner still exists elsewhere.
+// 3. An owner that has moved is recognized by its inode. Any other directory could be a copy of an owner that was
+//    renamed or unmounted, so the operator must confirm it by deleting the record.
+// 4. The record does not apply to a copy of the node's directory.
 class NodeOwner {
 public:
     static constexpr const char* file_name = "OWNER";
 
-    // `identity` is from the manifest of the directory `store`, or 0 if that has no manifest.
+    // `identity` comes from the manifest in the directory `store`, and is 0 if there is no manifest yet.
     NodeOwner(FileSystem& files, std::string store, std::uint64_t identity, std::string node)
         : files_(files), store_(std::move(store)), identity_(identity), node_(std::move(node)) {}
 
-    // Changes nothing. Errc::incompatible: the node belongs to another directory.
+    // Returns Errc::incompatible if the node belongs to another directory. Does not modify any files.
     KVILT_DECL Result<void> check() const;
 
-    // Records this store as the owner, durably. Call it after check(), with the node's directory locked.
+    // Durably records this store as the owner. Call it after check(), with the node's directory locked.
     KVILT_DECL Result<void> claim() const;
 
 private:
@@ -51,13 +52,14 @@ private:
     std::string path() const { return node_ + "/" + file_name; }
     KVILT_DECL bool has_manifest(const std::string& directory) const;
 
-    // Whether the node's directory exists outside the store's. Walks up by "..", which sees through symbolic links.
+    // Returns true if the node's directory exists and is outside the store's. Walks up through ".." so that symbolic
+    // links are resolved.
     KVILT_DECL Result<bool> is_external() const;
 
-    // If the owner was renamed, another store may have been created at its previous path.
+    // Checks the inode too, because another store may have been created at the path of a renamed owner.
     KVILT_DECL bool owner_is_elsewhere(const Ownership& recorded, FileId store) const;
 
-    // A damaged record counts as none, as if an earlier release had written the node.
+    // A damaged record is treated as absent, as if the node had been written by an earlier release.
     KVILT_DECL Result<std::optional<Ownership>> read() const;
 
     KVILT_DECL std::unexpected<Error> refuse_copy(const std::string& owner) const;

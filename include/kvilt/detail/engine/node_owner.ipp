@@ -84,7 +84,7 @@ KVILT_DECL Result<std::optional<NodeOwner::Ownership>> NodeOwner::read() const {
     const auto file = files_.open(path(), OpenMode::read);
     if (!file && file.error() == Errc::not_found) return std::optional<Ownership>();
     if (!file) return std::unexpected(file.error());
-    std::string bytes(16_KiB, '\0'); // room for two of the longest paths
+    std::string bytes(16_KiB, '\0'); // enough for two paths of maximum length
     KVILT_TRY_ASSIGN(count, (*file)->read_at(0, bytes.data(), bytes.size()));
     bytes.resize(count);
     coding::Reader reader(bytes);

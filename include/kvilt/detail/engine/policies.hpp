@@ -1,4 +1,4 @@
-// The four policies that an engine is made of, and their options.
+// The four policies that configure an engine, and their options.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -19,10 +19,10 @@
 
 namespace kvilt::engine {
 
-// The conflict policy of a replica as its engine sees it: records have stamps, which the engine stores but never reads.
+// The conflict policy that a replica's engine uses. Records carry stamps, which the engine stores but never interprets.
 struct OpaqueStamps {
     static constexpr Capabilities provides{};
-    static constexpr std::size_t stamp_bytes = 1; // only compared with 0
+    static constexpr std::size_t stamp_bytes = 1; // only ever compared with 0
 };
 
 template <MemTablePolicy MemTable_, LogPolicy Log_, TablePolicy Table_, class Conflict_>
@@ -35,7 +35,7 @@ struct EnginePolicies {
     using Threads = typename MemTable::Threads;
     using Index = typename MemTable::Index;
     using Log = typename LogKind::template Log<Threads>;
-    // The policies of the engine of a ring node. Rings that differ only in their conflict policy share its code.
+    // The policies of a ring node's engine. Rings that differ only in their conflict policy share this instantiation.
     using Storage = std::conditional_t<Conflict::stamp_bytes == 0, EnginePolicies,
                                        EnginePolicies<MemTable, LogKind, Table, OpaqueStamps>>;
 
@@ -45,10 +45,10 @@ struct EnginePolicies {
     static constexpr bool tables = Table::present;
     static constexpr bool on_disk = durable || tables; // the store has a directory
     static constexpr bool erases_ranges = tables || (ordered && !evicting);
-    // Whether the engine looks at deadlines. On replicas their nodes do.
+    // True if the engine itself checks deadlines. In a ring, the nodes check them instead.
     static constexpr bool expires = Conflict::provides.has(Capability::expires) && Conflict::stamp_bytes == 0;
 
-    // What these policies provide, and the operations of an engine or router that is made of them.
+    // The capabilities of the four policies, plus those that every engine or router built from them has.
     static constexpr Capabilities provides =
         MemTable::provides | LogKind::provides | Table::provides |
         (Conflict::provides - Capabilities{Capability::expires}) | Capabilities{Capability::leader,
@@ -68,14 +68,14 @@ struct EnginePolicies {
 template <ThreadsTag Threads>
 class ExpiryClock; // detail/engine/expiry/expiry_clock.hpp
 
-// Of an engine whose records may expire.
+// The extra options of an engine with TTLs.
 template <class P>
 struct ExpiryOptions {
     typename P::Conflict::Options chosen{};
     std::shared_ptr<ExpiryClock<typename P::Threads>> clock{}; // shared by all engines of a store
 };
 
-// The number of ReserveAccess objects of a ring. Its engines share it.
+// The number of live ReserveAccess objects in a ring, shared by all of its engines.
 using ReserveUsers = std::atomic<unsigned>;
 
 template <class P>
@@ -83,15 +83,16 @@ struct EngineOptions {
     typename P::MemTable::Options memtable{};
     typename P::LogKind::Options log{};
     typename P::Table::Options table{};
-    std::size_t memory_bytes_max = 0; // 0: each part has its own limit
+    std::size_t memory_bytes_max = 0; // 0 leaves each component with its own limit
     bool read_only = false;
     bool create = true;
     std::uint64_t lock_wait_us = 0;
-    // Slot and format of each policy that stores something on disk. Opening compares them with those of the store.
+    // The slot and format name of each policy that stores data on disk. On open, they must match the manifest.
     std::vector<std::pair<std::string, std::string>> formats{};
     [[no_unique_address]] std::conditional_t<P::expires, ExpiryOptions<P>, NoOptions> expiry{};
     [[no_unique_address]] typename MonitorOf<P>::Options monitor{};
-    // For ring nodes with SSTables and a WAL: see Writer::prepare_in_reserve(). Null: the engine keeps no reserve.
+    // Set for ring nodes with SSTables and a WAL; see Writer::prepare_in_reserve(). If null, the engine keeps no
+    // reserve.
     std::shared_ptr<const ReserveUsers> reserve_users{};
 };
 
@@ -106,11 +107,15 @@ using OptionsOf = EngineOptions<typename P::Storage>;
 
 inline constexpr std::size_t memory_bytes_least = 1_MiB;
 
-// Divides `memory_bytes_max` among the parts, if they would take more by themselves. With tables, a quarter is for the
-// block cache. There are up to three memtables, and one that is flushed but not free yet. Each takes `bytes_max`,
-// including its index, and half as much in segments that are not full. Spare segments take as much as one memtable, and
-// files that wait to be removed half as much. Together these are seven and a half twelfths; the rest is for what is
-// freed late. Without tables, the cleaner keeps to the budget, and segments on disk are smaller.
+// Lowers the limits of the individual components so that together they fit in `memory_bytes_max`.
+//
+// An LSM store gives a quarter of the budget to the block cache and limits a memtable, including its index, to a
+// twelfth. Up to four memtables can exist at once: one active, two frozen, and one that is flushed but not yet freed.
+// Each needs half as much again for partly filled segments. Spare segments take another twelfth, and files awaiting
+// deletion half a twelfth. That adds up to seven and a half twelfths, and the remainder covers memory that is freed
+// late.
+//
+// In a log-only store the cleaner enforces the budget, so only the initial size of on-disk segments is reduced.
 template <class P>
 Result<void> apply_budget(EngineOptions<P>& options) {
     const std::size_t budget = options.memory_bytes_max;
@@ -130,7 +135,7 @@ Result<void> apply_budget(EngineOptions<P>& options) {
     return {};
 }
 
-// The options of each of `shards` engines that share the budget of a store.
+// Returns the options for one of `shards` engines that split the store's memory budget evenly.
 template <class P>
 EngineOptions<P> options_per_shard(EngineOptions<P> options, std::size_t shards) {
     const std::size_t budget = options.memory_bytes_max;

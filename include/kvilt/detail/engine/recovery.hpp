@@ -1,6 +1,4 @@
-// Opens an engine from a directory, in two steps. The first locks the directory, reads the manifest and scans the log.
-// The second opens the tables, replays the log, makes it ready for writes and writes a new manifest. In between, the
-// shards of a store agree how much of each log counts.
+// Crash recovery, which runs every time an engine is opened from a directory.
 #pragma once
 
 #include <kvilt/detail/engine/read/interleaved_lookup.hpp>
@@ -14,7 +12,7 @@
 
 namespace kvilt::engine {
 
-// For a store that is only in memory.
+// Creates the state of an in-memory store, which has nothing to recover.
 template <class P>
     requires(!P::on_disk)
 Result<std::unique_ptr<State<P>>> open_in_memory(EngineOptions<P> options) {
@@ -26,12 +24,22 @@ Result<std::unique_ptr<State<P>>> open_in_memory(EngineOptions<P> options) {
     return state;
 }
 
-// Nothing on disk changes before finish(), except that a new store gets its directory and first manifest.
+// Recovery has two phases. begin() locks the directory, reads the manifest and scans the log. finish() opens the
+// SSTables, replays the log into a memtable, makes the log writable and writes a new manifest. Between the two, the
+// shards of a store agree on how much of each log to keep (see ShardOpener).
+//
+// 1. Recovery restores a prefix of the commit order that includes every synced commit. It discards a torn tail, but
+//    reports missing data that is known to have been synced as corruption (see RecoveryAnalysis).
+// 2. A frame is replayed entirely or not at all, which makes batches atomic.
+// 3. begin() does not change the files of an existing store, and a read-only open changes nothing at all.
+// 4. Recovered frames are made durable before the new manifest lists them and before the engine accepts writes.
+// 5. Leftover files are deleted only after the new manifest is durable, so a crash during recovery is itself
+//    recoverable.
 template <class P>
     requires P::on_disk
 class Recovery {
 public:
-    // Does the first step.
+    // Runs the first phase.
     static Result<Recovery> begin(EngineOptions<P> options, const std::string& directory,
                                   const Environment& environment) {
         KVILT_TRY(apply_budget<P>(options));
@@ -43,19 +51,19 @@ public:
 
     const LogScan& scan() const noexcept { return scan_; }
 
-    // Ignores everything in the log from `position` on.
+    // Discards the log from `position` onwards.
     void truncate(LogPosition position) { scan_.truncate(position); }
 
-    // At or above the sequence of every record that was flushed to tables.
+    // Returns an upper bound on the sequences that have been flushed to SSTables.
     Sequence flushed() const noexcept { return state_->disk.manifest->state().sequence; }
 
-    // Calls Result<void> visit(const Frame&) for each frame that counts, in commit order.
+    // Calls `visit(const Frame&)`, which returns Result<void>, for each surviving frame in commit order.
     template <class Visit>
     Result<void> visit(Visit visit) {
         return state_->log->replay(scan_, visit);
     }
 
-    // Does the second step. The engine is ready when it returns.
+    // Runs the second phase, and returns the state of an engine that is ready for use.
     Result<std::unique_ptr<State<P>>> finish() {
         if constexpr (P::expires)
             if (has_format(state_->options.formats, expiry_format))
@@ -64,7 +72,7 @@ public:
         KVILT_TRY(open_tables());
         state_->publish_first_view();
         KVILT_TRY(replay());
-        if constexpr (P::tables) // version 0.1.0 named a table before the manifest listed it
+        if constexpr (P::tables) // version 0.1.0 gave an SSTable its final name before the manifest listed it
             if (disk().manifest->has_duplicate_frames())
                 KVILT_TRY(state_->tables->check_leftovers(state_->published.load()));
         if (state_->options.read_only)
@@ -86,7 +94,7 @@ private:
 
     Result<void> lock_and_read() {
         Formats& formats = state_->options.formats;
-        const std::size_t always = formats.size(); // the other ones come with their first use
+        const std::size_t always = formats.size(); // the formats added below are recorded only on first use
         if constexpr (P::expires) formats.emplace_back(expiry_format, "1");
         if constexpr (P::erases_ranges) formats.emplace_back(range_tombstone_format, "1");
         KVILT_TRY_ASSIGN(known, open_store_directory(disk(), state_->options));
@@ -116,7 +124,7 @@ private:
         return {};
     }
 
-    // Two segments fill a memtable, so that it is frozen close to its size limit.
+    // Makes two segments fill a memtable, so that the memtable is frozen close to its size limit.
     std::size_t segment_bytes_cap() const noexcept {
         if constexpr (P::tables)
             return state_->options.memtable.bytes_max / 2;
@@ -137,7 +145,7 @@ private:
         return {};
     }
 
-    // There are no readers yet, so records may be indexed before they are published.
+    // There are no readers yet, so records can be indexed without regard to the published sequence.
     Result<void> replay() {
         Sequence highest = flushed();
         if constexpr (P::tables) range_tombstones_ = disk().manifest->state().range_tombstones;
@@ -174,17 +182,17 @@ private:
 
     void recover_range_tombstone(const LogRecord& record) {
         state_->active->has_range_tombstones = true;
-        // The cleaner may have copied it behind a newer one.
+        // Keep the list sorted: the cleaner may have copied this tombstone past a newer one.
         std::size_t at = range_tombstones_.size();
         while (at > 0 && range_tombstones_[at - 1].sequence >= record.sequence()) --at;
         if (at < range_tombstones_.size() && range_tombstones_[at].sequence == record.sequence()) return;
         range_tombstones_.emplace(range_tombstones_.begin() + static_cast<std::ptrdiff_t>(at), record);
     }
 
-    // With tables, commit order is sequence order. Without, the cleaner has copied records: the one with the highest
-    // sequence counts and, of a record and its copy, the copy, which is in the younger segment. Version 0.1.0 also
-    // copied old versions for snapshots. Such a version may be in a later segment than the tombstone that hides it, so
-    // that tombstone must not be freed first.
+    // In an LSM store, log order is sequence order. In a log-only store the cleaner has moved records, so the highest
+    // sequence wins, and a copy wins over its original because it is in the newer segment. Version 0.1.0 also copied
+    // old versions for snapshots. Such a version can be in a later segment than the tombstone that hides it, and
+    // `stale_until` keeps that tombstone from being freed first.
     void index_recovered(LogRecord* record) {
         auto& index = state_->active->index;
         record->set_older(nullptr);

@@ -1,4 +1,4 @@
-// All data of one engine, for the parts of the engine that work on it.
+// The state that the components of one engine share, and the locks that protect it.
 #pragma once
 
 #include <kvilt/core/storage/range_tombstones.hpp>
@@ -28,7 +28,7 @@
 
 namespace kvilt::engine {
 
-// A memtable: an index, and the log segments that its records are in. They are frozen and flushed together.
+// A memtable's index and the log segments that hold its records. The two are frozen and flushed as a unit.
 template <class P>
 struct MemTableInstance {
     MemTableInstance(const typename P::MemTable::Options& options, Epochs<typename P::Threads>& epochs,
@@ -36,16 +36,16 @@ struct MemTableInstance {
         : index(options, epochs), birth_epoch(when) {}
 
     typename P::Index index;
-    MemTableInstance* older = nullptr; // the one that was frozen before this was made; see SuperVersion::older()
+    MemTableInstance* older = nullptr; // the next older memtable; read it through SuperVersion::older()
     std::vector<SegmentNumber> segments{};
     ReclaimEpoch birth_epoch;
     std::size_t log_bytes = 0;
     Sequence highest = 0;
-    bool has_parts = false; // of batches over several shards
+    bool has_parts = false; // contains parts of cross-shard batches
     bool has_range_tombstones = false;
 };
 
-// Stands for a part that the composition does not have.
+// Placeholder for a component that this combination of policies does not have.
 struct Absent {};
 
 template <class P>
@@ -53,7 +53,7 @@ struct TablesOf {
     using type = Absent;
 };
 template <class P>
-    requires(P::tables && !P::expires) // otherwise <kvilt/expiry.hpp> chooses them
+    requires(P::tables && !P::expires) // with TTLs, <kvilt/expiry.hpp> provides the specialization
 struct TablesOf<P> {
     using type = typename P::Table::template Tables<typename P::Threads>;
 };
@@ -68,19 +68,19 @@ struct VersionOf<P> {
     using type = const typename TablesOf<P>::type::Version;
 };
 
-// Where a read looks, newest first: the active memtable, the frozen ones, the tables. Immutable, except for the active
-// index.
+// The sources that a read searches, from newest to oldest: the active memtable, the frozen memtables and the SSTables.
+// As in RocksDB, a SuperVersion is immutable and is replaced as a whole. Only the active memtable's index changes.
 template <class P>
 struct SuperVersion {
     MemTableInstance<P>* active = nullptr;
-    MemTableInstance<P>* oldest = nullptr; // the active one, or the last of the frozen ones
+    MemTableInstance<P>* oldest = nullptr; // the oldest frozen memtable, or `active` if none is frozen
     std::size_t frozen = 0;                // number of frozen memtables
     typename VersionOf<P>::type* tables = nullptr;
     ReclaimEpoch birth_epoch = 0;
     ReclaimEpoch tables_birth_epoch = 0;
-    RangeTombstonesPtr range_tombstones{}; // with tables: those that may hide a record in this view
+    RangeTombstonesPtr range_tombstones{}; // LSM stores only: the tombstones that may cover a record in this view
 
-    // Whether a reader at `at` must not see the record, although it has found it.
+    // Returns true if a range tombstone hides `record` from a reader at sequence `at`.
     [[gnu::always_inline]] bool hides(const Record& record, Sequence at) const noexcept {
         return range_tombstones != nullptr && range_tombstones->hides(record.key, record.sequence, at);
     }
@@ -88,30 +88,30 @@ struct SuperVersion {
         return hides(record.record(), at);
     }
 
-    // The memtable that was frozen before `memtable`, or null if that is the oldest of this view.
+    // Returns the next older memtable, or null if `memtable` is the oldest in this view.
     MemTableInstance<P>* older(const MemTableInstance<P>* memtable) const noexcept {
         return memtable == oldest ? nullptr : memtable->older;
     }
 };
 
-// Whether reads that search several runs are counted. The worker then merges runs that are read often.
+// Whether the engine counts reads that search more than one run. The worker uses the count to trigger compactions.
 template <class P>
 inline constexpr bool counts_reads = P::tables && P::Threads::many;
 
 template <class P>
 using StoreDirectoryOf = std::conditional_t<P::on_disk, StoreDirectory, Absent>;
 
-// All shards of a store, whose batches may span several of them.
+// Lets one shard act on all shards of its store, which is necessary because a batch can span several of them.
 class ShardGroup {
 public:
-    // When it returns, everything that any shard had committed before the call survives power loss.
+    // Makes everything that any shard committed before the call durable.
     virtual Result<void> make_durable() = 0;
 
 protected:
     ~ShardGroup() = default;
 };
 
-// Statistics of the running store. The writer and the maintainer update them, any thread reads them.
+// Statistics of the open store. The writer and the maintainer update them, and any thread may read them.
 template <ThreadsTag Threads>
 struct Counters {
     template <class T>
@@ -120,10 +120,24 @@ struct Counters {
     Atomic<std::uint64_t> compactions{0};
     Atomic<std::uint64_t> cleaned_segments{0};
     Atomic<std::uint64_t> stalls{0};
-    Atomic<std::uint64_t> bytes_cut{0}; // by the last recovery
+    Atomic<std::uint64_t> bytes_cut{0}; // log bytes that the last recovery discarded
 };
 
-// A thread takes locks in this order: maintainer, syncer, writer, freeing. No lock is held while code of the user runs.
+// Locking. The engine has four locks, listed in the order in which a thread must acquire them:
+//
+//   maintainer  Serializes flushes, compactions and manifest edits. It is held across I/O.
+//   syncer      Serializes WAL syncs; see GroupCommitLock.
+//   writer      Serializes commits, and all other changes to the log, the active memtable and the SuperVersion.
+//   freeing     Protects the bookkeeping of segments that are waiting to be freed.
+//
+// 1. No lock is held while user code runs.
+// 2. Point reads do not need any of these locks. A reader pins an epoch and then loads `view` and `published`. Objects
+//    that it can reach are retired through `epochs`, so they outlive the pin.
+// 3. A thread that needs the writer locks of several shards acquires them in ascending shard order.
+//
+// The writer lock is acquired by Engine and relied on by Writer, Cleaner and others, each through its own reference to
+// this State. Clang's analysis cannot tell that these references alias, so comments mark the fields and functions that
+// need the writer lock.
 template <class P>
 struct State {
     using Threads = typename P::Threads;
@@ -142,7 +156,7 @@ struct State {
     State& operator=(const State&) = delete;
     ~State() {
         const std::unique_ptr<SuperVersion<P>> last(
-            view.load()); // after the worker has stopped and every reader has left
+            view.load()); // the worker has stopped and all readers have finished
         while (last != nullptr && last->active != nullptr)
             delete std::exchange(last->active, last->older(last->active));
         delete range_tombstones_.load();
@@ -153,7 +167,7 @@ struct State {
     [[no_unique_address]] StoreDirectoryOf<P> disk{};
     ShardGroup* shard_group = nullptr; // null for a store with one shard
     std::shared_ptr<void>
-        collections_in_use{}; // for detail/collections/schema/collections_in_use.hpp; null until it is needed
+        collections_in_use{}; // see detail/collections/schema/collections_in_use.hpp; created on first use
     Health<Threads> health{};
     [[no_unique_address]] mutable typename MonitorOf<P>::type monitor{};
     typename MonitoredSnapshotsOf<P, typename SnapshotsOf<P>::type>::type snapshots{};
@@ -164,7 +178,7 @@ struct State {
     std::unique_ptr<typename TablesOf<P>::type> tables{};
     [[no_unique_address]] Mutex freeing{};
     std::vector<SegmentNumber> ready_segments KVILT_GUARDED_BY(freeing){};
-    std::size_t retired_segments KVILT_GUARDED_BY(freeing) = 0; // retired but not in ready_segments yet
+    std::size_t retired_segments KVILT_GUARDED_BY(freeing) = 0; // retired, but not yet in ready_segments
     int segment_readers KVILT_GUARDED_BY(freeing) = 0;
     HazardPointers<Threads> hazard_pointers{};
     Epochs<Threads> epochs{}; // destroyed before the objects that its retired items refer to
@@ -175,45 +189,46 @@ struct State {
     [[no_unique_address]] Mutex writer{};
     WriteGate<Threads> gate{};
 
-    Atomic<bool> work_pending{false};     // a memtable is frozen, or segments wait to be freed
-    Atomic<std::size_t> retired_bytes{0}; // of segments that are cleaned but not free yet; changed with `writer` held
-    Atomic<bool> freeing_lags{false};     // so many cleaned segments wait that writers must help to free them
+    Atomic<bool> work_pending{false};     // a memtable is frozen, or segments are waiting to be freed
+    Atomic<std::size_t> retired_bytes{0}; // size of cleaned segments not yet freed; written under `writer`
+    Atomic<bool> freeing_lags{false};     // freeing has fallen behind, so writers must help
     Atomic<Sequence> published{0};        // readers see every record up to this sequence
-    Atomic<bool> may_erase_ranges{false}; // the manifest says that the store may have range tombstones
+    Atomic<bool> may_erase_ranges{false}; // the manifest allows range tombstones
     Atomic<SuperVersion<P>*> view{nullptr};
-    ReservedSpace<Threads> reserved_space{}; // without tables, or in a ring; for the writer only
-    MemTableInstance<P>* active = nullptr;   // for the writer only
-    std::size_t live_bytes = 0;              // of live records with their frames, without tables; for the writer only
-    SegmentNumber stale_until = 0;           // up to here, a version may follow the tombstone that hides it
+    ReservedSpace<Threads> reserved_space{}; // log-only stores and ring nodes; guarded by `writer`
+    MemTableInstance<P>* active = nullptr;   // guarded by `writer`
+    std::size_t live_bytes = 0;              // log-only stores: live records plus frame headers; guarded by `writer`
+    SegmentNumber stale_until = 0;           // up to this segment, a version may follow the tombstone that hides it
     [[no_unique_address]] kvilt::detail::ExclusiveUse<Threads> exclusive_use{};
 
-    // Makes the store read-only if its files were deleted.
+    // Puts the store into read-only mode if its files have been deleted.
     Result<void> check_present() {
         if constexpr (P::on_disk)
             if (auto there = disk.check_present(); !there) return health.enter_read_only(std::move(there).error());
         return {};
     }
 
-    // `record` is now the newest version of its key; before it was `old`, or null if there was none.
+    // Updates live_bytes after `record` has replaced `old` as the newest version of its key. `old` is null for a new
+    // key.
     void count_live_bytes(const LogRecord& record, const LogRecord* old) noexcept {
         live_bytes += weight(record);
         if (old != nullptr) live_bytes -= weight(*old);
     }
-    // Undoes count_live_bytes(): the newest version is `former` again, or null if there was none.
+    // Reverts count_live_bytes(). `previous` is the version that becomes the newest again, or null.
     void uncount_live_bytes(const LogRecord& record, const LogRecord* former) noexcept {
         live_bytes -= weight(record);
         if (former != nullptr) live_bytes += weight(*former);
     }
-    // What a record adds to live_bytes.
+    // Returns the record's contribution to live_bytes.
     static std::size_t weight(const LogRecord& record) noexcept {
         return record.kind() == Kind::put ? record.bytes() + Frame::header_bytes : 0;
     }
 
-    // Where every reader starts. The load is seq_cst, so that it comes after the reader has announced its pin.
+    // Returns the current SuperVersion. The load is seq_cst so that it is ordered after the reader's epoch pin.
     const SuperVersion<P>& current_view() const noexcept { return *view.load(std::memory_order_seq_cst); }
 
-    // Makes durable what was committed before the call in segment `from` and later ones, and marks in the log how far
-    // it is synced. The caller does not hold the writer lock.
+    // Syncs the commits made so far in segment `from` and all later segments, then records the synced position in the
+    // log.
     KVILT_EXCLUDES(writer)
     Result<void> sync_log(SegmentNumber from = 0)
         requires P::durable
@@ -225,7 +240,7 @@ struct State {
         return {};
     }
 
-    // Creates the first memtable.
+    // Creates the first memtable and publishes a SuperVersion that contains it.
     void publish_first_view() {
         auto first = std::make_unique<SuperVersion<P>>();
         active = first->active = first->oldest = new_memtable();
@@ -234,15 +249,16 @@ struct State {
         publish_view(std::move(first));
     }
 
-    // The caller holds the writer lock.
+    // Installs `next` and retires the previous SuperVersion. The caller holds the writer lock.
     void publish_view(std::unique_ptr<SuperVersion<P>> next) {
         next->birth_epoch = epochs.now();
         SuperVersion<P>* old = view.exchange(next.release(), std::memory_order_seq_cst);
         if (old != nullptr) epochs.retire_delete(old->birth_epoch, old);
     }
 
-    // Without tables: the range tombstones that may hide a record in the index, or null. Valid as long as the pin. Load
-    // them before you look into the index: they leave after what they hide.
+    // Log-only stores: returns the range tombstones that may cover a record in the index, or null. The result is valid
+    // while the epoch is pinned. Load it before searching the index, because a tombstone is removed after the records
+    // that it covers.
     const RangeTombstonesPtr* range_tombstones() const noexcept {
         return range_tombstones_.load(std::memory_order_seq_cst);
     }
@@ -252,8 +268,8 @@ struct State {
         if (old != nullptr) epochs.retire_delete(0, old);
     }
 
-    // Allocates memory for that many calls of retire_segment() and `others` of epochs.retire(), so that these do not
-    // throw. It allocates more, because other threads may use some of it meanwhile.
+    // Preallocates memory so that the next `segments` calls to retire_segment() and `others` calls to epochs.retire()
+    // cannot throw. It reserves extra because other threads may use some of the capacity first.
     void reserve_to_retire(std::size_t segments, std::size_t others = 0) KVILT_EXCLUDES(freeing) {
         constexpr std::size_t taken_meanwhile = Threads::many ? 64 : 0;
         epochs.reserve(segments + others + taken_meanwhile);
@@ -261,14 +277,14 @@ struct State {
         ready_segments.reserve(ready_segments.size() + retired_segments + segments);
     }
 
-    // Prepares for freeing segments whose records are safe elsewhere. A log with history keeps them now, so that no
-    // crash can lose them after the manifest edit.
+    // Prepares to free segments whose records are safely stored elsewhere. A log with history archives them now, before
+    // the manifest edit, so that a crash after the edit cannot lose them.
     void prepare_to_free(const std::vector<SegmentNumber>& numbers, std::size_t others = 0) {
         if constexpr (requires { log->keep(numbers); }) log->keep(numbers);
         reserve_to_retire(numbers.size(), others);
     }
 
-    // Frees the segment when the last reader that may see its records has left.
+    // Queues the segment to be freed once every reader that might see its records has finished.
     void retire_segment(SegmentNumber number, ReclaimEpoch birth_epoch = 0) KVILT_EXCLUDES(freeing) {
         {
             const detail::MutexLock lock(freeing);
@@ -283,9 +299,9 @@ struct State {
             });
     }
 
-    // Returns segments to the log that no reader sees any more, except those that a scan still needs. The caller holds
-    // the writer lock. The worker removes the files later, if there is one; but a store that is cleaned removes them at
-    // once, to stay within twice its live data.
+    // Returns unreachable segments to the log, except for any that a scan still needs. The caller holds the writer
+    // lock. In a multithreaded LSM store the worker deletes the files later. Other stores delete them immediately,
+    // which keeps a log-only store within twice the size of its live data.
     void free_ready() KVILT_EXCLUDES(freeing) {
         const detail::MutexLock lock(freeing);
         if (segment_readers != 0 || ready_segments.empty()) return;
@@ -306,7 +322,7 @@ struct State {
         }
     }
 
-    // Frees what a scan has kept until now: without writers, nothing else would free it. The caller holds no lock.
+    // Frees the segments that a finished scan was holding. If there are no writers, nothing else would free them.
     void free_after_scan() noexcept KVILT_EXCLUDES(writer, freeing) {
         KVILT_TRY_BLOCK {
             epochs.collect();
@@ -315,11 +331,11 @@ struct State {
             free_ready();
             if constexpr (P::durable) log->remove_freed();
         }
-        KVILT_CATCH(const std::bad_alloc&) { // the next call of collect() frees it
+        KVILT_CATCH(const std::bad_alloc&) { // the next call to collect() will free them
         }
     }
 
-    // While one exists, no segment is freed, not even one whose records no reader sees any more.
+    // Prevents all segments from being freed during its lifetime, including segments that no reader can reach.
     class SegmentPin {
     public:
         explicit SegmentPin(State& state) : state_(state) { add(1); }
@@ -335,7 +351,7 @@ struct State {
         State& state_;
     };
 
-    // For a view that is published next: the views own the memtables.
+    // Allocates a memtable. The caller must put it in the next SuperVersion, which then owns it.
     MemTableInstance<P>* new_memtable() { return new MemTableInstance<P>(options.memtable, epochs, epochs.now()); }
 
 private:

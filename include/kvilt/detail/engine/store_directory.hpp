@@ -1,4 +1,4 @@
-// The directory of a store: its lock, and its manifest, which must be of the same composition.
+// Opens and locks a store's directory, and checks that its manifest matches the program's policies.
 #pragma once
 
 #include <kvilt/detail/engine/manifest.hpp>
@@ -13,37 +13,37 @@
 
 namespace kvilt::engine {
 
-// What only a store with a directory has. open_store_directory() looks the path up once and keeps the directory open.
-// So the store stays in this directory even if somebody renames it.
+// The on-disk state of a store. open_store_directory() resolves the path once and keeps the directory open, so the
+// store keeps using the same directory even if it is renamed.
 struct StoreDirectory {
     std::unique_ptr<FileSystem> files{}; // keeps the directory open
-    Environment environment{};           // after opening, with `files` as its file system
+    Environment environment{};           // once opened, uses `files` as its file system
     std::string directory{};             // absolute
     std::unique_ptr<DirectoryLock> lock{};
     std::optional<Manifest> manifest{};
 
-    // Makes a path absolute that the user has passed now. `files` looks up paths that begin with `directory` inside the
-    // open directory, wherever that is by now. The user's path means what is there now, so we spell it differently.
+    // Converts a user-supplied path to an absolute one. `files` redirects paths under `directory` to the open
+    // directory, even after a rename, but the user means the path as it resolves today. Such a path is therefore
+    // respelled to bypass the redirection.
     KVILT_DECL std::string resolve_user_path(const std::string& path) const;
 
-    // Returns an error if the files of the open store were deleted: they still work, but are gone when the store is
-    // closed.
+    // Returns an error if the open store's files have been deleted. They would keep working, but vanish on close.
     KVILT_DECL Result<void> check_present() const;
 };
 
-// The format that holds a shard's number, if each shard has its own directory, so that no two are mixed up. Compared
-// only if both sides have it: a checkpoint puts all shards into one directory.
+// The format slot that records a shard's number when each shard has its own directory, so that shards cannot be mixed
+// up. It is compared only if both sides have it, because a checkpoint puts all shards under one directory.
 inline constexpr const char* node_format = "node";
 
-// The error names each slot that differs, with its format on disk and in this program.
+// On a mismatch, the error lists each differing slot with its format on disk and in this program.
 KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Formats& wanted);
 
-// Tries for up to `wait_us` while another store holds the lock. A killed process holds it until the system has ended
-// it.
+// Retries for up to `wait_us` while another store holds the lock. A killed process keeps its lock until the kernel has
+// finished tearing it down.
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
                                                                  std::uint64_t wait_us);
 
-// The part of EngineOptions that concerns the directory.
+// The subset of EngineOptions that affects opening the directory.
 struct DirectoryOptions {
     const Formats& formats;
     bool create;
@@ -51,8 +51,8 @@ struct DirectoryOptions {
     std::uint64_t lock_wait_us;
 };
 
-// Locks the directory, which it creates if `options.create` allows, and reads the manifest. Returns false if there is
-// no store yet; the caller may create one.
+// Creates the directory if necessary and allowed, locks it, and reads the manifest. Returns false if it does not
+// contain a store yet and the caller may create one.
 KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const DirectoryOptions& options);
 
 template <class Options>

@@ -14,7 +14,7 @@ KVILT_DECL std::string StoreDirectory::resolve_user_path(const std::string& path
 KVILT_DECL Result<void> StoreDirectory::check_present() const {
     const auto there = Manifest::exists(*environment.files, directory);
     if (there && !*there) return detail::removed_while_open("sync", Manifest::current_path(directory));
-    return {}; // also if exists() failed, which proves nothing
+    return {}; // a failure of exists() is not evidence of deletion
 }
 
 KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Formats& wanted) {
@@ -30,7 +30,7 @@ KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Format
         const std::string is = format_in(wanted, slot);
         if (slot == node_format && (was == "nothing" || is == "nothing")) return;
         if ((slot == expiry_format || slot == range_tombstone_format) && was == "nothing")
-            return; // this program may write the first deadline or range tombstone
+            return; // these markers are added on first use
         if (was != is) difference += "; " + slot + " is " + was + " on disk and " + is + " in this program";
     };
     for (const auto& [slot, format] : stored) compare(slot);

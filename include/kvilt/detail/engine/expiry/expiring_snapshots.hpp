@@ -1,4 +1,4 @@
-// The snapshots of a store whose records may expire: each reads at a sequence and at a time.
+// The snapshot registry for stores with TTLs, in which each snapshot has a time as well as a sequence number.
 // docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
@@ -13,12 +13,13 @@
 
 namespace kvilt::engine {
 
-// What a flush or compaction must know: the snapshots, and the time until which records have expired for all readers.
+// The input to a flush or compaction: the snapshot sequences, and the time up to which records have expired for every
+// reader.
 struct ExpiringReadPoints : std::vector<Sequence> {
     Deadline expired_until = 0;
 };
 
-// Thread-safe under threads::Many. The base has the sequences.
+// Tracks snapshot times, while the base class tracks their sequences. Thread-safe under threads::Many.
 template <ThreadsTag Threads>
 class ExpiringSnapshots : public Snapshots<Threads> {
     using Base = Snapshots<Threads>;
@@ -27,19 +28,19 @@ public:
     struct Mark {
         Sequence sequence = 0;
         Deadline now = 0;
-        Deadline* first_deadline = nullptr; // lowered to that of each value that is found here; for transactions
-        operator Sequence() const noexcept { return sequence; } // NOLINT: most readers need only this
+        Deadline* first_deadline = nullptr; // for transactions: tracks the earliest deadline of any value read
+        operator Sequence() const noexcept { return sequence; } // NOLINT: most readers need only the sequence
     };
 
     static Moment moment_of(const Mark& at) noexcept { return {at.sequence, at.now}; }
 
-    // Call it before all others.
+    // Must be called before any other method.
     void use(std::shared_ptr<ExpiryClock<Threads>> clock) noexcept { clock_ = std::move(clock); }
     ExpiryClock<Threads>& clock() const noexcept { return *clock_; }
 
     Deadline now() const { return clock_->now(); }
 
-    // Whether a reader finds a value in the newest cell of a key: now, or at a mark.
+    // Returns true if a reader, either now or at a snapshot, sees a value when `cell` is the newest version of a key.
     [[gnu::always_inline]] bool shows(const Cell& cell) const {
         if (cell.kind != Kind::put) return false;
         return cell.stamp.empty() || DeadlineStamp::read(cell) > now();
@@ -52,7 +53,7 @@ public:
         return true;
     }
 
-    // Whether the record hides older versions from all readers, and shows none a value.
+    // Returns true if the record acts as a tombstone for every reader that sees it.
     bool hides(const LogRecord& record) const {
         if (record.kind() == Kind::tombstone) return true;
         return !record.stamp().empty() && DeadlineStamp::read(record.cell()) <= expired_until();
@@ -62,7 +63,7 @@ public:
         const detail::MutexLock lock(times_mutex_);
         times_.reserve(times_.size() + 1);
         const Mark mark{Base::take(published), now()};
-        times_.push_back(mark.now); // time only grows, so this stays sorted
+        times_.push_back(mark.now); // time never decreases, so times_ stays sorted
         return mark;
     }
     void add(const Mark& mark) {
@@ -77,15 +78,15 @@ public:
         times_.erase(std::lower_bound(times_.begin(), times_.end(), mark.now));
     }
 
-    // Lets a mark read at a later time. So marks in several engines can have the same one.
+    // Advances a snapshot to a later time, so that the snapshots of several shards can share one time.
     void move(Mark& mark, Deadline now) noexcept {
         const detail::MutexLock lock(times_mutex_);
         times_.erase(std::lower_bound(times_.begin(), times_.end(), mark.now));
-        times_.insert(std::lower_bound(times_.begin(), times_.end(), now), now); // where there was room before
+        times_.insert(std::lower_bound(times_.begin(), times_.end(), now), now); // cannot allocate after the erase
         mark.now = now;
     }
 
-    // Whether a snapshot may have reached `older` but not `newer`.
+    // Returns true if some snapshot may have reached `older` but not `newer`.
     bool any_between(const Moment& older, const Moment& newer) const {
         if (Base::any_between(older, newer)) return true;
         const detail::MutexLock lock(times_mutex_);
@@ -93,18 +94,19 @@ public:
         return first != times_.end() && *first < newer.time;
     }
 
-    // What has expired at this time is absent for every reader, present or later.
+    // Returns a time such that any record with a deadline at or before it has expired for all current and future
+    // readers.
     Deadline expired_until() const {
         const detail::MutexLock lock(times_mutex_);
         return times_.empty() ? now() : times_.front();
     }
 
     ExpiringReadPoints list() const {
-        const Deadline until = expired_until(); // first: later snapshots read later
+        const Deadline until = expired_until(); // read first; snapshots taken later have later times
         return {Base::list(), until};
     }
 
-    // While it exists, expired_until() does not grow.
+    // Keeps expired_until() from advancing during its lifetime.
     class TimeHold {
     public:
         explicit TimeHold(ExpiringSnapshots& snapshots) : snapshots_(snapshots) {
@@ -128,7 +130,7 @@ public:
 private:
     std::shared_ptr<ExpiryClock<Threads>> clock_{};
     [[no_unique_address]] mutable detail::CheckedMutex<typename Threads::Mutex> times_mutex_{};
-    std::vector<Deadline> times_ KVILT_GUARDED_BY(times_mutex_){}; // of all registered marks, sorted
+    std::vector<Deadline> times_ KVILT_GUARDED_BY(times_mutex_){}; // the times of all registered snapshots, sorted
 };
 
 } // namespace kvilt::engine

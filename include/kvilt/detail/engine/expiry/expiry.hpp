@@ -1,5 +1,5 @@
-// The TTL part of an engine: it starts and stores the clock, and reclaims the space of expired records as time passes,
-// even if nobody reads or writes. Include <kvilt/expiry.hpp> instead.
+// The engine's TTL component. It starts and persists the clock, and reclaims the space of expired records even when the
+// store is idle. Include <kvilt/expiry.hpp> rather than this file.
 // docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
@@ -23,15 +23,19 @@ struct SnapshotsOf<P> {
     using type = ExpiringSnapshots<typename P::Threads>;
 };
 
-// A record carries its deadline in its stamp. Once expired, it is a tombstone to all parts of the engine: it hides
-// older versions, and is dropped when a tombstone could be. Reads, flushes, compactions and the cleaner ask
-// ExpiringSnapshots what has expired.
+// TTL expiry. A record stores its deadline in its stamp, and nothing is written when that deadline passes. Instead,
+// reads, flushes, compactions and the cleaner all ask ExpiringSnapshots whether the record has expired.
 //
-// 1. All engines of a store share one clock. With shards, the first shard has the file CLOCK and the format `expiry`.
-// 2. Both are durable before the first record with a deadline is written: see enable().
-// 3. The clock is settled only after every engine has closed, because closing may still read the time.
-// 4. An engine with a worker thread has a timer that sweeps every second. In other engines the writers sweep, in
-//    proportion to what they write.
+// 1. An expired record behaves exactly like a tombstone. It hides older versions, and it is dropped only when a
+//    tombstone could be.
+// 2. Time never moves backwards (see ExpiryClock), so an expired record never reappears.
+// 3. A snapshot reads at a fixed time, and a record is kept until it has expired for every snapshot.
+// 4. All engines of a store share one clock. In a sharded store, the first shard holds the CLOCK file and the `expiry`
+//    format marker.
+// 5. The file and the marker are both durable before the first record with a deadline is written; see enable().
+// 6. The clock is settled only after every engine has closed, because closing may still read the time.
+// 7. An engine with a worker thread checks for expired records once a second. In a log-only store without a worker,
+//    writers sweep in proportion to the bytes that they write.
 template <class P>
     requires P::expires
 class Expiry<P> {
@@ -42,7 +46,7 @@ public:
     static constexpr bool supplied = true;
     using PutOptions = typename P::Conflict::PutOptions;
 
-    // Gives all engines that are opened with `options` the same clock. A store in memory needs no enable().
+    // Creates the clock that all engines opened with `options` will share. An in-memory store does not need enable().
     static void add_clock(EngineOptions<P>& options) {
         const auto* const chosen = options.expiry.chosen.clock;
         options.expiry.clock = std::make_shared<Clock>(chosen == nullptr ? P::Conflict::system_clock() : *chosen);
@@ -55,11 +59,11 @@ public:
     Expiry(State<P>& state, Writer<P>& writer, MaintenanceScheduler<P>& maintenance)
         : state_(state), writer_(writer), maintenance_(maintenance) {}
 
-    // Call it once all shards have joined their ShardGroup, because cleaning one shard syncs the others.
+    // Must be called after all shards have joined their ShardGroup, because cleaning one shard syncs the others.
     void start() {
         if constexpr (P::on_disk) {
             if (state_.options.read_only) return;
-            if (make_room()) maintenance_.catch_up(); // recovery has counted expired records as live
+            if (make_room()) maintenance_.catch_up(); // recovery counted expired records as live
         }
         if constexpr (has_timer) {
             timer_ = state_.disk.environment.executor->start([this] { tick(); });
@@ -70,11 +74,11 @@ public:
 
     // ---- the clock
 
-    // Whether the store may have records with a deadline.
+    // Returns true if the store may contain records with a deadline.
     bool enabled() const noexcept { return clock().started(); }
 
-    // Marks the manifest so that builds without TTL support refuse to open the store, and begins to store the time.
-    // Both are durable when the call returns.
+    // Marks the manifest so that builds without TTL support refuse to open the store, and starts persisting the time.
+    // Both changes are durable when the call returns.
     Result<void> enable() {
         if constexpr (P::on_disk) {
             KVILT_TRY(state_.health.check_writable());
@@ -90,7 +94,7 @@ public:
         return {};
     }
 
-    // Adds the time to a checkpoint of this engine.
+    // Writes the CLOCK file for a checkpoint of this engine.
     Result<void> copy_clock(const std::string& directory) const {
         if (!enabled()) return {};
         return clock().copy_to(*state_.disk.environment.files, state_.disk.resolve_user_path(directory));
@@ -98,12 +102,12 @@ public:
 
     void settle_clock() { clock().settle(); }
 
-    // While the result exists, maintenance regards no further record as expired.
+    // Freezes the time that maintenance uses to drop expired records, until the returned guard is destroyed.
     auto hold_time() { return typename ExpiringSnapshots<typename P::Threads>::TimeHold(state_.snapshots); }
 
     // ---- reclaiming space
 
-    // Runs `write`, which writes about `bytes`. If the store is full, expired records make room.
+    // Calls `write`, which writes roughly `bytes`. If the store is full, drops expired records and tries once more.
     template <class Write>
     auto write(std::size_t bytes, Write write) -> decltype(write()) {
         auto written = write();
@@ -114,7 +118,8 @@ public:
         return written;
     }
 
-    // The two parts of write(), for a batch over several engines. Returns whether anything had expired.
+    // make_room() and after_write() are the two halves of write(), exposed for cross-shard batches. make_room() returns
+    // true if it dropped any records.
     bool make_room() {
         if constexpr (P::tables)
             return false;
@@ -129,7 +134,7 @@ public:
 private:
     static constexpr Duration tick_interval = 1s;
     static constexpr std::size_t quantum_bytes = 64 << 10;
-    static constexpr std::size_t slice_bytes = 256 << 10; // how much is scanned while writers wait
+    static constexpr std::size_t slice_bytes = 256 << 10; // bytes scanned per hold of the writer lock
 
     Clock& clock() const noexcept { return state_.snapshots.clock(); }
 
@@ -137,10 +142,10 @@ private:
         if (!enabled() || !state_.health.healthy()) return;
         if constexpr (!P::tables)
             if (sweep(~std::size_t{0})) clean();
-        maintenance_.wake(); // to compact tables or to free segments
+        maintenance_.wake(); // to compact SSTables or free segments
     }
 
-    // Scans about `bytes` of what is due. Returns whether anything had expired.
+    // Scans roughly `bytes` of the segments that are due. Returns true if any records were dropped.
     bool sweep(std::size_t bytes)
         requires(!P::tables)
     {
@@ -156,7 +161,7 @@ private:
         return dropped != 0;
     }
 
-    // Does what writers do otherwise: cleans the log until it is small enough, but scans each segment at most once.
+    // Cleans the log on behalf of idle writers until it is within its limit, scanning each segment at most once.
     void clean()
         requires(!P::tables)
     {

@@ -1,4 +1,4 @@
-// The time by which records expire. It never goes back, whatever the clock of the system does.
+// The clock that TTLs are measured against. It never moves backwards, even if the system clock does.
 // docs/decisions/0031-expired-records-are-tombstones.md, docs/formats/expiry.md
 #pragma once
 
@@ -16,23 +16,23 @@
 
 namespace kvilt::engine {
 
-// All engines of a store share one. A store on disk keeps a time in a file that no reader has reached yet. So a record
-// that has once been absent is also absent after a crash and with a clock that was set back. Thread-safe under
-// threads::Many.
+// All engines of a store share one ExpiryClock. An on-disk store persists an upper bound on every time that the clock
+// has returned. A record that has expired once therefore stays expired, even after a crash followed by a backward step
+// of the system clock. Thread-safe under threads::Many.
 template <ThreadsTag Threads>
 class ExpiryClock {
 public:
     static constexpr const char* file_name = "/CLOCK";
-    // How far the stored time is ahead. After a power loss, records may expire earlier by so much.
+    // How far the persisted time runs ahead. After a power loss, records may expire early by up to this amount.
     static constexpr Deadline ahead_us = 10'000'000;
 
     explicit ExpiryClock(const Clock& clock) noexcept : clock_(&clock), ticks_(to_us(clock.monotonic_time())) {}
 
-    // Until then nothing has a deadline, and the time is 0.
+    // Before the clock is started, no record has a deadline and now() returns 0.
     bool started() const noexcept { return last_.load(std::memory_order_acquire) != 0; }
     void start() noexcept { last_.store(std::max<Deadline>(round(exact_), 1), std::memory_order_release); }
 
-    // Starts from the stored time, if there is one.
+    // Starts the clock from the persisted time, if there is one.
     Result<void> open(FileSystem& files, const std::string& directory, bool read_only) {
         auto file = files.open(directory + file_name, read_only ? OpenMode::read : OpenMode::write);
         if (!file && file.error() != Errc::not_found) return std::unexpected(std::move(file).error());
@@ -42,17 +42,17 @@ public:
             boot_id_ = clock_->boot_id();
             if (stored.boot_id != 0 && stored.boot_id == boot_id_) go_on(stored);
             if (!read_only && (*file)->has_other_links())
-                KVILT_TRY(create_file(files, directory)); // a hard-linked copy of the store keeps its own time
+                KVILT_TRY(create_file(files, directory)); // a hard-linked copy of the store needs its own file
             else if (!read_only)
                 file_ = std::move(*file);
         } else if (!read_only) {
-            KVILT_TRY(create_file(files, directory)); // somebody has removed it
+            KVILT_TRY(create_file(files, directory)); // the file was deleted
         }
         start();
         return {};
     }
 
-    // Creates the file, which is durable when the call returns.
+    // Creates the CLOCK file and makes it durable.
     Result<void> create_file(FileSystem& files, const std::string& directory) {
         const detail::MutexLock lock(mutex_);
         KVILT_TRY_ASSIGN(file, write_new_file(files, directory, stored_.time));
@@ -61,15 +61,14 @@ public:
         return {};
     }
 
-    // For a checkpoint, which has no file yet.
+    // Writes a CLOCK file to a new checkpoint directory.
     Result<void> copy_to(FileSystem& files, const std::string& directory) const {
         const detail::MutexLock lock(mutex_);
         KVILT_TRY(write_new_file(files, directory, exact_));
         return {};
     }
 
-    // In whole milliseconds: within one, the result does not change, and threads share its memory without writing to
-    // it.
+    // Returns the time rounded down to a millisecond, so that most calls only read the shared cache line.
     Deadline now() {
         if (!started()) return 0;
         const Deadline wall = round(to_us(clock_->wall_time()));
@@ -77,7 +76,7 @@ public:
         return wall == last ? last : advance();
     }
 
-    // Call it at a clean close: the next start then goes on from the present time.
+    // Persists the exact time on a clean close, so that the next open does not have to jump ahead.
     void settle() {
         const detail::MutexLock lock(mutex_);
         if (file_ != nullptr) (void)write(*file_, {.time = read_clocks()});
@@ -85,28 +84,28 @@ public:
 
 private:
     static constexpr Deadline tick_us = 1'000;
-    static constexpr std::uint64_t slower_by = 20; // a twentieth
-    static constexpr std::size_t copy_bytes = 512; // a sector: a device writes it completely or not at all
+    static constexpr std::uint64_t slower_by = 20; // run 1/20 slower while the system clock is behind
+    static constexpr std::size_t copy_bytes = 512; // one sector, which a device writes atomically
     static constexpr std::size_t file_bytes = 2 * copy_bytes;
 
-    // No call has returned a later time than `time`, nor than `at_boot` and the present time of the monotonic clock.
-    // The second holds until the machine restarts, and is hardly ahead. So a process can go on where a killed one was.
+    // Two upper bounds on the times that now() has returned. `time` always holds. `at_boot` plus the current monotonic
+    // time is much tighter but holds only until a reboot. It lets a process pick up where a killed one left off.
     struct Stored {
         Deadline time = 0;
-        std::uint64_t boot_id = 0; // 0: there is no `at_boot`
+        std::uint64_t boot_id = 0; // 0 if `at_boot` is not set
         Deadline at_boot = 0;
     };
 
     static Deadline round(Deadline time) noexcept { return time - time % tick_us; }
 
-    // While the clock of the system is behind, time goes on with the monotonic clock, but slower. So it never goes
-    // back, and the two meet again. The monotonic clock is read last: a pause between them must not look as if the
-    // other one had been set forwards.
+    // While the system clock is behind, time follows the monotonic clock at a slightly slower rate, so it never moves
+    // backwards and the system clock eventually catches up. The monotonic clock is read second, so that a pause between
+    // the two reads is not mistaken for a forward step of the system clock.
     Deadline read_clocks() noexcept KVILT_REQUIRES(mutex_) {
         const Deadline wall = to_us(clock_->wall_time());
         const std::uint64_t ticks = to_us(clock_->monotonic_time());
         const std::uint64_t passed = ticks - ticks_;
-        if (wall <= exact_ && passed < tick_us) return exact_; // a part of so short a time would be rounded to nothing
+        if (wall <= exact_ && passed < tick_us) return exact_; // too short an interval to scale accurately
         exact_ = std::max(wall, exact_ + passed - passed / slower_by);
         ticks_ = ticks;
         return exact_;
@@ -121,22 +120,22 @@ private:
             if (stored_.boot_id == 0 || leaped || exact_ + tick_us < bound) stored_.at_boot = exact_ + tick_us - ticks_;
             stored_.boot_id = boot_id_;
             stored_.time = exact_ + ahead_us;
-            // If it fails, the store goes on: then only a clock that is set back could bring back what has expired.
+            // A failure is ignored. Expired records could then reappear only if the system clock is also set back.
             (void)write(*file_, stored_);
         }
         last_.store(round(exact_), std::memory_order_release);
         return round(exact_);
     }
 
-    // For a process after one that was killed. If the monotonic clock is another one after all, the time is wrong by at
-    // most `ahead_us`.
+    // Resumes from the state of a killed process. If the monotonic clock turns out to have a different origin, the
+    // error is at most `ahead_us`.
     void go_on(const Stored& stored) noexcept {
         stored_ = stored;
         ticks_ = to_us(clock_->monotonic_time());
         exact_ = std::clamp(stored.at_boot + ticks_, stored.time - std::min(stored.time, ahead_us), stored.time);
     }
 
-    // Both copies are the same. If one is damaged, or was not written before a crash, the greater times count.
+    // Writes two identical copies. read() takes the later times among the copies that are intact.
     static Result<void> write(File& file, const Stored& stored) {
         std::string text;
         for (std::size_t copy = 0; copy < file_bytes; copy += copy_bytes) {
@@ -187,11 +186,12 @@ private:
 
     const Clock* clock_;
     typename Threads::template Atomic<Deadline> last_{0};
-    [[no_unique_address]] mutable detail::CheckedMutex<typename Threads::Mutex> mutex_{}; // guards all below
+    [[no_unique_address]] mutable detail::CheckedMutex<typename Threads::Mutex>
+        mutex_{}; // guards the fields below, once the clock has started
     Deadline exact_ = 0;
-    std::uint64_t ticks_; // of the monotonic clock at `exact_`
+    std::uint64_t ticks_; // the monotonic time that corresponds to exact_
     Stored stored_{};
-    std::uint64_t boot_id_ = 0; // of now
+    std::uint64_t boot_id_ = 0; // identifies the current boot
     std::unique_ptr<File> file_{};
 };
 

@@ -1,4 +1,4 @@
-// Takes expired records out of the index of a store without tables. The cleaner then frees their space.
+// Removes expired records from the index of a log-only store, so that the cleaner can reclaim their space.
 // docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
@@ -11,15 +11,15 @@
 
 namespace kvilt::engine {
 
-// Knows when a quarter of each full segment of the log will have expired, and scans the segment then. So it scans each
-// record a few times, however different the deadlines are. The caller holds the writer lock.
+// Tracks when a quarter of each full segment will have expired, and scans the segment at that time. Each record is
+// therefore scanned only a few times, no matter how widely the deadlines vary. The caller holds the writer lock.
 template <class P>
     requires(!P::tables)
 class ExpirySweeper {
 public:
     ExpirySweeper(State<P>& state, Cleaner<P>& cleaner) : state_(state), cleaner_(cleaner) {}
 
-    // Scans about `bytes` of the segments that are due. Returns whether there is more. Throws std::bad_alloc.
+    // Scans roughly `bytes` of the segments that are due. Returns true if more may remain. Throws std::bad_alloc.
     bool sweep(std::size_t bytes) {
         for (std::size_t seen = 0; seen < bytes;) {
             if (cursor_.number == 0 && !choose_segment()) return false;
@@ -33,20 +33,20 @@ public:
         return true;
     }
 
-    // The size of the records that it has dropped since the last call.
+    // Returns the total size of the records dropped since the last call.
     std::size_t take_dropped_bytes() noexcept { return std::exchange(dropped_bytes_, 0); }
 
 private:
     struct Segment {
         SegmentNumber number;
-        Deadline due;         // when to scan it again
-        Deadline swept_until; // what had expired by then is no longer in the index
+        Deadline due;         // time of the next scan
+        Deadline swept_until; // records that expired by this time have left the index
     };
 
-    static constexpr Deadline retry_us = 60'000'000; // while a snapshot sees what an expired record hides
+    static constexpr Deadline retry_us = 60'000'000; // retry interval while a snapshot blocks the removal of a record
 
-    // The next segment that was never scanned or is due. Up to `stale_until`, an expired record may hide a version in a
-    // later segment, so the index keeps it. Both lists ascend.
+    // Selects the next segment that is due or has never been scanned. Segments up to `stale_until` are skipped, because
+    // an expired record in them may hide a version in a later segment. `numbers` and `known_` are both sorted.
     bool choose_segment() {
         const std::vector<SegmentNumber> numbers = state_.log->segments();
         erase_where(known_, [&](const Segment& one) {
@@ -96,8 +96,8 @@ private:
     State<P>& state_;
     Cleaner<P>& cleaner_;
     std::vector<Segment> known_{};
-    LogCursor cursor_{}; // in the segment that is scanned now; number 0: none
-    Deadline now_ = 0;   // when the scan of this segment began
+    LogCursor cursor_{}; // position in the current segment; segment 0 means none
+    Deadline now_ = 0;   // the time when the current segment's scan began
     Deadline swept_until_ = 0;
     DeadlineSummary summary_{};
     bool blocked_ = false;

@@ -1,6 +1,16 @@
-// Garbage collection of the log in stores without tables. It keeps log and index below twice the size of the live data:
-// it copies the live records of the oldest segment to the active one and frees the segment. It always takes the oldest
-// segment first, so that a tombstone is freed later than every version that it hides.
+// Log cleaning: garbage collection for log-only stores, which keeps the log and index below twice the size of the live
+// data. The cleaner takes the oldest segment (the victim), copies its live records to the active segment, and frees it.
+// Writers do this work incrementally, in proportion to the bytes that they append.
+//
+// 1. Segments are cleaned oldest first, so a tombstone is never freed before a version that it hides. CleaningOrder
+//    describes the one exception, and why it is safe.
+// 2. A record is live if the index points to it. Its copy keeps the original sequence number, so copying is invisible
+//    to readers, transactions and change feeds.
+// 3. In a durable log, each frame is verified before it is scanned. Otherwise a corrupt record could be copied under a
+//    fresh checksum, or a live record with a corrupt key could be mistaken for garbage.
+// 4. A durable segment is freed in three steps: the copies are synced, the manifest records the segment as free, and
+//    the last reader finishes. A crash at any point leaves at least one durable copy of each record.
+// 5. A put never uses the reserved disk space, so the cleaner has room to copy a segment even on a full device.
 #pragma once
 
 #include <kvilt/detail/core/thread_annotations.hpp>
@@ -20,22 +30,22 @@
 
 namespace kvilt::engine {
 
-// Stores with tables need no cleaner: a flush frees their segments.
+// LSM stores do not need a cleaner, because a flush frees their segments.
 template <class P>
 class Cleaner {
 public:
     Cleaner(State<P>&, VersionChains<P>&) {}
 };
 
-// The caller holds the writer lock, unless a member says otherwise.
+// The caller holds the writer lock unless a function says otherwise.
 template <class P>
     requires(!P::tables)
 class Cleaner<P> {
 public:
     Cleaner(State<P>& state, VersionChains<P>& chains) : state_(state), chains_(chains) {}
 
-    // Makes room for a frame of `body_bytes`, and first does the cleaning that is due. If the frame `grows` the data,
-    // it must fit the memory budget.
+    // Does any cleaning that is due, then makes room for a frame with a body of `body_bytes`. If `grows` is set, the
+    // frame must fit in the memory budget.
     [[gnu::always_inline]] Result<void> make_room(std::size_t body_bytes, bool grows) {
         appended_bytes_ += body_bytes;
         if (appended_bytes_ < check_bytes && fits(body_bytes)) [[likely]]
@@ -43,9 +53,9 @@ public:
         return clean_and_make_room(body_bytes, grows);
     }
 
-    // Scans at least `bytes` of the oldest segments, but never the active one. A copy gets a new checksum, and a record
-    // that seems dead may be a live one with a damaged key, so every frame is verified first. A check holds for this
-    // call only, because the next call may come days later. The call therefore scans all that it has verified.
+    // Scans at least `bytes` of the oldest segments, never including the active one. Verification is only trusted for
+    // the duration of one call, because the next call may come days later. The call therefore scans everything that it
+    // has verified, even if that exceeds `bytes`.
     Result<void> step(std::size_t bytes) {
         std::size_t scanned = 0;
         for (std::uint32_t verified_end = 0; scanned < bytes || cursor_.offset < verified_end;) {
@@ -56,12 +66,12 @@ public:
                     verified_end = end;
                 }
             }
-            // Many small frames fill a segment better than a few large ones.
+            // On a full device, copy one record at a time: small frames pack a segment more tightly.
             const std::size_t wanted = device_full_ || scanned >= bytes ? 1 : bytes - scanned;
             KVILT_TRY_ASSIGN(count, scan_slice(wanted, verified_end));
             scanned += count;
             if (count != 0) continue;
-            if constexpr (P::durable) // a walk also ends at a length that has changed since the check
+            if constexpr (P::durable) // the scan also stops at a length that was corrupted after verification
                 if (cursor_.offset < verified_end) KVILT_TRY(verify_ahead(verified_end - cursor_.offset));
             finish_victim();
             verified_end = 0;
@@ -69,11 +79,10 @@ public:
         return {};
     }
 
-    // Frees the segments that were scanned, in three steps: makes the copies of their live records durable, records in
-    // the manifest that the segments are free, and frees each one when its last reader has left. If a step fails, all
-    // of them wait for the next call: recovery must not bring back an older segment without the tombstones of a later
-    // one, or erased keys would reappear. The caller holds the maintainer lock but not the writer lock. `copied_to`:
-    // the copies are in this segment and later ones.
+    // Frees the segments that have been scanned (invariant 4). If a step fails, all of them wait for the next call.
+    // Otherwise recovery could restore an old segment without the tombstones of a newer one, and erased keys would
+    // reappear. The copies are known to be in segment `copied_to` or later. The caller holds the maintainer lock but
+    // not the writer lock.
     Result<void> release(SegmentNumber copied_to = 0)
         requires P::durable
     {
@@ -83,26 +92,27 @@ public:
             const detail::MutexLock lock(state_.writer);
             if (scanned_.empty()) return {};
             numbers = scanned_;
-            // Scanned segments need no sync. All others need it: recovery cuts the log at the first gap, and would lose
-            // the copies that follow it.
+            // The scanned segments do not need to be synced, but all others do. Recovery truncates the log at the first
+            // gap, and would lose any copies after it.
             const std::vector<SegmentNumber> kept = order_.requeued();
             const bool older_stay = !kept.empty() || (cursor_.number != 0 && cursor_.number <= order_.cleaned_up_to());
             copied_to = older_stay ? 0 : std::max(copied_to, order_.cleaned_up_to() + 1);
             sealed = unlisted_segments(state_, kept);
         }
-        if constexpr (!P::Threads::many) state_.counters.stalls.fetch_add(1); // the writer itself waits for the device
-        // After the sync no commit up to this one can be lost, even if its records are no longer in the log.
+        if constexpr (!P::Threads::many)
+            state_.counters.stalls.fetch_add(1); // the writer itself has to wait for the sync
+        // After the sync, every commit up to this sequence is durable, even if its records have left the log.
         const Sequence settled = state_.published.load();
         KVILT_TRY(state_.sync_log(copied_to));
         if (state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
         state_.prepare_to_free(numbers);
         auto edited = state_.disk.manifest->append({.sequence = settled, .sealed = sealed, .freed = numbers});
         if (!edited) {
-            if (!state_.disk.manifest->broken()) return edited; // there was no room, and nothing has changed
+            if (!state_.disk.manifest->broken()) return edited; // the device is full, and nothing was written
             return state_.health.enter_read_only(std::move(edited).error());
         }
         {
-            const detail::MutexLock lock(state_.writer); // meanwhile the writer has only appended
+            const detail::MutexLock lock(state_.writer); // writers can only have appended to scanned_ since
             scanned_.erase(scanned_.begin(), scanned_.begin() + static_cast<std::ptrdiff_t>(numbers.size()));
         }
         for (const SegmentNumber number : numbers) state_.retire_segment(number);
@@ -110,14 +120,15 @@ public:
         return {};
     }
 
-    // Removes a published tombstone from the index, where it means the same as no record. In the log it stays until all
-    // older segments are free.
+    // Removes a published tombstone from the index, where it is equivalent to no entry. It stays in the log until all
+    // older segments have been freed.
     [[gnu::noinline]] void drop_tombstone(LogRecord& tombstone) noexcept {
-        if (is_newest(tombstone)) // else the same batch has put the key again
+        if (is_newest(tombstone)) // otherwise the same batch rewrote the key
             state_.active->index.erase(&tombstone);
     }
 
-    // Does the same with an expired record. Returns false if it hides a version that a snapshot still sees.
+    // Removes an expired record from the index. Returns false if it must stay because a snapshot needs an older
+    // version.
     bool drop_expired(LogRecord& record) noexcept {
         if (!is_newest(record)) return true;
         if (record.older() != nullptr) chains_.prune(record);
@@ -129,8 +140,8 @@ public:
 
     bool is_newest(const LogRecord& record) const { return peek(record.key()) == &record; }
 
-    // Cleans every segment before `fresh`. The live records are then in `fresh` and later segments. If `fresh` is 0, it
-    // begins a segment and sets `fresh` to its number. After Errc::full and release(), call it again.
+    // Cleans every segment before `fresh`, which moves all live records to `fresh` or later. If `fresh` is 0, it starts
+    // a new segment and stores its number there. After Errc::full, call release() and then call this again.
     Result<void> clean_all(SegmentNumber& fresh) {
         if (fresh == 0) {
             sweep_ranges(~std::size_t{0});
@@ -141,15 +152,15 @@ public:
         return {};
     }
 
-    // Whether a log that was just recovered is mostly garbage. The slack is far smaller than in a running store,
-    // because every opening reads the whole log.
+    // Returns true if a freshly recovered log is mostly garbage. This allows much less slack than a running store does,
+    // because every open has to read the whole log.
     bool overdue() {
         sweep_ranges(~std::size_t{0});
         return sizes_.log_bytes() > 2 * state_.live_bytes + 4 * sizes_.first_segment_bytes();
     }
 
-    // Cleans segments before `fresh` until the log is well below that limit. Returns true if it has paused, so that the
-    // caller can release() the cleaned segments before the copies take more space.
+    // Cleans segments before `fresh` until the log is well below the overdue() threshold. Returns true if it paused
+    // early so that the caller can release() the cleaned segments before more copies are made.
     Result<bool> clean_overdue(SegmentNumber fresh) {
         while (cursor_.number != 0 || sizes_.log_bytes() > state_.live_bytes + state_.live_bytes / 2) {
             if ((cursor_.number == 0 && !choose_victim()) || cursor_.number >= fresh) break;
@@ -164,8 +175,8 @@ public:
 
     bool has_scanned() const noexcept { return !scanned_.empty(); }
 
-    // For a write that failed with `error`: returns false if it may find room after release(), or an erase after
-    // clean_all(), or else the error.
+    // Handles a write that failed with `error`. Returns false if a retry may succeed, either after release() or, for an
+    // erase, after clean_all(). Otherwise returns the error.
     [[gnu::noinline, gnu::cold]] Result<bool> without_room(Error error, bool grows) {
         if (P::durable && error == Errc::full && (has_scanned() || (!grows && can_gain()))) return false;
         return std::unexpected(std::move(error));
@@ -180,7 +191,7 @@ private:
             const std::size_t bytes = std::exchange(appended_bytes_, 0);
             if (sizes_.over(sizes_.limit()) || (device_full_ && can_gain())) {
                 auto cleaned = step(sizes_.bytes_to_scan(bytes));
-                // An erase may go on without the cleaning, as long as there is room for its tombstone.
+                // An erase can proceed without cleaning, provided that there is room for its tombstone.
                 if (!cleaned && (grows || cleaned.error() != Errc::full)) return cleaned;
             }
             sizes_.update_freeing_lags();
@@ -196,7 +207,8 @@ private:
         return rotate(body_bytes, grows ? ReservedSpaceUse::puts : ReservedSpaceUse::erases);
     }
 
-    // Lets the first write continue the segment that recovery has reopened. Like a new one it needs the whole ballast.
+    // Lets the first write append to the segment that recovery reopened. As with a new segment, the full reserve must
+    // be in place first.
     bool continue_reopened(std::size_t body_bytes) {
         if (state_.log->room() < body_bytes || body_bytes > sizes_.small_bytes_max()) return false;
         const std::size_t whole = sizes_.ballast_bytes();
@@ -210,8 +222,8 @@ private:
     static constexpr std::size_t slice_records = 64;
     static constexpr std::size_t check_bytes = 4096;
 
-    // Evicts records until there is room for another segment. It scans each segment at most twice: the first time every
-    // record may have been used recently, the second time not. Segments that readers still see are freed later.
+    // Evicts records until there is room for another segment. Two passes over the log are enough, because the first
+    // clears every reference bit. Segments that readers can still see are freed later.
     Result<void> evict(std::size_t body_bytes) {
         state_.free_ready();
         const std::size_t budget = state_.options.memtable.bytes_max;
@@ -226,18 +238,18 @@ private:
         return {};
     }
 
-    // A frame that is large for the store gets its own segment, which the cleaner can then leave in place: see
-    // stays_in_place(). On a full device, only frames that do not grow the data go into the active segment.
+    // A frame that is large relative to the store gets a segment of its own, so that the cleaner can avoid copying it
+    // (see stays_in_place()). On a full device, the active segment accepts only frames that do not grow the data.
     bool fits(std::size_t body_bytes, bool grows = true) const noexcept {
         return (body_bytes <= frame_bytes_max_ || (device_full_ && !grows)) && state_.log->room() >= body_bytes;
     }
 
 public:
-    // Begins a segment with room for `body_bytes`. If the segment before it got no frame, the cleaner would never take
-    // it, so it is freed here.
+    // Starts a segment with room for `body_bytes`. If the previous segment is empty it is freed here, because the
+    // cleaner would never select it.
     Result<void> rotate(std::size_t body_bytes, ReservedSpaceUse use = ReservedSpaceUse::copies) {
-        state_.epochs.collect(); // until then, memory that the index has freed counts as used
-        state_.free_ready();     // also if the cleaner rotates: writers may then never need to
+        state_.epochs.collect(); // memory that the index has retired counts as used until collected
+        state_.free_ready();     // also on the cleaner's rotations, because writers may never rotate
         const auto used = state_.log->segments();
         reserve_for_free();
         if constexpr (P::durable)
@@ -257,7 +269,7 @@ private:
         return state_.log->rotate(body_bytes);
     }
 
-    // Only what frees space may take space from the ballast.
+    // Starts a segment. Only operations that free space may draw on the reserve.
     Result<void> begin_beside_ballast(std::size_t body_bytes, ReservedSpaceUse use) {
         if (use == ReservedSpaceUse::puts || ballast_bytes_ == 0) {
             const std::size_t whole = sizes_.ballast_bytes();
@@ -292,9 +304,9 @@ private:
         return false;
     }
 
-    // Whether the victim has only a few large records, all of them live. It then stays in place, because copying it
-    // would take as long as writing it did. Only segments without hidden records may stay: the order of cleaning relies
-    // on it.
+    // Returns true if the victim consists of a few large records, all of them live. Copying it would cost as much as
+    // the original write and gain nothing, so it stays in place. CleaningOrder relies on such a segment containing no
+    // hidden records.
     bool stays_in_place() {
         const std::size_t records_max =
             P::evicting ? 1 : state_.log->used_bytes(cursor_.number) / sizes_.large_bytes_min();
@@ -314,8 +326,8 @@ private:
         schedule_free(number);
     }
 
-    // Allocates what schedule_free() needs, so that it cannot fail. A segment that was not freed would come back at
-    // recovery without the tombstones of later segments.
+    // Preallocates so that schedule_free() cannot fail. A segment that was never freed would reappear during recovery,
+    // without the tombstones from later segments.
     void reserve_for_free() {
         if constexpr (P::durable)
             scanned_.reserve(scanned_.size() + 1);
@@ -323,7 +335,7 @@ private:
             state_.reserve_to_retire(1);
     }
 
-    // Frees the segment as soon as that is safe. Its live records have been copied.
+    // Frees a segment whose live records have been copied, as soon as it is safe to do so.
     void schedule_free(SegmentNumber number) {
         state_.retired_bytes.fetch_add(state_.log->capacity_bytes(number));
         if constexpr (P::durable) {
@@ -336,10 +348,10 @@ private:
         }
     }
 
-    // Verifies the frames with the next `bytes` of the victim, and returns where they end. After an error the cursor
-    // may be inside a frame; then this starts where the previous check did.
+    // Verifies the frames that cover the next `bytes` of the victim, and returns the end of the last one. An error can
+    // leave the cursor in the middle of a frame, in which case verification restarts from its previous starting point.
     Result<std::uint32_t> verify_ahead(std::size_t bytes) {
-        constexpr std::size_t bytes_max = 64_KiB; // stays in the processor's cache until it is scanned
+        constexpr std::size_t bytes_max = 64_KiB; // small enough to stay in the CPU cache until it is scanned
         if (cursor_.offset == cursor_.frame_end) verified_from_ = cursor_.offset;
         auto end =
             state_.log->verify_frames({cursor_.number, verified_from_}, cursor_.offset + std::min(bytes, bytes_max));
@@ -347,8 +359,8 @@ private:
         return end;
     }
 
-    // Scans `bytes` of the victim, or less if a slice is full, and copies the live records. Returns the bytes scanned,
-    // 0 at the end of the segment. If copying fails, the next call scans the same records again, so that none is lost.
+    // Scans `bytes` of the victim, or until the slice is full, and copies the live records. Returns the number of bytes
+    // scanned, which is 0 at the end of the segment. If the copy fails, the next call rescans the same records.
     Result<std::size_t> scan_slice(std::size_t bytes, std::uint32_t verified_end) {
         LogCursor cursor = cursor_;
         std::array<LogRecord*, slice_records> moves;
@@ -371,7 +383,8 @@ private:
         return seen;
     }
 
-    // Prefetches what check_live() will read for the next records. Returns their number, at least 1.
+    // Prefetches the index entries that check_live() will need next. Returns the number of records covered (at least
+    // 1).
     std::size_t prefetch_next(LogCursor ahead) const {
         std::array<Bytes, interleaved_lookups_max> keys;
         std::size_t count = 0;
@@ -381,8 +394,8 @@ private:
         return std::max<std::size_t>(count, 1);
     }
 
-    // Whether `record` must be copied, which is so if it is the newest version of a live key. Makes sure that older
-    // versions for snapshots are outside of the log. Throws std::bad_alloc.
+    // Returns true if `record` is the newest version of a live key, and so must be copied. If it is an older version
+    // that a snapshot needs, moves it to the heap. Throws std::bad_alloc.
     bool check_live(LogRecord* record) {
         if (sweeper_.takes(*record)) return sweeper_.needs(*record, cursor_.number);
         LogRecord* const head = peek(record->key());
@@ -395,7 +408,7 @@ private:
         if (sweeper_.drop_hidden(*head)) return false;
         if (head->older() != nullptr) chains_.prune(*head);
         if (state_.snapshots.hides(*head)) {
-            // All older versions of the key were in older segments, which are free now.
+            // All older versions of the key were in older segments, which have already been cleaned.
             if (head->older() != nullptr || cursor_.number <= state_.stale_until) return true;
             state_.live_bytes -= State<P>::weight(*head);
             state_.active->index.erase(head);
@@ -442,15 +455,15 @@ private:
     VersionChains<P>& chains_;
     CleaningSizes<P> sizes_{state_};
     [[no_unique_address]] RangeSweeper<P> sweeper_{state_, chains_};
-    std::size_t appended_bytes_ = 0;  // since the last comparison with sizes_.limit()
-    LogCursor cursor_{};              // in the victim; number 0: no victim
+    std::size_t appended_bytes_ = 0;  // since the last check against sizes_.limit()
+    LogCursor cursor_{};              // position in the victim; segment 0 means none
     std::uint32_t verified_from_ = 0; // the start of a frame at or before cursor_
     CleaningOrder order_{};
-    SegmentNumber last_begun_ = 0; // the segment that the last rotate() began
+    SegmentNumber last_begun_ = 0; // the segment started by the last rotate()
     std::vector<SegmentNumber> scanned_{};
-    std::size_t frame_bytes_max_ = 0; // largest frame that the active segment takes
-    bool device_full_ = false;        // until a put finds room for a segment again
-    std::size_t ballast_bytes_ = 0;   // what puts must leave; 0: the device was full since the store was opened
+    std::size_t frame_bytes_max_ = 0; // largest frame that the active segment accepts
+    bool device_full_ = false;        // set until a put can start a segment again
+    std::size_t ballast_bytes_ = 0;   // reserve that puts must leave; 0 if it has not been allocated since open
 };
 
 } // namespace kvilt::engine

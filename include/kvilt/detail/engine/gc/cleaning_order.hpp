@@ -1,4 +1,4 @@
-// The order in which the cleaner takes segments: the oldest first, so that a tombstone is freed after what it hides.
+// Chooses the cleaner's next victim. Segments are taken oldest first, so that tombstones outlive the records they hide.
 #pragma once
 
 #include <kvilt/log/concept.hpp>
@@ -9,13 +9,13 @@
 
 namespace kvilt::engine {
 
-// A segment may stay in place instead of being copied. It then goes back into the queue, before the segment that is the
-// newest at that time. A tombstone that hides one of its records is always written later, so the cleaner looks at this
-// segment again before it frees the tombstone.
+// The cleaner may leave a segment in place instead of copying it. That segment is requeued just ahead of the segment
+// that is newest at the time. Any tombstone for one of its records will be written later than that, so the cleaner
+// revisits the segment before it frees the tombstone.
 class CleaningOrder {
 public:
-    // Takes the next segment out of the queue; the caller must then call requeue() or mark_cleaned(). Returns 0 if
-    // there is none older than the newest segment, except for segments that were kept since that one began.
+    // Dequeues the next segment, for which the caller must then call requeue() or mark_cleaned(). Returns 0 if the only
+    // candidates are the newest segment and segments that were requeued since it started.
     template <class Log>
     SegmentNumber next(const Log& log) {
         const SegmentNumber end = newest(log);
@@ -37,8 +37,8 @@ public:
     void mark_cleaned(SegmentNumber number) noexcept { cleaned_up_to_ = std::max(cleaned_up_to_, number); }
     SegmentNumber cleaned_up_to() const noexcept { return cleaned_up_to_; }
 
-    // Whether a segment holds anything to clean. Once all are cleaned, only another write can leave something.
-    // Otherwise a program that repeats a refused put on a full device would copy the log again and again.
+    // Returns true if cleaning could reclaim anything. Once every segment has been cleaned, only a new write can create
+    // garbage. Without this check, a program that retries a failed put on a full device would copy the log repeatedly.
     template <class Log>
     bool can_gain(Sequence published, const Log& log) noexcept {
         if (std::exchange(published_, published) != published) written_until_ = log.next_number();
@@ -64,8 +64,8 @@ private:
 
     std::vector<Requeued> requeued_{};
     SegmentNumber cleaned_up_to_ = 0;
-    Sequence published_ = 0;          // at the last call of can_gain()
-    SegmentNumber written_until_ = 0; // the writes up to there are in segments before this one
+    Sequence published_ = 0;          // as of the last call to can_gain()
+    SegmentNumber written_until_ = 0; // all writes up to published_ are in segments below this number
 };
 
 } // namespace kvilt::engine

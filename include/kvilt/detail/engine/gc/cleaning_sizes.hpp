@@ -1,4 +1,4 @@
-// How much space a store without tables may use, and how large its segments are.
+// The space limits and segment sizes of a log-only store.
 #pragma once
 
 #include <kvilt/detail/engine/state.hpp>
@@ -21,26 +21,25 @@ public:
             return 64 << 10;
     }
     std::size_t large_bytes_min() const noexcept { return 16 * first_segment_bytes(); }
-    // The size that segments of a small store have. On disk it is larger, because freeing a segment costs two device
-    // syncs, whatever its size.
+    // The segment size for a small store. It is larger on disk, because freeing a segment costs two device syncs
+    // regardless of its size.
     std::size_t least_segment_bytes() const noexcept { return P::durable ? large_bytes_min() : first_segment_bytes(); }
-    // How much a store may use in addition to 1.75 times its live data before cleaning starts.
+    // The fixed allowance, on top of 1.75 times the live data, that a store may use before cleaning starts.
     std::size_t slack_bytes() const noexcept { return least_segment_bytes() * (P::durable ? 2 : 4); }
 
-    // Leaves out segments that are cleaned and will be freed soon: more cleaning would only move the same records
-    // again.
+    // Excludes cleaned segments that are about to be freed. Counting them would only make the cleaner move the same
+    // records again.
     std::size_t used_bytes() const {
         const std::size_t bytes = state_.log->memory_bytes() + state_.active->index.bytes_used();
         return P::evicting ? bytes : bytes - state_.retired_bytes.load(std::memory_order_relaxed);
     }
-    // The size of the log, without the room in the active segment and without segments that will be freed soon.
+    // The size of the log, excluding the unused part of the active segment and segments that are about to be freed.
     std::size_t log_bytes() const {
         return state_.log->memory_bytes() - state_.log->room() - state_.retired_bytes.load(std::memory_order_relaxed);
     }
     bool over(std::size_t bytes) const { return used_bytes() > bytes; }
 
-    // Cleaning starts above this size. It is below twice the live bytes, to leave room for the segments that are in
-    // use.
+    // The size at which cleaning starts. It is below twice the live bytes, to leave room for segments that are in use.
     std::size_t limit() const noexcept {
         if constexpr (P::evicting)
             return state_.options.memtable.bytes_max / 16 * 14;
@@ -50,8 +49,8 @@ public:
         }
     }
 
-    // If the device is slower than the writers, cleaned segments are freed too late. Then this tells the writers to
-    // help, before the log has grown to twice the live bytes.
+    // If the device is slower than the writers, cleaned segments pile up. This sets the flag that makes writers help to
+    // free them before the log reaches twice the live bytes.
     void update_freeing_lags() {
         if constexpr (P::durable) {
             const std::size_t live = state_.live_bytes;
@@ -62,10 +61,10 @@ public:
         }
     }
 
-    // Scanning four times what is appended is enough as long as at most three quarters of the log are live.
+    // Scanning four bytes for each byte appended keeps up as long as no more than three quarters of the log is live.
     std::size_t bytes_to_scan(std::size_t appended) const { return appended * (over(limit() + limit() / 8) ? 16 : 4); }
 
-    // Live data may use half of the budget, because cleaning needs as much again.
+    // Live data may use half of the budget, because the log can grow to twice that size before it is cleaned.
     Result<void> check_budget() const {
         const std::size_t budget = state_.options.memory_bytes_max;
         const std::size_t used = 2 * state_.live_bytes + state_.active->index.bytes_used() + state_.copies.bytes();
@@ -75,7 +74,7 @@ public:
                            " bytes is used up; erase keys, release snapshots, or raise .memory_bytes_max");
     }
 
-    // A sixteenth of the live data, because up to one segment may be empty space.
+    // Segments are limited to a sixteenth of the live data, because up to one whole segment may be unused space.
     std::size_t segment_bytes() const noexcept {
         if constexpr (P::evicting)
             return state_.options.memtable.bytes_max / 16;
@@ -85,8 +84,8 @@ public:
 
     std::size_t small_bytes_max() const noexcept { return std::max(large_bytes_min() - 1, state_.live_bytes / 64); }
 
-    // Twice the size of a segment: enough to copy one, also if erases have used a quarter. In a young store segments
-    // are smaller; the next one is at most twice as large as any before.
+    // The reserve is twice the segment size, which is enough to copy a segment even after erases have used a quarter of
+    // it. A young store needs less, because its next segment is at most twice as large as its largest so far.
     std::size_t ballast_bytes() const {
         if constexpr (P::durable) {
             if (state_.options.log.spare_bytes_max == 0) return 0;
@@ -103,8 +102,8 @@ private:
     State<P>& state_;
 };
 
-// The segments that stay in place and that the manifest does not list yet. When they are listed, the manifest need
-// not remember the numbers of the freed segments after them.
+// Returns the segments in `kept` that the manifest does not list yet. Once they are listed, the manifest no longer has
+// to remember each freed segment number after them.
 template <class P>
 std::vector<SealedSegment> unlisted_segments(const State<P>& state, const std::vector<SegmentNumber>& kept) {
     std::vector<SealedSegment> found;

@@ -1,4 +1,5 @@
-// Takes what range tombstones hide out of the index of a store without tables. The cleaner then frees the space.
+// Removes the records covered by range tombstones from the index of a log-only store, so that the cleaner can reclaim
+// their space.
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 #pragma once
 
@@ -16,13 +17,13 @@
 
 namespace kvilt::engine {
 
-// A range tombstone that hides nothing in the index any more.
+// A range tombstone that no longer covers anything in the index.
 struct SweptTombstone {
     Sequence sequence;
-    SegmentNumber until; // the newest segment when the last hidden record left the index
+    SegmentNumber until; // the newest segment at the time the last covered record left the index
 };
 
-// Other stores need none.
+// Stores that have SSTables, or that cannot erase ranges, get this no-op version.
 template <class P>
 class RangeSweeper {
 public:
@@ -33,22 +34,21 @@ public:
     static constexpr bool needs(const LogRecord&, SegmentNumber) noexcept { return false; }
 };
 
-// Begins with the oldest tombstone, when no snapshot is older than it. The caller holds the writer lock.
+// Sweeps range tombstones oldest first, each one once no snapshot predates it. The caller holds the writer lock.
 template <class P>
     requires(P::erases_ranges && !P::tables)
 class RangeSweeper<P> {
 public:
     RangeSweeper(State<P>& state, VersionChains<P>& chains) noexcept : state_(state), chains_(chains) {}
 
-    // Looks at about so many records that may be hidden. Returns whether there is more to do now. Throws
-    // std::bad_alloc.
+    // Examines roughly `records` records. Returns true if more work is ready. Throws std::bad_alloc.
     bool sweep(std::size_t records) {
         for (; due(); records -= std::min(records, look())) // look() returns at least 1
             if (records == 0) return true;
         return false;
     }
 
-    // For the cleaner: takes the newest record of a key out of the index if it is hidden from all readers.
+    // Removes `head` from the index if a range tombstone hides it from every reader. Called by the cleaner.
     bool drop_hidden(LogRecord& head) noexcept {
         const RangeTombstonesPtr* const erased = state_.range_tombstones();
         if (erased == nullptr || !(*erased)->hides(head.key(), head.sequence(), state_.snapshots.oldest()))
@@ -61,9 +61,9 @@ public:
 
     static bool takes(const LogRecord& record) noexcept { return record.kind() == Kind::range_tombstone; }
 
-    // For the cleaner: whether to copy a range tombstone that it finds in this segment. Recovery needs it as long as a
-    // record that it hides may be anywhere in the log. The cleaner may have copied such records behind it until they
-    // left the index, but not later; and it always takes the oldest segment.
+    // Tells the cleaner whether to copy a range tombstone that it found in `segment`. Recovery needs the tombstone for
+    // as long as any record that it covers remains in the log. The cleaner can have copied such records forward only
+    // until they left the index, so the tombstone is obsolete once the cleaner has passed that segment.
     bool needs(const LogRecord& tombstone, SegmentNumber segment) noexcept {
         if (!P::durable) return false;
         if (const RangeTombstonesPtr* const erased = state_.range_tombstones())
@@ -87,7 +87,7 @@ private:
         return first_reader >= oldest().sequence && first_reader > blocked_until_;
     }
 
-    // Looks at some of the keys in the range, and returns how many.
+    // Sweeps the next group of keys in the oldest tombstone's range. Returns the number of keys plus one.
     std::size_t look() {
         const RangeTombstone& tombstone = oldest();
         std::array<LogRecord*, 64> heads;
@@ -100,14 +100,14 @@ private:
                 heads[count++] = cursor.record();
         }
         const bool more = count == heads.size();
-        if (more) next_.assign(heads.back()->key()).push_back('\0'); // the least key behind it
+        if (more) next_.assign(heads.back()->key()).push_back('\0'); // the immediate successor of that key
         begun_ = more;
         for (std::size_t n = 0; n < count; ++n) visit(*heads[n], tombstone.sequence);
         if (!more) finish(tombstone.sequence);
         return count + 1;
     }
 
-    // A snapshot that is newer than the tombstone may have stopped at a version behind the newest one.
+    // A reader at a snapshot newer than the tombstone may still be positioned on an older version in the chain.
     void visit(LogRecord& head, Sequence erased) noexcept {
         if (head.older() != nullptr) chains_.prune(head);
         for (const LogRecord* older = head.older(); older != nullptr; older = older->older())
@@ -120,7 +120,7 @@ private:
         state_.active->index.erase(&head);
     }
 
-    // If old versions are left, the sweeper comes back when the present snapshots have gone.
+    // Retires the tombstone. If old versions remain, it is swept again after the current snapshots have been released.
     void finish(Sequence sequence) {
         blocked_until_ = std::exchange(blocked_, false) ? state_.published.load() : 0;
         if (blocked_until_ != 0) return;
@@ -135,11 +135,11 @@ private:
 
     State<P>& state_;
     VersionChains<P>& chains_;
-    std::string next_{}; // where to go on
+    std::string next_{}; // the key at which to resume
     bool begun_ = false;
     bool blocked_ = false;
-    Sequence blocked_until_ = 0;          // snapshots up to here may need old versions in the range
-    std::vector<SweptTombstone> swept_{}; // their tombstones may still be in the log
+    Sequence blocked_until_ = 0;          // snapshots up to this sequence may need old versions in the range
+    std::vector<SweptTombstone> swept_{}; // swept, but possibly still in the log
 };
 
 } // namespace kvilt::engine

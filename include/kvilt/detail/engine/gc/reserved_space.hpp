@@ -1,4 +1,5 @@
-// A reserve of disk space for a full device. It lets a store without tables free space, and a ring change its nodes.
+// Disk space set aside for when the device fills up. It lets a log-only store clean its log, and lets a ring change its
+// membership.
 #pragma once
 
 #include <kvilt/core/threads.hpp>
@@ -15,11 +16,11 @@
 
 namespace kvilt::engine {
 
-// Who needs space for a segment. A put must leave the whole ballast in place. An erase may use a quarter of it, for its
-// tombstone. The cleaner may use all: it must copy a segment before it can free it.
+// The purpose of a new segment, which determines how much of the reserve it may use. Puts may use none. Erases may use
+// a quarter for their tombstones. The cleaner may use all of it, because it must copy a segment before freeing it.
 enum class ReservedSpaceUse : std::uint8_t { puts, erases, copies };
 
-// While one exists, the engines of a ring accept metadata even if their devices are full or their files damaged.
+// During its lifetime, the engines of a ring accept metadata writes even if their devices are full or damaged.
 class ReserveAccess {
 public:
     explicit ReserveAccess(std::shared_ptr<ReserveUsers> users) noexcept : users_(std::move(users)) { ++*users_; }
@@ -31,15 +32,15 @@ private:
     std::shared_ptr<ReserveUsers> users_;
 };
 
-// The file `ballast`, which only occupies space. After a crash it may be there; the next store then takes it over. The
-// caller holds the writer lock, except for bytes().
+// Manages `ballast`, a file whose only purpose is to occupy space. If a crash leaves the file behind, the next open
+// reuses it. The caller holds the writer lock, except when calling bytes().
 template <ThreadsTag Threads>
 class ReservedSpace {
 public:
     std::size_t bytes() const noexcept { return bytes_.load(std::memory_order_relaxed); }
 
-    // Makes the file at least `bytes` and at most twice as large, but leaves it alone if `bytes` is 0. Errc::full: the
-    // device has no room for it. If the system refuses the file for another reason, the store goes on without.
+    // Ensures that the file's size is between `bytes` and twice `bytes`, or does nothing if `bytes` is 0. Returns
+    // Errc::full if the device has no room. Other errors are ignored, and the store runs without a reserve.
     template <class Log>
     Result<void> reserve(std::size_t bytes, const StoreDirectory& disk, Log& log) {
         if (bytes <= this->bytes() && (bytes == 0 || this->bytes() / 2 <= bytes)) return {};
@@ -52,13 +53,13 @@ public:
         return kept;
     }
 
-    // Takes over the file of a killed process, which may be smaller than reserve() wants it.
+    // Adopts the file left by a killed process. It may be smaller than the size that reserve() would choose.
     void adopt(const StoreDirectory& disk) {
         if (const auto file = disk.environment.files->open(path(disk), OpenMode::read))
             bytes_.store(static_cast<std::size_t>((*file)->size().value_or(0)), std::memory_order_relaxed);
     }
 
-    // Frees what it has beyond `bytes`, and the log's spare files.
+    // Shrinks the reserve to `bytes` and deletes the log's spare files.
     template <class Log>
     void shrink(std::size_t bytes, const StoreDirectory& disk, Log& log) {
         remove_spares(log);
@@ -67,7 +68,7 @@ public:
             return;
         }
         bytes_.store(0, std::memory_order_relaxed);
-        static_cast<void>(disk.environment.files->remove(path(disk))); // fails if there is none
+        static_cast<void>(disk.environment.files->remove(path(disk))); // the file may not exist
     }
 
 private:

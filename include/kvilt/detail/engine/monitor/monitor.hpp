@@ -1,4 +1,4 @@
-// The monitor of a store: collects latencies, stalls, errors and events. Include <kvilt/monitoring.hpp> instead.
+// Collects a store's latencies, stalls, errors and events. Include <kvilt/monitoring.hpp> rather than this file.
 // docs/decisions/0037-a-monitor-is-part-of-the-type.md
 #pragma once
 
@@ -21,7 +21,7 @@
 
 namespace kvilt::engine {
 
-// All shards of a store share one. Thread-safe under threads::Many.
+// All shards of a store share one Monitor. Thread-safe under threads::Many.
 template <ThreadsTag Threads, class Hook>
 class Monitor : public std::enable_shared_from_this<Monitor<Threads, Hook>> {
     using Count = typename Threads::template Atomic<std::uint64_t>;
@@ -32,7 +32,7 @@ public:
 
     explicit Monitor(Hook hook) : hook_(std::move(hook)) {}
 
-    // For a store on disk, before anything is measured.
+    // Sets the clock of an on-disk store. Must be called before anything is measured.
     void use(const Clock* clock) noexcept { clock_ = clock; }
 
     std::uint64_t now_us() const { return clock_ != nullptr ? to_us(clock_->monotonic_time()) : steady_ns() / 1000; }
@@ -48,7 +48,7 @@ public:
         task_bytes_[static_cast<std::size_t>(task)].fetch_add(bytes);
     }
 
-    // Without what the engines know.
+    // Returns the monitor's own metrics. The caller adds the statistics of the engines.
     Metrics metrics() const {
         Metrics now;
         for (std::size_t n = 0; n < now.calls.size(); ++n) now.calls[n] = sampler_.read(static_cast<StoreCall>(n));
@@ -61,7 +61,7 @@ public:
         return now;
     }
 
-    // Keeps the event until deliver(), because the caller may hold locks. `describe(event)` adds its texts.
+    // Queues the event for deliver(), because the caller may be holding locks. `describe(event)` fills in its strings.
     template <class Describe>
     void add(Event event, Describe describe) noexcept {
         if constexpr (has_hook) {
@@ -74,13 +74,13 @@ public:
                     return;
                 }
             }
-            KVILT_CATCH(const std::bad_alloc&) { // then the event is lost, and counted
+            KVILT_CATCH(const std::bad_alloc&) { // fall through and count the event as lost
             }
             lost_events_.fetch_add(1);
         }
     }
 
-    // Calls the hook with each event that waits, unless another call does that already, or this thread must defer it.
+    // Passes each queued event to the hook, unless another call is already doing so or this thread must defer the hook.
     void deliver() noexcept {
         if constexpr (has_hook) {
             constexpr auto later = [](void* self) noexcept { static_cast<Monitor*>(self)->deliver(); };
@@ -99,7 +99,7 @@ public:
         }
     }
 
-    // Returns when the hook has ended. It is not called again before resume_events().
+    // Waits for a running hook to return, and suspends delivery until resume_events().
     void stop_events() noexcept {
         for (detail::UniqueLock lock(mutex_);; lock.lock()) {
             stopped_ = true;
@@ -114,23 +114,24 @@ public:
         stopped_ = false;
     }
 
-    // Whether this thread is inside the hook of this store.
+    // Returns true if this thread is running this store's hook.
     bool in_hook() const noexcept { return running_ == this; }
 
 private:
     static constexpr bool has_hook = !std::is_same_v<Hook, detail::NoHook>;
-    static constexpr std::size_t waiting_max = 1024; // if the hook is slower than the store
+    static constexpr std::size_t waiting_max = 1024; // bounds the queue if the hook cannot keep up
 
     void call_hook(const Event& event) noexcept {
         const void* const outer = std::exchange(running_, this);
         KVILT_TRY_BLOCK {
-            if constexpr (std::is_constructible_v<bool, const Hook&>) { // such as a std::function, which may be empty
+            if constexpr (std::is_constructible_v<bool,
+                                                  const Hook&>) { // for example a std::function, which may be empty
                 if (hook_) hook_(event);
             } else {
                 hook_(event);
             }
         }
-        KVILT_CATCH(...) { // the store goes on
+        KVILT_CATCH(...) { // an exception from the hook must not disrupt the store
         }
         running_ = outer;
     }
@@ -151,7 +152,7 @@ private:
     bool stopped_ KVILT_GUARDED_BY(mutex_) = false;
 };
 
-// What one engine adds.
+// The per-engine part of the monitor.
 template <Monitored P>
 struct MonitorOf<P> {
     using Shared = Monitor<typename P::Threads, typename P::MemTable::EventHook>;
@@ -160,13 +161,13 @@ struct MonitorOf<P> {
 
     class type {
     public:
-        // Call it before all others.
+        // Must be called before any other method.
         void use(Options shared) noexcept { shared_ = std::move(shared); }
         Shared& shared() const noexcept { return *shared_; }
 
         void add_work(Task task, std::uint64_t us) noexcept { worked_us_[static_cast<std::size_t>(task)] += us; }
 
-        // The task is done, and has written or freed that much.
+        // Records that a task has finished, having written or freed `bytes`.
         void finish_task(const State<P>& state, Task task, std::uint64_t bytes) noexcept {
             const std::uint64_t us = std::exchange(worked_us_[static_cast<std::size_t>(task)], 0);
             const std::uint64_t cleaned = state.counters.cleaned_segments.load();
@@ -176,7 +177,7 @@ struct MonitorOf<P> {
             add(state, {.kind = kinds[static_cast<std::size_t>(task)], .duration = from_us(us), .bytes = bytes});
         }
 
-        // Looks whether the store has become read-only.
+        // Emits an event if the store has become read-only or has resumed.
         void check_health(const State<P>& state) noexcept {
             if (state.options.read_only) return;
             const bool healthy = state.health.healthy();
@@ -186,7 +187,8 @@ struct MonitorOf<P> {
             });
         }
 
-        // Background work has ended with this error, or with none. Repeats of an error are no events.
+        // Records the outcome of background work; `error` is null on success. Only the first of consecutive errors
+        // emits an event.
         void note_background(const State<P>& state, const Error* error) noexcept {
             if (error == nullptr) {
                 failed_.store(false);
@@ -211,14 +213,14 @@ struct MonitorOf<P> {
 
     private:
         Options shared_{};
-        std::array<std::uint64_t, task_names.size()> worked_us_{}; // of unfinished tasks
-        std::uint64_t cleaned_before_ = 0;                         // the maintainer lock guards this and the one before
+        std::array<std::uint64_t, task_names.size()> worked_us_{}; // time spent on unfinished tasks
+        std::uint64_t cleaned_before_ = 0;                         // guarded by the maintainer lock, as is worked_us_
         typename P::Threads::template Atomic<bool> read_only_{false};
         typename P::Threads::template Atomic<bool> failed_{false};
     };
 };
 
-// Counts how far the filters help. Only for get(): get_many() asks the filters ahead.
+// Measures how effective the filters are. Only get() is counted, because get_many() probes the filters in advance.
 template <Monitored P>
 struct FoundIn<P> {
     struct type : TablesOf<P>::type::Found {
@@ -244,7 +246,7 @@ public:
         const std::uint64_t us = shared().now_us() - begin_us_;
         shared().count_wait(cause_, us);
         shared().sampler().note_wait(begin_ns_);
-        if (us >= (cause_ == StallCause::sync ? 100'000 : 1000)) // a sync takes that long
+        if (us >= (cause_ == StallCause::sync ? 100'000 : 1000)) // syncs are expected to be slow
             state_.monitor.add(state_, {.kind = EventKind::stall, .cause = cause_, .duration = from_us(us)});
     }
 
@@ -257,7 +259,7 @@ private:
     std::uint64_t begin_us_;
 };
 
-// Remembers when each snapshot and each scan began.
+// A snapshot registry that also records when each snapshot and scan began.
 template <class Snapshots, class Monitor>
 class TimedSnapshots : public Snapshots {
 public:
@@ -285,7 +287,7 @@ public:
         begun_.erase(std::find_if(begun_.begin(), begun_.end(), same));
     }
 
-    // The age of the oldest one, or 0 if there is none.
+    // Returns the age of the oldest snapshot or scan, or 0 if there is none.
     std::uint64_t oldest_us() const {
         const detail::MutexLock lock(mutex_);
         return begun_.empty() ? 0 : monitor_->now_us() - begun_.front().time_us;
@@ -298,7 +300,7 @@ private:
     };
     const Monitor* monitor_ = nullptr;
     [[no_unique_address]] mutable detail::CheckedMutex<typename Monitor::Mutex> mutex_{};
-    std::vector<Begun> begun_ KVILT_GUARDED_BY(mutex_){}; // in the order of their times
+    std::vector<Begun> begun_ KVILT_GUARDED_BY(mutex_){}; // oldest first
 };
 
 template <Monitored P, class Snapshots>

@@ -1,4 +1,4 @@
-// The engine or router of a store with a monitor. Include <kvilt/monitoring.hpp> instead.
+// Wraps the engine or router of a monitored store. Include <kvilt/monitoring.hpp> rather than this file.
 // docs/decisions/0037-a-monitor-is-part-of-the-type.md
 #pragma once
 
@@ -17,7 +17,7 @@
 
 namespace kvilt::cluster {
 
-// A detail::Cursor whose steps are timed. A seek reads nothing, so its cost is part of the next step.
+// A detail::Cursor that times its steps. seek() is lazy, so its cost is attributed to the next step.
 template <class Cursor, class Monitor>
 class MonitoredScan : public Cursor {
 public:
@@ -45,7 +45,7 @@ private:
     StoreCall call_ = StoreCall::scan;
 };
 
-// A Backend that forwards each call to `Local`, an engine or a router. It times the calls and counts their errors.
+// A Backend that forwards to `Local`, an engine or a router, while timing the calls and counting their errors.
 template <class Local>
 class MonitoredBackend {
     using P = typename Local::Policies;
@@ -62,7 +62,7 @@ public:
     using Transaction = kvilt::detail::TransactionBackend<MonitoredBackend>;
     static constexpr Capabilities provides = Local::provides | Capabilities{Capability::monitored};
 
-    // `where` ends with the directory and the environment if the store has files.
+    // For an on-disk store, the last two arguments in `where` are the directory and the environment.
     template <class... Where>
     static Result<std::unique_ptr<MonitoredBackend>> open(engine::EngineOptions<P> options, const Where&... where) {
         static_assert(Backend<MonitoredBackend>);
@@ -92,7 +92,8 @@ public:
     MonitoredBackend(std::unique_ptr<Local> local, Monitor& monitor) : local_(std::move(local)), monitor_(&monitor) {}
     ~MonitoredBackend() { stop_events(); }
 
-    // Returns when no thread runs the hook any more. The hook may use the store, and workers still run.
+    // Waits until no thread is running the hook. This must precede shutdown, because workers can still trigger the hook
+    // and the hook may use the store.
     void stop_events() noexcept { monitor().stop_events(); }
 
     // ---- timed calls
@@ -134,7 +135,7 @@ public:
         return timed(StoreCall::sync, [&] { return local_->sync(); });
     }
 
-    // ---- maintenance, after which there may be events
+    // ---- maintenance calls, which may produce events
 
     Result<void> flush() { return after_maintenance(local_->flush()); }
     Result<void> compact() { return after_maintenance(local_->compact()); }
@@ -142,7 +143,7 @@ public:
     Result<void> checkpoint(const std::string& directory) { return after_maintenance(local_->checkpoint(directory)); }
     Result<void> close() {
         Result<void> closed = local_->close();
-        monitor().resume_events(); // for the last events; by now the store refuses the hook's calls
+        monitor().resume_events(); // deliver the final events; the store now rejects calls from the hook
         return after_maintenance(std::move(closed));
     }
     Result<void> check_may_close() const {
@@ -150,7 +151,7 @@ public:
         return failure(Errc::invalid_argument, "close store", "its event hook has called this; close it later");
     }
 
-    // ---- calls that are only forwarded
+    // ---- calls that are forwarded without timing
 
     ReadPoint take_snapshot() const { return local_->take_snapshot(); }
     void release_snapshot(const ReadPoint& at) const noexcept { local_->release_snapshot(at); }
@@ -170,7 +171,7 @@ public:
 
     // ---- measurements
 
-    // For transactions, which are measured as a whole.
+    // Gives transactions direct access to the backend, because they are timed as a whole.
     Local& unmonitored() noexcept { return *local_; }
 
     Metrics metrics() const {
@@ -185,7 +186,7 @@ public:
         return metrics;
     }
 
-    // Measures what happens while it exists.
+    // Times its own lifetime as one call.
     class Span {
     public:
         Span(const MonitoredBackend& backend, StoreCall call)
@@ -201,7 +202,7 @@ public:
         typename Monitor::Timer timer_;
     };
 
-    // Counts an error.
+    // Counts the error in `result`, if any, and returns `result` unchanged.
     template <class T>
     Result<T> reported(Result<T> result) const {
         if (!result) report(&result.error());
@@ -236,7 +237,7 @@ private:
     }
 
     std::unique_ptr<Local> local_;
-    Monitor* monitor_; // belongs to the engines
+    Monitor* monitor_; // owned by the engines
 };
 
 } // namespace kvilt::cluster

@@ -1,4 +1,4 @@
-// Key ranges in which scans have found nothing but erased or expired keys. Later scans skip them.
+// A cache of key ranges that contain only erased or expired keys, so that later scans can skip them.
 // docs/decisions/0025-scans-skip-empty-ranges.md
 #pragma once
 
@@ -17,18 +17,18 @@
 
 namespace kvilt::engine {
 
-// Each range has a Moment: a reader that has reached both its sequence and its time finds no key in the range. A writer
-// takes a key out of the ranges before it publishes a put of this key, so a range never hides a key. `Readers` is the
-// registry of snapshots. Thread-safe under threads::Many.
+// Each range is tagged with a Moment. A reader that has reached both its sequence and its time would find no key in the
+// range. A writer removes a key from the ranges before publishing a put to it, so a range never hides a live key.
+// `Readers` is the snapshot registry. Thread-safe under threads::Many.
 template <ThreadsTag Threads, class Readers = Snapshots<Threads>>
 class EmptyRanges {
 public:
     explicit EmptyRanges(const Readers& snapshots) : snapshots_(snapshots) {}
 
-    // Whether writers must report their puts. Call it with the writer lock held: see Watch.
+    // Returns true if writers must call note_put(). The caller holds the writer lock; see Watch.
     bool any() const noexcept { return any_.load(std::memory_order_relaxed); }
 
-    // The writer calls this before it publishes a put of `key`. If there is no memory to split a range, all ranges are
+    // Called by the writer before it publishes a put to `key`. If there is no memory to split a range, all ranges are
     // dropped.
     void note_put(Bytes key) noexcept {
         const detail::MutexLock lock(mutex_);
@@ -41,28 +41,28 @@ public:
         update_any();
     }
 
-    // The same before many keys appear at once: drops all ranges.
+    // Called before a bulk load publishes its keys. Drops all ranges.
     void note_load() noexcept {
         const detail::MutexLock lock(mutex_);
         drop_all();
         update_any();
     }
 
-    // The writer calls this when it erases `key`.
+    // Called by the writer when it erases `key`.
     void note_erase(Bytes key) noexcept {
         if (++erased_ % erased_per_note != 0) return;
         const detail::MutexLock lock(mutex_);
         KVILT_TRY_BLOCK { last_erased_.emplace(key); }
         KVILT_CATCH(...) { last_erased_.reset(); }
     }
-    // Returns a key that was erased since the last call, if there is one. Keys near it may be erased, too.
+    // Returns a sample of the keys erased since the last call, if there is one. Its neighbours may be erased too.
     std::optional<std::string> take_erased_key() noexcept {
         const detail::MutexLock lock(mutex_);
         return std::exchange(last_erased_, std::nullopt);
     }
 
-    // If `key` is in an empty range for readers at `at`: returns the end of the range, from which a scan can go on. In
-    // reverse it returns the start: the scan goes on with keys below it.
+    // If `key` lies in a range that is empty for a reader at `at`, returns the key at which a scan can resume. That is
+    // the end of the range or, for a reverse scan, its start.
     std::optional<std::string> skip(Bytes key, const Moment& at, bool reverse) {
         const detail::MutexLock lock(mutex_);
         std::optional<std::string> bound;
@@ -75,21 +75,21 @@ public:
         return bound;
     }
 
-    // A reader at `now`, which has the newest sequence, has found no key from `from` up to but not including `to`. The
-    // caller holds the writer lock.
+    // Records that a reader at `now`, which must have the newest sequence, found no key in [from, to). The caller holds
+    // the writer lock.
     [[gnu::noinline]] void extend(const std::string& from, const std::string& to, const Moment& now) {
         const detail::MutexLock lock(mutex_);
         const Place first = first_ending_above(from);
         Place behind = first;
         Moment oldest = now;
-        Moment newest = now; // another reader may have had a later time
+        Moment newest = now; // another reader may have used a later time
         for (; behind != ranges_.end() && behind->first < to; ++behind) {
             oldest = oldest.earliest(behind->second.since);
             newest = newest.latest(behind->second.since);
         }
         if (first == behind || snapshots_.any_between(oldest, newest)) {
             add(from, to, now);
-        } else { // one range replaces all of these
+        } else { // merge all overlapping ranges into one
             const Place last = std::prev(behind);
             End end{std::max(last->second.to, to), newest};
             if (first->first > from) {
@@ -103,14 +103,14 @@ public:
         update_any();
     }
 
-    // Forgets all ranges, because one of them was not committed.
+    // Drops all ranges. Called when the range tombstone behind one of them is rolled back.
     void forget() noexcept {
         const detail::MutexLock lock(mutex_);
         ranges_.clear();
         update_any();
     }
 
-    // Observes every put into `range` by writers that take the writer lock after the watch was made.
+    // Tracks puts into `range` by every writer that acquires the writer lock after the Watch is constructed.
     class Watch {
     public:
         Watch(EmptyRanges& ranges, Range range, bool reverse)
@@ -129,8 +129,8 @@ public:
             ranges_.update_any();
         }
 
-        // A reader at `since` has found no key from the start of the range to `reached` or, in reverse, from its end
-        // down to `reached`. Adds this as an empty range, without the part into which a key was put meanwhile.
+        // Records that a reader at `since` found no key between the start of the range (its end, in reverse) and
+        // `reached`. The recorded range stops short of any key that was put in the meantime.
         void add_range(const std::string& reached, const Moment& since) {
             const detail::MutexLock lock(ranges_.mutex_);
             if (broken_) return;
@@ -158,7 +158,7 @@ public:
         Watch* next_ = nullptr;
     };
 
-    // The smallest key above `key`.
+    // Returns the smallest key greater than `key`.
     static std::string after(Bytes key) {
         std::string next;
         next.reserve(key.size() + 1);
@@ -167,9 +167,9 @@ public:
     }
 
 private:
-    // Two megabytes with short keys. All ranges are dropped if there are more, or after as many puts during which no
-    // scan has skipped anything. The next scan then walks over the erased keys once more, which costs little compared
-    // with so many puts.
+    // About two megabytes with short keys. All ranges are dropped when their number reaches this limit, or after this
+    // many puts without any scan skipping a range. The next scan then walks over the erased keys once more, which is
+    // cheap compared with those puts.
     static constexpr std::size_t ranges_max = 16 << 10;
 
     static constexpr std::size_t erased_per_note = 64;
@@ -178,10 +178,10 @@ private:
         std::string to; // exclusive
         Moment since;
     };
-    using Ranges = std::map<std::string, End, std::less<>>; // by first key; they do not overlap
+    using Ranges = std::map<std::string, End, std::less<>>; // keyed by start; ranges do not overlap
     using Place = typename Ranges::iterator;
 
-    // Also what the present watches would add.
+    // Drops all ranges, and stops the current watches from adding theirs.
     void drop_all() noexcept KVILT_REQUIRES(mutex_) {
         ranges_.clear();
         for (Watch* watch = watches_; watch != nullptr; watch = watch->next_) watch->broken_ = true;
@@ -210,8 +210,8 @@ private:
             range->second.to = std::string(key);
     }
 
-    // Returns the range that begins where this one ends or, in reverse, that ends where this one begins; end() if there
-    // is none. Merges the two if no reader needs them apart.
+    // Returns the range that starts where this one ends (in reverse, that ends where this one starts), or end(). The
+    // two are merged unless a snapshot can tell them apart.
     Place next_touching(Place range, bool reverse) KVILT_REQUIRES(mutex_) {
         if (reverse && range == ranges_.begin()) return ranges_.end();
         const Place lower = reverse ? std::prev(range) : range;
@@ -225,7 +225,7 @@ private:
         return lower;
     }
 
-    // Ranges that exist already stay as they are: they may serve older readers.
+    // Fills only the gaps between existing ranges, because those ranges may be valid for older readers too.
     [[gnu::noinline]] void add(std::string from, const std::string& to, const Moment& since) KVILT_REQUIRES(mutex_) {
         if (ranges_.size() >= ranges_max) ranges_.clear();
         for (auto next = first_ending_above(from); from < to; ++next) {
@@ -244,10 +244,10 @@ private:
     detail::CheckedMutex<typename Threads::Mutex> mutex_{};
     typename Threads::template Atomic<bool> any_{false};
     Ranges ranges_ KVILT_GUARDED_BY(mutex_){};
-    Watch* watches_ KVILT_GUARDED_BY(mutex_) = nullptr;    // all that exist, linked
-    std::size_t puts_unused_ KVILT_GUARDED_BY(mutex_) = 0; // since a scan last skipped a range
+    Watch* watches_ KVILT_GUARDED_BY(mutex_) = nullptr;    // head of a linked list
+    std::size_t puts_unused_ KVILT_GUARDED_BY(mutex_) = 0; // puts since a scan last skipped a range
     std::optional<std::string> last_erased_ KVILT_GUARDED_BY(mutex_){};
-    std::size_t erased_ = 0; // only the writer uses it
+    std::size_t erased_ = 0; // accessed only by the writer
 };
 
 KVILT_PRECOMPILED(EmptyRanges<threads::One>);

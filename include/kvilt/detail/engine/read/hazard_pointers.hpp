@@ -1,4 +1,4 @@
-// Hazard pointers: they protect records that a thread reads without an epoch pin. The segments of these records stay.
+// Hazard pointers protect records that a thread uses without an epoch pin, by keeping their segments from being freed.
 // Maged Michael: Hazard Pointers: Safe Memory Reclamation for Lock-Free Objects. IEEE TPDS 15 (6), 2004.
 #pragma once
 
@@ -22,8 +22,8 @@ class HazardPointers {
     using Slots = std::array<typename Threads::template Atomic<const LogRecord*>, 2>;
 
 public:
-    // Protects the last two records that were passed to protect(). A pin must have protected a record until then.
-    // Movable, for one thread at a time.
+    // Protects the two records most recently passed to protect(). A record must still be covered by an epoch pin when
+    // it is passed in. Movable, but not thread-safe.
     class HazardPointer {
     public:
         explicit HazardPointer(HazardPointers& owner) : owner_(&owner), slots_(std::make_unique<Slots>()) {
@@ -54,7 +54,7 @@ public:
         std::size_t next_ = 0;
     };
 
-    // Whether holds(record) is true for any protected record.
+    // Returns true if `holds(record)` is true for any protected record.
     template <class Holds>
     bool any(Holds holds) const {
         const detail::MutexLock lock(mutex_);

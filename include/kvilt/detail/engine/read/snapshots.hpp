@@ -1,4 +1,4 @@
-// The sequences at which snapshots and scans read. Flushes, compactions and the cleaner keep what these see.
+// The registry of MVCC snapshots.
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
@@ -13,7 +13,7 @@
 
 namespace kvilt::engine {
 
-// The two coordinates that decide what a reader sees: the last commit, and the time against which it checks TTLs.
+// The two coordinates that determine what a reader sees: a sequence number, and the time used for TTL checks.
 struct Moment {
     Sequence sequence = 0;
     Deadline time = 0; // always 0 in a store without TTLs
@@ -27,36 +27,43 @@ struct Moment {
     }
 };
 
-// Thread-safe under threads::Many.
+// A snapshot is just a sequence number: it sees, for each key, the newest version at or below that sequence. Explicit
+// snapshots, scans and transactions all register here. Thread-safe under threads::Many.
+//
+// 1. A new snapshot always gets the current published sequence. add() can only duplicate an existing registration.
+// 2. Writers, flushes, compactions and the cleaner keep every version that a registered snapshot can see. VersionChains
+//    describes how the memtable does this.
+// 3. A writer can check for snapshots without taking the mutex. take() stores `taking` in `newest_` before it loads
+//    `published`, and a writer stores `published` before it loads `newest_`. All four accesses are seq_cst. So either
+//    the writer sees the snapshot, or the snapshot sees the new records and does not need the versions that they
+//    replace.
 template <ThreadsTag Threads>
 class Snapshots {
 public:
-    using Mark = Sequence; // what a snapshot reads at
+    using Mark = Sequence; // the position at which a snapshot reads
 
     static Moment moment_of(Mark at) noexcept { return {at}; }
 
-    // Whether a reader finds a value in the newest cell of a key: now, or at a mark.
+    // Returns true if a reader, either now or at a snapshot, sees a value when `cell` is the newest version of a key.
     [[gnu::always_inline]] static bool shows(const Cell& cell) noexcept { return cell.kind == Kind::put; }
     [[gnu::always_inline]] static bool shows(const Cell& cell, Mark) noexcept { return shows(cell); }
 
-    // Whether the record hides older versions from all readers, and shows none a value.
+    // Returns true if the record acts as a tombstone for every reader that sees it.
     [[gnu::always_inline]] static bool hides(const LogRecord& record) noexcept {
         return record.kind() == Kind::tombstone;
     }
 
-    // Registers the newest published sequence and returns it. We store `taking` before we load `published`; a writer
-    // publishes before it loads `newest_`. So if a writer does not see our mark, we see what it has published, and need
-    // none of the versions that it then removes.
+    // Registers a snapshot at the published sequence and returns that sequence. See invariant 3 for the ordering.
     Sequence take(const typename Threads::template Atomic<Sequence>& published) {
         const detail::MutexLock lock(mutex_);
         newest_.store(taking, std::memory_order_seq_cst);
         const Sequence at = published.load(std::memory_order_seq_cst);
-        live_.push_back(at); // published only grows, so this stays sorted
+        live_.push_back(at); // `published` never decreases, so live_ stays sorted
         newest_.store(at, std::memory_order_seq_cst);
         return at;
     }
 
-    // Registers once more a sequence that is already registered.
+    // Adds another reference to a sequence that is already registered.
     void add(Sequence at) {
         const detail::MutexLock lock(mutex_);
         live_.insert(std::lower_bound(live_.begin(), live_.end(), at), at);
@@ -68,8 +75,8 @@ public:
         newest_.store(live_.empty() ? 0 : live_.back(), std::memory_order_seq_cst);
     }
 
-    // Whether a snapshot sees a record with sequence `older` whose next version has sequence `newer`: whether one reads
-    // in [older, newer).
+    // Returns true if some snapshot lies in [older, newer), and so needs a version with sequence `older` that was
+    // superseded at `newer`.
     bool needed(Sequence older, Sequence newer) const {
         if (newest_.load(std::memory_order_seq_cst) < older) return false;
         const detail::MutexLock lock(mutex_);
@@ -77,16 +84,17 @@ public:
         return first != live_.end() && *first < newer;
     }
 
-    // Whether a snapshot may have reached `older` but not `newer`.
+    // Returns true if some snapshot may have reached `older` but not `newer`.
     bool any_between(const Moment& older, const Moment& newer) const { return needed(older.sequence, newer.sequence); }
 
-    // The lowest registered sequence, or the highest possible number if there is none.
+    // Returns the lowest registered sequence, or the maximum Sequence if there are no snapshots.
     Sequence oldest() const {
         const detail::MutexLock lock(mutex_);
         return live_.empty() ? ~Sequence{0} : live_.front();
     }
 
-    // Sorted and without duplicates. Later snapshots read at or above every sequence that is published now.
+    // Returns the registered sequences, sorted and deduplicated. Any later snapshot will be at or above the sequence
+    // that is currently published.
     std::vector<Sequence> list() const {
         const detail::MutexLock lock(mutex_);
         std::vector<Sequence> unique;
@@ -109,7 +117,7 @@ private:
     std::vector<Sequence> live_ KVILT_GUARDED_BY(mutex_); // sorted
 };
 
-// What an engine has as its snapshots. If records may expire, <kvilt/expiry.hpp> gives it others.
+// Selects the engine's snapshot registry. <kvilt/expiry.hpp> specializes this for stores with TTLs.
 template <class P>
 struct SnapshotsOf {
     using type = Snapshots<typename P::Threads>;

@@ -1,6 +1,6 @@
-// Optimistic concurrency control: commits a batch if nothing was changed that it depends on. The backend may be an
-// engine or a router over shards. docs/decisions/0029-the-log-tells-of-conflicts.md,
-// docs/decisions/0051-a-starving-transaction-holds-back-writers.md
+// Optimistic concurrency control: commits a batch only if nothing that the transaction read has changed. The backend is
+// either an engine or a router over shards.
+// docs/decisions/0029-the-log-tells-of-conflicts.md, docs/decisions/0051-a-starving-transaction-holds-back-writers.md
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
@@ -19,20 +19,27 @@
 
 namespace kvilt::engine {
 
-// The snapshot of a transaction, and how far it has checked the commits since then.
+// A transaction's snapshot, and its progress in validating the commits made since that snapshot.
 template <class Cursors, class ReadPoint>
 struct TransactionStart {
     Cursors cursor;
     ReadPoint at;
 };
 
-// The snapshot that a transaction reads from, and its commit. For one thread; destroy it before the backend.
+// Owns a transaction's snapshot and performs its commit. Not thread-safe, and must be destroyed before the backend.
 //
-// The commit validates the read set against the log, under the writer locks. It finishes in a bounded number of steps:
-// 1. If the log has many new records, it catches up without the locks, at most `catch_ups_max` times. After that it
-//    reads the rest under the locks.
-// 2. If the log no longer has all of them, it revalidates: it reads everything again at a new snapshot. If the log is
-//    lost again meanwhile, it revalidates once more while other writers wait. A third loss counts as a conflict.
+// A transaction reads from its snapshot without locking and records what it read in a ReadSet. To commit, it scans the
+// log records appended since the snapshot and looks for one that touches the read set. Ordinary writers therefore do no
+// bookkeeping on behalf of transactions.
+//
+// 1. The last step of validation and the append happen under one hold of the writer locks of every shard that was read
+//    or written. This makes transactions serializable.
+// 2. If the log has many new records, the commit releases the locks and catches up without them. After `catch_ups_max`
+//    such rounds it scans the remainder under the locks, so fast writers cannot outrun it indefinitely.
+// 3. If some of the records have already left the log, the commit revalidates by value: it repeats every read at a new
+//    snapshot and compares the results. If records are lost again, it revalidates once more with other writers blocked.
+//    A third loss is reported as a conflict, so a commit always terminates.
+// 4. With TTLs, it is also a conflict if a value that was read has expired; see conflicts_by_expiry().
 template <class Local>
 class OptimisticCommit {
     using P = typename Local::Policies;
@@ -52,17 +59,17 @@ public:
 
     Local& backend() const noexcept { return backend_; }
 
-    // Takes the snapshot at the first call.
+    // Returns the snapshot, taking it on first use.
     const ReadPoint& snapshot() {
         if (!start_) {
-            auto cursor = log_ends(); // before the snapshot
+            auto cursor = log_ends(); // must be read before the snapshot is taken
             start_.emplace(Start{std::move(cursor), backend_.take_snapshot()});
         }
         return start_->at;
     }
 
-    // Makes the writes of other threads wait until the commit or the destruction of this object. `expected` is how long
-    // the work until then should take. If it takes much longer, the writers continue.
+    // Blocks writes from other threads until this transaction commits or is destroyed. `expected` is an estimate of how
+    // long that will take. If the transaction takes much longer, the writers resume.
     void hold_back_writers([[maybe_unused]] LeaseClock::duration expected) {
         held_since_snapshot_ = !start_;
         if constexpr (P::Threads::many) {
@@ -70,13 +77,14 @@ public:
             turns_.reserve(backend_.engine_count());
             for (std::size_t shard = 0; shard < backend_.engine_count(); ++shard) {
                 turns_.push_back(state_of(shard).gate.close(lease_factor * expected + lease_min));
-                const std::lock_guard passed(state_of(shard).writer); // waits for a writer that is past the gate
+                const std::lock_guard passed(
+                    state_of(shard).writer); // wait for any writer that has already passed the gate
             }
         }
     }
 
-    // Applies the batch unless `reads` has changed since the snapshot. Returns whether it did. If values may expire,
-    // the first one that was read does so at `read_until`.
+    // Applies the batch unless something in `reads` has changed since the snapshot, and returns true if it was applied.
+    // With TTLs, `read_until` is the earliest deadline among the values that were read.
     Result<bool> commit(const Batch& batch, ReadSet& reads, const WriteOptions& options,
                         Deadline read_until = no_deadline) {
         if (!start_) {
@@ -96,11 +104,10 @@ public:
                 if (changes == Changes::none && conflicts_by_expiry(read_until)) changes = Changes::some;
                 if (changes != Changes::none) return false;
                 forget_snapshots();
-                admit_writers(); // the writer locks protect the rest, and others need not wait for a sync
+                admit_writers(); // the writer locks cover the rest, and others need not wait for the sync
                 return true;
             };
-            // Shards that were only read are locked too. Otherwise two transactions could each change what the other
-            // has read.
+            // Shards that were only read must be locked too, to prevent write skew between two transactions.
             if constexpr (sharded)
                 KVILT_TRY(backend_.commit_if(batch, unchanged, options, shards));
             else
@@ -122,9 +129,9 @@ public:
     }
 
 private:
-    static constexpr std::size_t steps_under_lock = 1'000; // log records: some tens of microseconds
+    static constexpr std::size_t steps_under_lock = 1'000; // log records, or a few tens of microseconds
     static constexpr std::size_t catch_ups_max = 3;
-    // The lease is generous, because it only ends early for a function that waits for another writer.
+    // The lease can be generous, because it only needs to expire when a transaction is waiting for another writer.
     static constexpr int lease_factor = 4;
     static constexpr std::chrono::milliseconds lease_min{100};
 
@@ -144,7 +151,7 @@ private:
         }
     }
 
-    // The shards of what was read, sorted. Empty for one engine.
+    // Returns the shards that the read set touches, in ascending order. The result is empty for a single engine.
     std::vector<std::size_t> shards_of([[maybe_unused]] const ReadSet& reads) const {
         std::vector<std::size_t> shards;
         if constexpr (sharded) {
@@ -162,8 +169,8 @@ private:
         return shards;
     }
 
-    // Whether a commit since the snapshot `at` has written what is in `reads`. The caller holds the writer lock, so
-    // this may return Changes::more instead of keeping other writers waiting for long.
+    // Checks whether any commit after snapshot `at` wrote to the read set. The caller holds the writer lock, so the
+    // scan gives up with Changes::more after `steps_max` records rather than stall other writers.
     static Changes changes_since(State<P>& state, CommitCursor& cursor, Sequence at, const ReadSet& reads,
                                  std::size_t steps_max) {
         cursor.seen = std::max(cursor.seen, at);
@@ -171,14 +178,15 @@ private:
                              [&](const LogRecord& record) { return reads.affected_by(record); });
     }
 
-    // Like changes_since(), but without the lock, and for all commits so far.
+    // Like changes_since(), but runs without the writer lock and has no step limit.
     static Changes changes_so_far(State<P>& state, CommitCursor& cursor, Sequence at, const ReadSet& reads) {
         const typename State<P>::SegmentPin pin(state);
         return changes_since(state, cursor, at, reads, ~std::size_t{0});
     }
 
-    // Whether the expiry of a value that was read is a conflict. It is not if all other writers have waited since the
-    // snapshot: no write can depend on the expiry then, so the transaction takes effect at the time of its snapshot.
+    // Returns true if a value that was read has expired and this counts as a conflict. It does not count if all other
+    // writers have been blocked since the snapshot. No write can have depended on the expiry in that case, so the
+    // transaction is serialized at the time of its snapshot.
     bool conflicts_by_expiry([[maybe_unused]] Deadline read_until) const {
         if constexpr (P::expires) {
             if (read_until > backend_.now()) return false;
@@ -195,7 +203,7 @@ private:
             for (; !turns_.empty(); turns_.pop_back()) state_of(turns_.size() - 1).gate.open(turns_.back());
     }
 
-    // Calls look_at(state, cursor, at) for the engine, or for each of these shards until one has changes.
+    // Calls check(state, cursor, at) for the engine, or for each of `shards` until one of them reports changes.
     template <class Look>
     Changes look(const std::vector<std::size_t>& shards, Look look_at) {
         if constexpr (!sharded) {
@@ -210,7 +218,7 @@ private:
         }
     }
 
-    // Releases the snapshot, so that the commit need not keep the versions that it sees.
+    // Releases the snapshot early, so that this commit does not have to preserve the versions that it overwrites.
     void forget_snapshots() noexcept {
         if constexpr (!sharded)
             state_of(0).snapshots.release(start_->at);
@@ -220,8 +228,8 @@ private:
         start_.reset();
     }
 
-    // For a transaction that took so long that the log no longer has all commits since its snapshot. Takes a new
-    // snapshot and reads everything again. Returns whether it is the same; then the new snapshot replaces the old one.
+    // Revalidates a transaction that ran for so long that the log no longer has every commit since its snapshot.
+    // Repeats all reads at a new snapshot. If the results match, adopts that snapshot and returns true.
     Result<bool> move_snapshot(const ReadSet& reads) {
         OptimisticCommit later(backend_);
         later.snapshot();
@@ -239,7 +247,8 @@ private:
         return true;
     }
 
-    // Also compares the deadline, which the transaction keeps if it only changes the value.
+    // Compares deadlines as well as values, because a transaction that updates only the value carries the deadline
+    // over.
     Result<bool> same_value(Bytes key, const ReadPoint& later) const {
         kvilt::detail::StoredValue before;
         kvilt::detail::StoredValue after;
@@ -257,7 +266,7 @@ private:
             return same_pairs(backend_.cursor(range, {&start_->at}, place.rows),
                               backend_.cursor(range, {&later}, place.rows));
         else
-            return true; // nothing has scanned all of these shards
+            return true; // unreachable: these shards cannot be scanned as a whole
     }
 
     template <class Scan>
@@ -274,7 +283,7 @@ private:
 
     Local& backend_;
     std::optional<Start> start_{};
-    std::vector<std::uint64_t> turns_{}; // at the gate of each engine, while writers are held back
+    std::vector<std::uint64_t> turns_{}; // one per engine while writers are blocked
     bool held_since_snapshot_ = false;
     kvilt::detail::CreatorProcess creator_{};
 };

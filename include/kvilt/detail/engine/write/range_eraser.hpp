@@ -1,4 +1,4 @@
-// Erases ranges of keys: few keys one by one, many by a range tombstone.
+// Erases key ranges, using point tombstones for a few keys and a range tombstone for many.
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 #pragma once
 
@@ -12,8 +12,8 @@
 
 namespace kvilt::engine {
 
-// Erases the keys of some ranges one by one, if there are few, and nobody writes to the ranges meanwhile. `Local` is an
-// engine or a router over shards.
+// Tries to erase the keys in a set of ranges individually. This succeeds if there are few keys and no other thread
+// writes to the ranges in the meantime. `Local` is an engine or a router over shards.
 template <class Local>
 class RangeEraser {
     using P = typename Local::Policies;
@@ -26,7 +26,8 @@ public:
             changes_.push_back(begin(backend.engine_at(shard).state()));
     }
 
-    // Returns false if there are many keys, or if another thread has written to the ranges.
+    // Returns false, and erases nothing, if there are too many keys or a concurrent write to the ranges cannot be ruled
+    // out.
     Result<bool> erase(const WriteOptions& options) {
         KVILT_TRY(Engine::check_sync(options));
         for (std::size_t shard = 0; shard < changes_.size(); ++shard) {
@@ -35,21 +36,21 @@ public:
             KVILT_TRY_ASSIGN(few, find_few(engine));
             if (!few) return false;
         }
-        // Each scan had its own snapshot. Even if all were empty, a key may have moved from a range or shard that was
-        // not yet scanned to one that already was. Only the commit detects that.
+        // Each scan used its own snapshot, so a key may have moved from an unscanned range or shard to one that was
+        // already scanned. Only the commit can detect that, so it is needed even if every scan was empty.
         if (!keys_.empty() || changes_.size() * ranges_.size() > 1) {
             KVILT_TRY_ASSIGN(committed, commit(options));
             if (!committed) return false;
         }
         if constexpr (P::durable)
-            if (options.sync && keys_.empty()) KVILT_TRY(backend_.sync()); // the earlier erases may not be durable
+            if (options.sync && keys_.empty()) KVILT_TRY(backend_.sync()); // earlier erases may not be durable yet
         return true;
     }
 
 private:
-    // Each range tombstone costs later reads and the next ones time, and maintenance rewrites files because of them.
-    // But programs also erase thousands of small ranges in a row. So a tombstone must hide more keys than this, and
-    // more than there are live tombstones.
+    // Every range tombstone slows down later reads and range erases, and causes maintenance to rewrite files. Programs
+    // often erase thousands of small ranges in a row, so a range tombstone is used only if it covers more keys than
+    // both this limit and the number of live range tombstones.
     static constexpr std::size_t keys_least = 64;
 
     static CommitCursor begin(const State<P>& state) {
@@ -97,7 +98,7 @@ private:
         }
     }
 
-    // Runs with the writer lock held, so it does not look at many commits.
+    // Runs under the writer lock, so it examines only a bounded number of commits.
     bool is_unchanged(std::size_t shard) {
         constexpr std::size_t commits_max = 1'000;
         const auto writes_to_ranges = [this](const LogRecord& record) {
@@ -116,7 +117,7 @@ private:
     Batch keys_{};
 };
 
-// Erases all keys in the range tombstones of which `ranges` consists, at one moment.
+// Atomically erases every key covered by `ranges`, a batch that contains only range tombstones.
 template <class Local>
 Result<void> erase_ranges(Local& backend, const Batch& ranges, const WriteOptions& options) {
     KVILT_TRY(ranges.check());

@@ -1,4 +1,4 @@
-// Writes that depend on the present record: a replica joins an incoming cell with the one that it has.
+// Read-modify-write of a single key. A replica uses this to merge an incoming cell with its stored cell.
 #pragma once
 
 #include <kvilt/detail/core/function_ref.hpp>
@@ -8,25 +8,26 @@
 
 namespace kvilt::engine {
 
-// Whether to write the cell that `decide` has made. If not, the present record stays.
+// True to write the cell that `decide` produced, or false to keep the current record.
 using Decision = Result<bool>;
 
-// Keys may be longer than those of users, by key_prefix_bytes_max. The caller has checked their length.
+// Keys may exceed the user limit by up to key_prefix_bytes_max. The caller is responsible for checking their length.
 template <class P>
 class Updater {
 public:
     explicit Updater(Engine<P>& engine) : engine_(engine), state_(engine.state()), reader_(engine.state()) {}
 
-    // Replaces the record at `key` by what `decide` makes of it. In one engine, only one such decision runs at a time.
-    //   needs_current() -> bool                    whether the present record matters; if not, decide() gets null
-    //   decide(const Record*, Cell&) -> Decision   gets null if there is none; the cell may refer to its bytes
-    // Both run with the writer lock held, perhaps more than once, and must not call the engine. Returns whether it
-    // wrote.
+    // Atomically replaces the record at `key` with the result of `decide`. Returns true if a record was written.
+    //
+    //   needs_current() -> bool                    whether to look up the current record; if not, decide() gets null
+    //   decide(const Record*, Cell&) -> Decision   gets null for an absent key; the cell may point into the record
+    //
+    // Both callbacks run under the writer lock, may run more than once, and must not call back into the engine.
     template <class Look, class Decide>
     Result<bool> update(Bytes key, const WriteOptions& options, Look&& needs_current, Decide&& decide,
                         SyncBy sync_by = SyncBy::commit) {
-        // The size of the frame is known only during the lookup, and the new cell may refer to bytes that are valid
-        // only then. So the first step of the commit does all the work, and the other two report its outcome.
+        // The frame size is not known until the lookup, and the new cell may point to bytes that are valid only during
+        // it. The prepare step therefore does all the work, and the other two steps just report its outcome.
         Outcome outcome;
         const auto attempt = [&]() __attribute__((always_inline)) -> Result<bool> {
             outcome = {};
@@ -39,7 +40,7 @@ public:
         return outcome.bytes != 0;
     }
 
-    // Like update(), for callers outside the hot paths, which share one instantiation. Always reads the present record.
+    // A type-erased update() for cold paths, which then share one instantiation. It always reads the current record.
     Result<bool> update_cold(Bytes key, const WriteOptions& options,
                              kvilt::detail::FunctionRef<Decision(const Record*, Cell&)> decide,
                              SyncBy sync_by = SyncBy::commit) {
@@ -49,7 +50,7 @@ public:
 private:
     struct Outcome {
         bool blocked = false;  // there was no room
-        std::size_t bytes = 0; // of the appended frame's body; 0: nothing was appended
+        std::size_t bytes = 0; // size of the appended frame's body, or 0 if nothing was appended
         LogPosition end{};
     };
 
@@ -74,7 +75,7 @@ private:
         if (!wanted) return {};
         KVILT_TRY(check_sizes(0, record.cell.value.size()));
         const std::size_t bytes = LogRecord::bytes_for(record);
-        const bool grows = !record.cell.value.empty(); // an erase frees memory, although a cell remains
+        const bool grows = !record.cell.value.empty(); // an erase frees memory even though it leaves a cell
         KVILT_TRY_ASSIGN(ready, engine_.writer().prepare(bytes, grows));
         outcome.blocked = !ready;
         if (!ready) return {};

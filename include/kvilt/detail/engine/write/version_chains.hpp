@@ -1,6 +1,6 @@
-// The versions of a key are linked from the newest to the oldest. Only readers of snapshots look behind the newest one.
-// So the older versions that stay in the list are those that a snapshot sees; VersionChains::prune() removes the
-// others.
+// MVCC version chains. The index points to the newest record of each key, and every record links to the next older
+// version. A reader follows the chain to the first record at or below its own sequence. Snapshots
+// (detail/engine/read/snapshots.hpp) tracks which sequences are in use.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -11,19 +11,26 @@
 
 namespace kvilt::engine {
 
-// With tables, the linked versions are in the log segments of one memtable and are freed with them. Without tables, the
-// log is cleaned, and only the newest version is there: older ones are copies outside of the log. The caller holds the
-// writer lock.
+// Prunes version chains. The caller holds the writer lock.
+//
+// 1. Sequence numbers strictly decrease along a chain.
+// 2. A version stays linked for as long as some snapshot lies in [its sequence, the next newer version's sequence).
+// 3. The newest published version stays linked until its successor is published.
+// 4. Unlinking a version does not change that version's own link, and its memory outlives every current epoch pin.
+//    Readers can therefore walk a chain while it is being pruned.
+// 5. In an LSM store, all versions in a chain live in the segments of one memtable, and are freed with it.
+// 6. In a log-only store, the cleaner preserves only the newest version. Older versions are moved to the heap
+//    (VersionCopies), at the latest just before their segment is freed.
 template <class P>
 class VersionChains {
 public:
     explicit VersionChains(State<P>& state) noexcept : state_(state) {}
 
-    // Removes versions older than `newest` that no snapshot sees; `newest` is published. With n snapshots, most calls
-    // check eight versions, and about one call in n / 8 checks all of them. So a list is at most a few times longer
-    // than necessary, and the mean cost of a call does not depend on its length.
+    // Unlinks versions older than `newest` that no snapshot can see. `newest` must be published. With n snapshots, most
+    // calls examine eight versions, and roughly one call in n / 8 examines the whole chain. This keeps a chain within a
+    // small multiple of its minimum length, at an amortized cost that does not depend on that length.
     void prune(LogRecord& newest) noexcept {
-        if constexpr (!P::tables) // there is no older version, so a link can only be damage, which no checksum covers
+        if constexpr (!P::tables) // no older versions exist, so a link here is corrupt (links are not checksummed)
             if (state_.copies.bytes() == 0 && left_in_log_ == 0) return newest.set_older(nullptr);
         const std::size_t snapshots = state_.snapshots.count();
         const Sequence oldest = state_.snapshots.oldest();
@@ -44,9 +51,9 @@ public:
         }
     }
 
-    // Call it when `newest` has just been published and the version before it is still in the log. Moves that version
-    // out of the log if a snapshot sees it, else removes it. If there is no memory for the copy, the version stays in
-    // the log until the cleaner reaches its segment.
+    // Handles the version that `newest` has just superseded, which is still in the log. It is copied to the heap if a
+    // snapshot needs it, and unlinked otherwise. If the copy cannot be allocated, the version stays in the log until
+    // the cleaner reaches its segment.
     void detach_older(LogRecord& newest) noexcept
         requires(!P::tables)
     {
@@ -59,7 +66,7 @@ public:
         prune(newest);
     }
 
-    // Call it before the segment of `record` is freed: `record` may be an older version of the same key as `newest`
+    // Must be called before the segment containing `record` is freed, in case `record` is an older version of `newest`
     // that detach_older() had to leave in the log. Throws std::bad_alloc.
     void detach(LogRecord& newest, const LogRecord& record)
         requires(!P::tables)
@@ -74,7 +81,7 @@ public:
     }
 
 private:
-    // Replaces the version behind `newer` by a copy if a snapshot sees it, else removes it.
+    // Replaces the version after `newer` with a heap copy if a snapshot needs it, and unlinks it otherwise.
     void take_out_of_log(LogRecord& newer) {
         const LogRecord& version = *newer.older();
         LogRecord* next = version.older();
@@ -86,7 +93,7 @@ private:
         newer.set_older(next);
     }
 
-    // Frees the copies among `version` and everything behind it.
+    // Frees the heap copies in the chain that starts at `version`.
     void drop_all(LogRecord* version) noexcept {
         if constexpr (!P::tables)
             while (version != nullptr) drop(*std::exchange(version, version->older()));

@@ -1,4 +1,4 @@
-// Old versions that only snapshots see, in stores without tables: copies outside of the log.
+// Heap copies of old versions that only snapshots can see. Used by log-only stores.
 #pragma once
 
 #include <kvilt/core/storage/epoch.hpp>
@@ -12,8 +12,8 @@
 
 namespace kvilt::engine {
 
-// Like snapshots, they end with the process. So they are not written to a device, they do not move, and the cleaner
-// never sees them. For the writer only.
+// Snapshots do not survive a restart, so these copies are never written to disk. They never move, and the cleaner does
+// not have to relocate them. The caller holds the writer lock.
 template <ThreadsTag Threads>
 class VersionCopies {
 public:
@@ -35,7 +35,7 @@ public:
         return reinterpret_cast<LogRecord*>(first_ + 1);
     }
 
-    // Call it when new readers can no longer reach the record.
+    // Frees a copy once current readers have finished. New readers must already be unable to reach it.
     void drop(LogRecord& record) noexcept {
         bytes_ -= sizeof(Copy) + record.bytes();
         Copy* const copy = reinterpret_cast<Copy*>(&record) - 1;
@@ -47,14 +47,14 @@ public:
         KVILT_TRY_BLOCK {
             epochs_.retire(0, nullptr, copy, [](void*, void* object) { ::operator delete(object); });
         }
-        KVILT_CATCH(const std::bad_alloc&) { // leaked, because a reader may still see it
+        KVILT_CATCH(const std::bad_alloc&) { // leak it, because a reader may still be using it
         }
     }
 
     std::size_t bytes() const noexcept { return bytes_; }
 
 private:
-    struct Copy { // the record follows it
+    struct Copy { // the record follows this header in memory
         Copy* next;
         Copy* previous;
     };

@@ -1,16 +1,16 @@
-// A mutex that knows whether a thread waits for it.
+// A mutex that reports whether other threads are waiting for it.
 #pragma once
 
 #include <kvilt/core/threads.hpp>
 
 namespace kvilt::engine {
 
-// Lockable. A thread that locks it again and again should check has_waiters() and let others go first. A plain mutex
-// does not ensure that: the thread would lock it again before the others are awake.
+// Meets the Lockable requirements. A thread that locks the mutex in a loop should check has_waiters() and yield. With a
+// plain mutex, that thread would reacquire the lock before the waiters had woken up, and would starve them.
 template <ThreadsTag Threads>
 class WaiterCountingMutex {
 public:
-    // While it exists, has_waiters() is true, so that other threads let this one go first.
+    // Keeps has_waiters() true during its lifetime, so that other threads yield to this one.
     class Waiting {
     public:
         explicit Waiting(WaiterCountingMutex& mutex) noexcept : mutex_(mutex) { mutex_.waiting_.fetch_add(1); }
@@ -37,7 +37,7 @@ private:
     typename Threads::template Atomic<std::size_t> waiting_{0};
 };
 
-// With one thread, no thread ever waits.
+// A single-threaded store never has waiters.
 template <>
 class WaiterCountingMutex<threads::One> : public threads::One::Mutex {
 public:

@@ -1,4 +1,4 @@
-// Lets a transaction that keeps losing conflicts hold back the other writers of an engine for a limited time.
+// Lets a transaction that keeps failing with conflicts block the engine's other writers for a limited time.
 // docs/decisions/0051-a-starving-transaction-holds-back-writers.md
 #pragma once
 
@@ -18,23 +18,24 @@ namespace kvilt::engine {
 
 using kvilt::detail::LeaseClock;
 
-// The gate only provides progress. Commits validate their reads whether or not it was closed.
+// The gate exists only to guarantee progress. Correctness does not depend on it: a commit validates its reads whether
+// or not the gate was closed.
 //
-// 1. Writers ask admits() with the writer lock held. After a thread has closed the gate and has then taken the writer
-//    lock once, no other thread commits until the gate opens.
-// 2. The thread that has closed the gate passes it, so a transaction's function may write to the store directly.
-// 3. A writer waits without holding any lock of the store, so reads, snapshots and maintenance continue.
-// 4. The gate is closed under a lease, and any waiting thread opens it when the lease has run out. So a function that
-//    waits for another writer causes a delay, but no deadlock.
-// 5. Threads that want to close the gate get their turns in the order of arrival.
+// 1. Writers call admits() with the writer lock held. Once a thread has closed the gate and then acquired the writer
+//    lock, no other thread commits until the gate opens.
+// 2. The thread that closed the gate is always admitted, so a transaction's function may write directly to the store.
+// 3. A blocked writer holds none of the store's locks, so reads, snapshots and maintenance continue.
+// 4. The gate is closed under a lease, and any waiting thread reopens it when the lease expires. A transaction that
+//    waits for another writer therefore causes a delay rather than a deadlock.
+// 5. Threads that want to close the gate are served in FIFO order.
 //
-// The mutex of the gate is a leaf in the lock order. With threads::One the gate is never used.
+// The gate's mutex is a leaf in the lock order. The gate is never used under threads::One.
 template <ThreadsTag Threads>
 class WriteGate {
 public:
     using Turn = std::uint64_t;
 
-    // Whether this thread may write now. If not, it must release its locks and call wait_if_turned_away().
+    // Returns true if this thread may write. Otherwise it must release its locks and call wait_if_turned_away().
     [[gnu::always_inline]] bool admits() {
         if constexpr (Threads::many)
             if (closed_.load(std::memory_order_relaxed)) [[unlikely]]
@@ -42,7 +43,7 @@ public:
         return true;
     }
 
-    // If admits() has just returned false in this thread: waits until the gate is open, and returns true.
+    // If admits() has just turned this thread away, blocks until the gate opens and returns true.
     bool wait_if_turned_away() {
         if constexpr (Threads::many)
             if (std::exchange(turned_away_, false)) {
@@ -53,7 +54,7 @@ public:
         return false;
     }
 
-    // Waits for this thread's turn, then closes the gate until open() is called or the lease has run out.
+    // Waits for this thread's turn, then closes the gate until open() is called or the lease expires.
     Turn close(LeaseClock::duration lease) {
         detail::UniqueLock lock(mutex_);
         const Turn turn = next_turn_++;
@@ -62,7 +63,7 @@ public:
         lease_ = lease;
         lease_end_ = LeaseClock::now() + lease;
         closed_.store(true);
-        changed_.notify_all(); // those in the queue begin to watch the lease
+        changed_.notify_all(); // queued threads must start watching the lease
         return turn;
     }
 
@@ -72,7 +73,7 @@ public:
         if (turn_ == turn) end_turn();
     }
 
-    // Whether the gate has been closed without interruption since close() returned `turn`.
+    // Returns true if the gate has stayed closed since close() returned `turn`.
     bool is_closed_for(Turn turn) {
         const detail::MutexLock lock(mutex_);
         return turn_ == turn;
@@ -105,10 +106,10 @@ private:
 
     static inline constinit thread_local bool turned_away_ = false; // its address identifies the thread
 
-    std::atomic<bool> closed_{false}; // changed with mutex_ held
+    std::atomic<bool> closed_{false}; // written only with mutex_ held
     detail::CheckedMutex<std::mutex> mutex_{};
     std::condition_variable changed_{};
-    Turn turn_ KVILT_GUARDED_BY(mutex_) = 0; // of the thread that has closed the gate, or will close it next
+    Turn turn_ KVILT_GUARDED_BY(mutex_) = 0; // the ticket that holds the gate, or will get it next
     Turn next_turn_ KVILT_GUARDED_BY(mutex_) = 0;
     const void* owner_ KVILT_GUARDED_BY(mutex_) = nullptr;
     LeaseClock::duration lease_ KVILT_GUARDED_BY(mutex_){};

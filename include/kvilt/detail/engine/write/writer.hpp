@@ -1,4 +1,5 @@
-// Appends: writes frames to the log and pointers to the index, and gives each record its sequence.
+// The steps of a commit that run under the writer lock: reserve log space, assign sequence numbers, update the index,
+// and append and publish the frame. Engine::commit_loop() describes the write path as a whole.
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -17,8 +18,8 @@
 
 namespace kvilt::engine {
 
-// The range tombstones of a staged frame. With SSTables they are published as part of the SuperVersion, otherwise next
-// to the index. The caller holds the writer lock.
+// Holds the range tombstones of a staged frame until it is published. An LSM store publishes them in the SuperVersion,
+// and a log-only store keeps them alongside the index. The caller holds the writer lock.
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 template <class P>
 class StagedRanges {
@@ -27,7 +28,7 @@ public:
 
     bool any() const noexcept { return next_ != nullptr; }
 
-    // The next publish() has the tombstone. Scans can skip the range at once. Throws std::bad_alloc.
+    // Adds a tombstone to the set for the next publish(), and tells scans to skip its range. Throws std::bad_alloc.
     [[gnu::noinline]] void stage(const LogRecord& record) {
         const RangeTombstonesPtr present = next_ != nullptr ? *tombstones_of(*next_) : published();
         const RangeTombstone added(record);
@@ -40,12 +41,12 @@ public:
         if constexpr (P::ordered)
             if (!added.to.empty()) {
                 KVILT_TRY_BLOCK { state_.empty_ranges.extend(added.from, added.to, {added.sequence}); }
-                KVILT_CATCH(const std::bad_alloc&) {} // then a scan has to find out
+                KVILT_CATCH(const std::bad_alloc&) {} // scans will discover the empty range themselves
             }
     }
 
-    // Call it before the sequence of the frame is published. Readers load that first, and the tombstones second. So who
-    // reads at a tombstone finds it.
+    // Must be called before the frame's sequence is published. Readers load the sequence first and the tombstones
+    // second, so a reader whose sequence includes a tombstone is guaranteed to find it.
     [[gnu::noinline]] void publish() noexcept {
         state_.active->has_range_tombstones = true;
         if constexpr (P::tables)
@@ -55,7 +56,7 @@ public:
         state_.work_pending.store(true, std::memory_order_relaxed);
     }
 
-    // The frame will not be published.
+    // Discards the staged tombstones, because their frame will not be published.
     void drop() noexcept {
         if (std::exchange(next_, nullptr) != nullptr) state_.empty_ranges.forget();
     }
@@ -83,8 +84,17 @@ private:
     std::unique_ptr<Next> next_{};
 };
 
-// The caller holds the writer lock. The functions that each write calls are always inlined: in a file with several
-// stores the compiler would otherwise run out of its budget for inlining.
+// Appends frames to the log and indexes their records. The caller holds the writer lock.
+//
+// 1. Each frame is staged (written to log memory and indexed), committed (checksummed and appended to the log), and
+//    finally published.
+// 2. Readers ignore records above State::published, so all records in a frame become visible atomically.
+// 3. Staging performs every allocation that the frame needs, and publishing cannot fail. A write that throws
+//    std::bad_alloc therefore has no effect.
+// 4. At most one frame is staged at a time. It must be published or rolled back before anything else is written.
+//
+// The functions on the hot path are force-inlined. Otherwise, a translation unit with several store types would exhaust
+// the compiler's inlining budget.
 template <class P>
 class Writer {
 public:
@@ -100,9 +110,10 @@ public:
 
     Cleaner<P>& cleaner() noexcept { return cleaner_; }
 
-    // Makes room for a frame of `body_bytes`. If it holds a put it `grows` the data, and must fit the memory budget.
-    // Returns false if the caller must call MaintenanceScheduler::wait_for_room() first, without the writer lock, and
-    // then try again. That also happens while a transaction of another thread has closed the WriteGate.
+    // Makes room for a frame with a body of `body_bytes`. Pass `grows` if the frame contains a put, in which case it
+    // must fit in the memory budget. Returns false if there is no room yet, or if another thread's transaction has
+    // closed the WriteGate. The caller must then release the writer lock, call MaintenanceScheduler::wait_for_room(),
+    // and retry.
     [[gnu::always_inline]] Result<bool> prepare(std::size_t body_bytes, [[maybe_unused]] bool grows = true) {
         if (!state_.gate.admits()) return false;
         if constexpr (P::tables) {
@@ -119,17 +130,16 @@ public:
         }
     }
 
-    // A frame that is not committed yet. Its records are already in the log's memory and in the index, but readers skip
-    // them, because they are not published.
+    // An uncommitted frame. Its records are already in log memory and in the index, but are invisible to readers.
     struct Staged {
-        Frame frame{};       // without its synced position
-        Sequence before = 0; // published before
+        Frame frame{};       // its synced position is not set
+        Sequence before = 0; // the published sequence when the frame was staged
         std::size_t count = 0;
     };
 
-    // Appends one frame. `fill(char* at, Sequence first)` writes LogRecords of `body_bytes` in total, numbered from
-    // `first` on. They take `count` sequences; in a part frame, the first record is the descriptor and takes none. All
-    // memory is allocated before the frame is in the log, so a write that throws std::bad_alloc leaves no trace.
+    // Appends and publishes one frame. `fill(char* at, Sequence first)` must write LogRecords that total `body_bytes`,
+    // numbered from `first`. The records consume `count` sequence numbers. In a part frame, the first record is the
+    // batch descriptor, which does not consume one.
     template <class Fill>
     [[gnu::always_inline]] Result<LogPosition> append(FrameKind kind, std::size_t body_bytes, std::size_t count,
                                                       Fill&& fill) {
@@ -149,8 +159,7 @@ public:
                       [&](char* at, Sequence first) { copy_numbered(at, body, first); });
     }
 
-    // The three steps of append(), for writes to several engines at once. A staged frame must be published or withdrawn
-    // before anything else is written.
+    // stage(), commit() and publish() are the three steps of append(). A cross-shard batch calls them individually.
     template <class Fill>
     [[gnu::always_inline]] Staged stage(FrameKind kind, std::size_t body_bytes, std::size_t count, Fill&& fill) {
         const Sequence before = state_.published.load(std::memory_order_relaxed);
@@ -166,14 +175,14 @@ public:
         return staged;
     }
 
-    // After an error the store is read-only and the frame is unstaged.
+    // Appends the staged frame to the log. On failure, it unstages the frame and makes the store read-only.
     [[gnu::always_inline]] Result<LogPosition> commit(const Staged& staged) {
         auto end = state_.log->commit(staged.frame.kind, staged.frame.records.size());
         if (!end) [[unlikely]] {
             unstage(staged);
             state_.health.refuse_writes_after(end.error());
         }
-        return end; // the only return: a second one would make each write move the Result
+        return end; // a second return statement would defeat NRVO on every write
     }
 
     // Makes the frame visible to readers.
@@ -192,8 +201,9 @@ public:
         }
     }
 
-    // Removes a staged frame that cannot be committed, because memory ran out or another engine failed. The store goes
-    // on without it. Readers may still see its records, so their memory is not used again.
+    // Abandons a staged frame because memory ran out, here or in another shard. The store remains writable. Concurrent
+    // readers may still hold pointers to the frame's records, so the segment is ended to keep that memory from being
+    // reused.
     void roll_back(const Staged& staged) noexcept {
         unstage(staged);
         if constexpr (P::Threads::many)
@@ -201,8 +211,8 @@ public:
                 (void)state_.health.enter_read_only(std::move(left).error());
     }
 
-    // Removes the records of an unpublished frame from the index, and marks them for readers that have found one
-    // already.
+    // Removes an unpublished frame's records from the index, and marks them as rolled back for any reader that has
+    // already found one.
     [[gnu::noinline, gnu::cold]] void unstage(const Staged& staged) noexcept {
         auto& index = state_.active->index;
         staged_ranges_.drop();
@@ -221,7 +231,7 @@ public:
         });
     }
 
-    // Copies the records of a batch to `at` and numbers them from `first` on.
+    // Copies a batch's records to `at` and assigns them consecutive sequence numbers, starting with `first`.
     static void copy_numbered(char* at, Bytes records, Sequence first) noexcept {
         std::memcpy(at, records.data(), records.size());
         for (std::size_t done = 0; done < records.size();) {
@@ -234,11 +244,12 @@ public:
     void freeze_when_full()
         requires P::tables
     {
-        if (too_many_entries() && may_freeze()) (void)freeze(); // if it fails, the next prepare() returns the error
+        if (too_many_entries() && may_freeze()) (void)freeze(); // the next prepare() reports any failure
     }
 
-    // Freezes the active memtable unless it is empty. It will be flushed as a whole, so it shares no segment with the
-    // next one. The next write begins a new segment, so a store that was flushed has no log.
+    // Freezes the active memtable unless it is empty. The active segment is ended too, because a flush frees all of a
+    // memtable's segments and they must not be shared. The next segment is created lazily, so a store that has just
+    // been flushed has no log.
     Result<void> freeze()
         requires P::tables
     {
@@ -262,7 +273,7 @@ public:
         return active.log_bytes + active.index.bytes_used() >= state_.options.memtable.bytes_max || too_many_entries();
     }
 
-    // Appends nothing more to the present segment.
+    // Ends the active segment and starts a new one.
     Result<void> begin_segment() {
         if constexpr (P::tables) {
             return rotate(1);
@@ -271,13 +282,13 @@ public:
         }
     }
 
-    // Whether the log of a ring node could not begin its last segment for lack of space. The rest of the active segment
-    // is then kept for metadata. For any thread.
+    // Returns true if a ring node failed to start a segment because its device is full. The remainder of the active
+    // segment is then reserved for metadata. Any thread may call this.
     bool device_full() const noexcept { return device_full_.load(std::memory_order_relaxed); }
 
-    // Makes room for a frame of metadata after prepare() has failed, so that a ring can still open and record a change
-    // of its nodes. The device may be full, or maintenance may have met damage. Returns false if the engine has no
-    // reserve, if nobody holds a ReserveAccess, if a write has failed, or if the reserve is used up.
+    // Makes room for a metadata frame after prepare() has failed because of a full device or damaged files. This lets a
+    // ring still open and record a membership change. Returns false if the engine has no reserve, no ReserveAccess
+    // exists, a write has failed, or the reserve is exhausted.
     bool prepare_in_reserve(std::size_t body_bytes)
         requires(P::tables && P::durable)
     {
@@ -288,7 +299,7 @@ public:
         state_.log->limit_segment_bytes(step);
         for (std::size_t left = state_.reserved_space.bytes(); !add_segment(body_bytes);) {
             if (left == 0) return false;
-            left -= std::min(left, step); // in steps, because a flush would take whatever is free
+            left -= std::min(left, step); // release it gradually, or a flush would consume all of it
             state_.reserved_space.shrink(left, state_.disk, *state_.log);
         }
         return true;
@@ -309,7 +320,7 @@ private:
         const bool full = memtable_full();
         if (full && !may_freeze()) return false;
         state_.free_ready();
-        if constexpr (P::durable) // freezing ends the active segment, which may be taken from the reserve
+        if constexpr (P::durable) // freezing ends the active segment, which may have come from the reserve
             if (full && device_full()) KVILT_TRY(fill_reserve());
         if (full) KVILT_TRY(freeze());
         KVILT_TRY(rotate(body_bytes));
@@ -319,7 +330,8 @@ private:
     Result<void> rotate(std::size_t body_bytes) {
         if constexpr (P::durable)
             if (keeps_reserve()) {
-                state_.log->limit_segment_bytes(state_.options.memtable.bytes_max / 2); // after prepare_in_reserve()
+                state_.log->limit_segment_bytes(state_.options.memtable.bytes_max /
+                                                2); // undo the limit set by prepare_in_reserve()
                 auto begun = fill_reserve();
                 if (begun) begun = add_segment(body_bytes);
                 device_full_.store(!begun && begun.error() == Errc::full);
@@ -328,8 +340,7 @@ private:
         return add_segment(body_bytes);
     }
 
-    // A change of the nodes records a table of members for each 32 MiB that it moves, so the reserve grows with the
-    // data.
+    // The reserve grows with the data, because a membership change writes one member table for every 32 MiB it moves.
     Result<void> fill_reserve() {
         std::uint64_t bytes = state_.log->disk_bytes();
         bytes += state_.tables->stats(*state_.current_view().tables).bytes;
@@ -337,8 +348,8 @@ private:
         return state_.reserved_space.reserve(reserve_bytes_min() + share / 64_KiB * 64_KiB, state_.disk, *state_.log);
     }
 
-    // Begins a segment, which belongs to the active memtable. Memory for its entry is allocated first: a segment that
-    // no memtable knows would never be freed, and recovery would bring back records that the tables have overwritten.
+    // Starts a segment and assigns it to the active memtable. The list entry is allocated first, because a segment
+    // without a memtable would never be freed, and recovery would then resurrect records that the SSTables supersede.
     Result<void> add_segment(std::size_t body_bytes) {
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::log_file);
         auto& segments = state_.active->segments;
@@ -348,7 +359,7 @@ private:
         return {};
     }
 
-    // Visits each record, but not the descriptor of a part frame.
+    // Visits every record in the frame except the descriptor of a part frame.
     template <class Visitor>
     static void for_each_indexed(const Frame& frame, Visitor visit) {
         bool descriptor = frame.kind == FrameKind::part;
@@ -381,14 +392,15 @@ private:
         LogRecord* old = state_.active->index.put(record);
         if constexpr (!P::tables) state_.count_live_bytes(*record, old);
         if (old == nullptr) return;
-        if (old->sequence() > published) return record->set_older(old->older()); // of the same batch
+        if (old->sequence() > published) return record->set_older(old->older()); // `old` is in this batch
         if constexpr (P::tables)
-            if (state_.snapshots.any()) chains_.prune(*old); // readers still need `old`
+            if (state_.snapshots.any()) chains_.prune(*old); // `old` itself must stay for readers
     }
 
-    // No reader needs the versions before those that are published now, because later snapshots see these. We unlink
-    // the old versions now, while the records are in the cache: to do it with the next put would write to a page that
-    // has long been saved. A reader that was about to use one finds nothing and looks again: see Reader::newest_in.
+    // Unlinks the versions that a newly published frame supersedes. There are no snapshots, and later ones will see the
+    // new records. Doing this now is cheap because the records are in cache, whereas waiting for the next put would
+    // dirty a page that was written back long ago. A reader that races with the unlink retries; see
+    // Reader::newest_in().
     void unlink_former(const Frame& frame) noexcept {
         frame.for_each([this](LogRecord& record) {
             record.set_older(nullptr);
@@ -396,10 +408,11 @@ private:
         });
     }
 
-    // The same if snapshots see, or have seen, older versions. A tombstone that hides one of them stays in the index.
+    // Like unlink_older_versions(), but for when snapshots exist or have left version copies behind. A tombstone stays
+    // in the index while it hides an older version.
     [[gnu::noinline]] void detach_former(const Frame& frame) noexcept {
         for_each_indexed(frame, [this](LogRecord& record) {
-            if (!cleaner_.is_newest(record)) return; // a later record of the batch replaces it
+            if (!cleaner_.is_newest(record)) return; // superseded later in this batch
             chains_.detach_older(record);
             if (record.kind() == Kind::tombstone && record.older() == nullptr) cleaner_.drop_tombstone(record);
         });
