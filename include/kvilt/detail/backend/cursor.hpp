@@ -1,4 +1,4 @@
-// The Cursor concept, and the state machine that the cursors of all backends share.
+// The Cursor concept, and the state machine shared by the cursors of all backends.
 // docs/design/backend.md, docs/decisions/0060-a-seek-moves-to-a-gap.md
 #pragma once
 
@@ -26,7 +26,7 @@ namespace kvilt::detail {
 // 6. Errors are permanent: every later step returns false, even after seek().
 // 7. Neither a seek nor a change of direction changes the read point.
 //
-// A cursor is for one thread at a time. If a call throws, the cursor may only be destroyed.
+// A cursor is not thread-safe. If a call throws, the cursor may only be destroyed.
 template <class C>
 concept Cursor = std::move_constructible<C> && requires(C& cursor, const C& positioned, Bytes key) {
     { cursor.seek(key) } -> std::same_as<void>;
@@ -51,23 +51,23 @@ template <class C>
     return cursor.prev();
 }
 
-// The part of `range` that lies in `direction` from the gap just before the key `gap`; all of it without a gap.
+// Returns the part of `range` that lies in `direction` from the gap just before `gap`, or all of it if `gap` is empty.
 inline Range remainder(Range range, Direction direction, std::optional<Bytes> gap) {
     if (gap && direction == Direction::forward && *gap > range.from) range.from = *gap;
     if (gap && direction == Direction::backward && range.before_end(*gap)) range.to = *gap;
     return range;
 }
 
-// Implements seek(), next() and prev() for a class that can only make passes in one direction at a time. Each seek or
-// change of direction ends the current pass and starts a new one. `Derived` has key() and status(), and:
+// Implements seek(), next() and prev() for a class that can only move in one direction at a time. Each seek or change
+// of direction ends the current pass and starts a new one. `Derived` must provide key(), status(), and:
 //
 //   bool start(Direction, std::optional<Bytes> gap)
 //       Starts a pass and moves to its first entry. The pass covers remainder(range, direction, gap). `gap` is empty
-//       only if the cursor is new, or if the previous pass ran off the end at which this one starts.
+//       only if the cursor is new, or if the previous pass ran off the end where this one starts.
 //   bool advance(Direction)
-//       Moves to the next entry of the current pass. Only called while the cursor is on an entry.
+//       Moves to the next entry of the current pass. It is called only while the cursor is on an entry.
 //
-// Both return false at the end of the pass and on an error. Neither is called after an error.
+// Both return false at the end of the pass or on an error. Neither is called after an error.
 template <class Derived>
 class CursorBase {
 public:
@@ -79,7 +79,7 @@ public:
     [[gnu::always_inline]] bool prev() { return move(Direction::backward); }
 
 private:
-    // Where the cursor is while it is on no entry.
+    // The cursor's position when it is not on an entry.
     enum class Rest : unsigned char { unused, in_gap, after_last, before_first };
 
     static constexpr Rest end_of(Direction direction) noexcept {
@@ -106,7 +106,7 @@ private:
         Derived& self = static_cast<Derived&>(*this);
         if (moving(opposite(direction)) != 0) {
             seek(self.key());
-            if (direction == Direction::forward) gap_.push_back('\0'); // the smallest key above the current one
+            if (direction == Direction::forward) gap_.push_back('\0'); // the immediate successor of the current key
         }
         if (rest_ == end_of(direction) || !self.status()) return false;
         const bool found = self.start(direction, rest_ == Rest::in_gap ? std::optional<Bytes>(gap_) : std::nullopt);
@@ -119,8 +119,8 @@ private:
 
     std::string gap_{}; // for Rest::in_gap: the cursor is just before this key
     Rest rest_ = Rest::unused;
-    // One of them is 1 while the cursor is on an entry. With g++ 12, a single enum costs each step one more
-    // instruction, and a pair of bools two.
+    // Exactly one of these is 1 while the cursor is on an entry. With g++ 12, using a single enum would add one
+    // instruction to each step, and using two bools would add two.
     unsigned char moving_forward_ = 0;
     unsigned char moving_backward_ = 0;
 };

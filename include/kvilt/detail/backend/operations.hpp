@@ -1,4 +1,4 @@
-// Operations that are written once on top of the Backend contract, for every backend.
+// Generic operations, implemented once in terms of the Backend concept.
 // docs/design/backend.md
 #pragma once
 
@@ -11,7 +11,7 @@
 
 namespace kvilt::detail {
 
-// The address by which batches, running transactions and callbacks recognize a store.
+// Returns the address that batches, transactions and callbacks use to identify a store.
 template <class B>
 const void* identity_of(const B& backend) noexcept {
     if constexpr (Provides<B, Capability::type_erased>)
@@ -20,7 +20,7 @@ const void* identity_of(const B& backend) noexcept {
         return &backend;
 }
 
-// Errc::invalid_argument: this thread runs code that the store has called.
+// Returns Errc::invalid_argument if this thread is inside a callback or transaction of the store.
 template <class B>
 Result<void> check_may_close(const B& backend) {
     KVILT_TRY(RunningTransaction::check_none(identity_of(backend), "close store", "close it later"));
@@ -31,22 +31,22 @@ Result<void> check_may_close(const B& backend) {
 
 // ---- reading
 
-// Passes the value of a record on to use(Bytes).
+// Adapts a callback that takes a value to one that takes a Record.
 template <class Use>
 struct UseValue {
     [[gnu::always_inline]] void operator()(const Record& record) const { use(record.cell.value); }
     Use& use;
 };
 
-// Calls use(Bytes value) if the key is present, and returns whether it is.
+// Calls use(Bytes value) and returns true if the key exists.
 template <class B, class Use>
 [[gnu::always_inline]] inline Result<bool> view_value(const B& backend, Bytes key, ReadAtOf<B> at, Use&& use) {
     return backend.read(key, at, UseValue<std::remove_reference_t<Use>>{use});
 }
 
-// The next three serve many callers, so that the read path of a backend is not compiled again for each one's callback.
+// The next three helpers have fixed callbacks, so that many callers share one instantiation of the backend's read path.
 
-// Copies the newest value to `value` if the key is present.
+// Copies the newest value into `value` if the key exists.
 template <class B>
 [[gnu::always_inline]] inline Result<void> copy_value(const B& backend, Bytes key, std::optional<std::string>& value) {
     KVILT_TRY(backend.read(key, {}, [&](const Record& record) { value = record.cell.value; }));
@@ -58,7 +58,7 @@ struct StoredValue {
     Deadline deadline = no_deadline;
 };
 
-// Copies the value and its deadline to `stored` if the key is present, and returns whether it is.
+// Copies the value and its deadline into `stored` and returns true if the key exists.
 template <class B>
 [[gnu::always_inline]] inline Result<bool> read_stored(const B& backend, Bytes key, ReadAtOf<B> at,
                                                        StoredValue& stored) {
@@ -70,9 +70,9 @@ template <class B>
 
 // Compares the newest value of a key with an expected one.
 struct Comparison {
-    const std::optional<Bytes>& expected; // empty: the key must be absent
+    const std::optional<Bytes>& expected; // empty if the key must be absent
     bool equal = !expected;
-    Deadline deadline = no_deadline; // of the value that was found
+    Deadline deadline = no_deadline; // the deadline of the value that was found
 
     template <class B>
     [[gnu::always_inline]] Result<bool> read(const B& backend, Bytes key) {
@@ -83,7 +83,7 @@ struct Comparison {
     }
 };
 
-// These two call use(n, const Record&) for each keys[n] that is present, in order.
+// Both functions call use(n, const Record&) in order for each keys[n] that exists.
 template <class B, class Use>
 Result<void> read_one_by_one(const B& backend, std::span<const Bytes> keys, ReadAtOf<B> at, Use& use) {
     for (std::size_t n = 0; n < keys.size(); ++n)
@@ -98,7 +98,7 @@ Result<void> read_many(const B& backend, std::span<const Bytes> keys, ReadAtOf<B
         return read_one_by_one(backend, keys, at, use);
 }
 
-// Evaluates a condition against the newest state. The caller keeps other writers out.
+// Evaluates a condition against the latest state. The caller must exclude other writers.
 template <class B>
 Result<bool> all_equal(const B& backend, const AllEqual& condition) {
     for (const ExpectedValue& one : condition.values) {
@@ -110,7 +110,7 @@ Result<bool> all_equal(const B& backend, const AllEqual& condition) {
     return true;
 }
 
-// ---- shards: a backend without any counts as one shard
+// ---- shards (an unsharded backend counts as one shard)
 
 template <class B>
 std::size_t shard_count([[maybe_unused]] const B& backend) {
@@ -120,7 +120,7 @@ std::size_t shard_count([[maybe_unused]] const B& backend) {
         return 1;
 }
 
-// The shard of all keys that are placed as `key` is.
+// Returns the shard that owns `key`.
 template <class B>
 std::size_t shard_index([[maybe_unused]] const B& backend, [[maybe_unused]] Bytes key) {
     if constexpr (Provides<B, Capability::sharded>)
@@ -145,7 +145,7 @@ template <Provides<Capability::sharded> B>
 struct ShardCursorType<B> {
     using type = typename B::ShardCursor;
 };
-// The result of shard_cursor().
+// The return type of shard_cursor().
 template <class B>
 using ShardCursorOf = typename ShardCursorType<B>::type;
 
@@ -160,7 +160,7 @@ Result<void> erase_ranges_in_shard(B& backend, [[maybe_unused]] std::size_t shar
 
 // ---- writing
 
-// Adds a put to a batch that `backend` will commit. Its TTL counts from this call.
+// Adds a put to a batch that `backend` will commit. The TTL is measured from this call.
 template <class B>
 Result<void> add_put(B& backend, Batch& batch, Bytes key, Bytes value, const typename B::PutOptions& options) {
     KVILT_TRY_ASSIGN(deadline, backend.deadline_of(options));
@@ -169,7 +169,7 @@ Result<void> add_put(B& backend, Batch& batch, Bytes key, Bytes value, const typ
     return {};
 }
 
-// For a backend that has one implementation for both of its option types.
+// Converts erase options to put options, for a backend that handles both operations in one function.
 template <class PutOptions, class Options>
 decltype(auto) as_put_options(const Options& options) {
     if constexpr (std::same_as<Options, PutOptions>)

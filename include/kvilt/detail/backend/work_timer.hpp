@@ -1,4 +1,4 @@
-// Measures how long the function of a transaction runs, to size the lease under which it holds back other writers.
+// Times a transaction's function, to size the lease under which the transaction may block other writers.
 // docs/decisions/0051-a-starving-transaction-holds-back-writers.md
 #pragma once
 
@@ -10,9 +10,9 @@ namespace kvilt::detail {
 
 using LeaseClock = std::chrono::steady_clock;
 
-// Measures the work from which a lease is computed. Leases that run out meanwhile are subtracted, because the work may
-// have waited for a thread behind a closed write gate, in any store. Otherwise each lease would be a multiple of the
-// previous one.
+// Measures elapsed time, minus any leases that expired during the measurement in any store. The work may have been
+// waiting for a thread that was blocked at a write gate. If that wait were counted, each lease would be a multiple of
+// the one before.
 class WorkTimer {
 public:
     LeaseClock::duration elapsed() const noexcept { return std::max(now() - begin_, LeaseClock::duration::zero()); }
@@ -26,7 +26,7 @@ private:
         return LeaseClock::now() - LeaseClock::duration(expired_.load(std::memory_order_relaxed));
     }
 
-    static inline constinit std::atomic<LeaseClock::rep> expired_{0}; // the sum of all leases that have run out
+    static inline constinit std::atomic<LeaseClock::rep> expired_{0}; // the total length of all expired leases
 
     LeaseClock::time_point begin_ = now();
 };

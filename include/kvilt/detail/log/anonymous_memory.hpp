@@ -1,4 +1,4 @@
-// Keeps the bytes of a segment in anonymous memory, and writes them to a file.
+// Holds a segment's bytes in anonymous memory rather than in a mapping of its file.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -6,7 +6,7 @@
 
 namespace kvilt::log::detail {
 
-// For log::Written and log::Buffered.
+// Used by log::Written and log::Buffered.
 class AnonymousMemory {
 public:
     static constexpr bool appends = true;

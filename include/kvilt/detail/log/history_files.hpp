@@ -1,4 +1,4 @@
-// The files in which a log keeps former segments for those who follow the changes of a store.
+// The files in which a log archives freed segments for change feed subscribers.
 // docs/formats/history.md
 #pragma once
 
@@ -15,15 +15,15 @@
 
 namespace kvilt::log {
 
-// Begins when a store is opened. Until then its history was the same as that of the timeline before.
+// A new timeline starts each time a store is opened. It shares the previous timeline's history up to `begin`.
 struct Timeline {
     std::uint64_t id = 0;
-    Sequence begin = 0; // the last commit that the opening has found
+    Sequence begin = 0; // the last commit that recovery found
 };
 
 namespace detail {
 
-// A former segment: "history-", its number, "-", and where its last frame ends.
+// The name of an archived segment is "history-NUMBER-END", where END is the offset at which its last frame ends.
 inline std::string history_file_name(SegmentNumber number, std::uint32_t end) {
     char name[40];
     std::snprintf(name, sizeof name, "history-%06u-%u", number, end);
@@ -36,14 +36,14 @@ inline std::optional<SealedSegment> parse_history_file(const std::string& name) 
     return found;
 }
 
-// Thread-safe. Nothing here can stop the store: if a segment cannot be kept, followers find a gap.
+// Thread-safe. Archiving is best effort and never stops the store: if a segment cannot be kept, subscribers see a gap.
 template <ThreadsTag Threads>
 class HistoryFiles {
 public:
     HistoryFiles(const LogContext& context, std::size_t bytes_max) : context_(context), bytes_max_(bytes_max) {}
 
-    // Finds the files of earlier processes. Segments that still count in the log are not history yet, whatever a
-    // process has prepared before it ended.
+    // Discovers the files left by earlier processes. If a process archived a segment but exited before freeing it, the
+    // segment is still part of the log and its history file is premature.
     Result<void> load(const LogState& log) {
         KVILT_TRY_ASSIGN(names, files().list(context_.directory));
         const kvilt::detail::MutexLock lock(mutex_);
@@ -62,7 +62,7 @@ public:
         return {};
     }
 
-    // Call it before the manifest forgets which segments counted, and sync the directory afterwards.
+    // Must be called before the manifest is rewritten. The caller syncs the directory afterwards.
     void remove_premature() {
         const kvilt::detail::MutexLock lock(mutex_);
         for (const std::string& path : premature_) static_cast<void>(files().remove(path));
@@ -71,7 +71,7 @@ public:
         trim(bytes_max_);
     }
 
-    // Begins a timeline, which is durable when the call returns.
+    // Starts a new timeline and makes it durable.
     Result<void> begin_timeline(Sequence recovered) {
         const kvilt::detail::MutexLock lock(mutex_);
         if (timelines_.size() >= timelines_max) timelines_.erase(timelines_.begin());
@@ -81,13 +81,13 @@ public:
         return written;
     }
 
-    // The present timeline; its id is 0 if the store was opened read-only.
+    // Returns the current timeline. Its id is 0 if the store has never started one.
     Timeline timeline() const {
         const kvilt::detail::MutexLock lock(mutex_);
         return timelines_.empty() ? Timeline{} : timelines_.back();
     }
 
-    // Whether this store has, or had, the commit `last` that a follower has seen in a timeline.
+    // Returns true if commit `last`, which a subscriber saw in `timeline`, is part of this store's history.
     bool contains(std::uint64_t timeline, Sequence last) const {
         const kvilt::detail::MutexLock lock(mutex_);
         auto later =
@@ -96,26 +96,26 @@ public:
         return std::all_of(later + 1, timelines_.end(), [&](const Timeline& one) { return last <= one.begin; });
     }
 
-    // Keeps a segment that is about to leave the log. `bytes` are durable in the file `path`. Sync the directory
-    // afterwards.
+    // Archives a segment that is about to leave the log. `bytes` must be durable in the file at `path`. The caller
+    // syncs the directory afterwards.
     void keep(SegmentNumber number, const std::string& path, Bytes bytes) {
         const SealedSegment segment{number, static_cast<std::uint32_t>(bytes.size())};
         if (bytes.size() > bytes_max_) return;
         const auto linked = files().link(path, path_of(segment));
         if (!linked && linked.error() != Errc::exists && !copy(path_of(segment), bytes)) return;
         const kvilt::detail::MutexLock lock(mutex_);
-        if (find(number) != kept_.end()) return; // an earlier attempt to free the segment has failed
+        if (find(number) != kept_.end()) return; // already archived by an earlier, failed attempt to free it
         kept_.push_back(segment);
         trim(bytes_max_);
     }
 
-    // Releases the unused end of a kept segment's file. Returns whether there was one.
+    // Trims the unused tail of an archived segment's file. Returns true if there was anything to trim.
     bool truncate(const SealedSegment& segment) const {
         auto file = files().open(path_of(segment), OpenMode::write);
         return file && (*file)->size().value_or(0) > segment.end && (*file)->resize(segment.end);
     }
 
-    // Removes the older half of the history, at least one segment. Returns false if there is none.
+    // Deletes the older half of the history, and at least one segment. Returns false if the history is empty.
     bool drop_half() {
         const kvilt::detail::MutexLock lock(mutex_);
         if (kept_.empty()) return false;
@@ -123,7 +123,7 @@ public:
         return true;
     }
 
-    // The first segment with this or a higher number; its number is 0 if there is none.
+    // Returns the first archived segment at or after `number`. If there is none, the result's number is 0.
     SealedSegment find_from(SegmentNumber number) const {
         const kvilt::detail::MutexLock lock(mutex_);
         SealedSegment first;
@@ -145,7 +145,7 @@ public:
 private:
     using Mutex = kvilt::detail::CheckedMutex<typename Threads::Mutex>;
 
-    static constexpr std::size_t timelines_max = 4096; // a follower may miss so many openings
+    static constexpr std::size_t timelines_max = 4096; // how many reopens a subscriber can fall behind
     static constexpr std::uint32_t version = 1;
 
     FileSystem& files() const noexcept { return *context_.environment.files; }
@@ -161,7 +161,7 @@ private:
         return sum;
     }
 
-    // Removes the oldest segments that are too many.
+    // Deletes the oldest segments until the total size is at most `bytes_max`.
     void trim(std::size_t bytes_max) KVILT_REQUIRES(mutex_) {
         std::size_t sum = 0;
         for (const SealedSegment& one : kept_) sum += one.end;
@@ -174,12 +174,12 @@ private:
         }
     }
 
-    // A process that was killed may have left the unused ends of the last segments.
+    // Trims the most recent files, which a killed process may have left untrimmed.
     void truncate_last() KVILT_REQUIRES(mutex_) {
         for (auto one = kept_.rbegin(); one != kept_.rend() && truncate(*one);) ++one;
     }
 
-    // For file systems without links.
+    // The fallback for file systems without hard links.
     Result<void> copy(const std::string& path, Bytes bytes) const {
         KVILT_TRY_ASSIGN(file, files().open(path, OpenMode::create));
         auto written = file->write_at(0, bytes);
@@ -188,7 +188,7 @@ private:
         return written;
     }
 
-    // A damaged or missing file means that the store knows no former timeline, so each follower finds a gap.
+    // If the file is damaged or missing, no earlier timeline is known and every subscriber sees a gap.
     void read_timelines() KVILT_REQUIRES(mutex_) {
         timelines_.clear();
         auto file = files().open(path_of(std::string(timelines_file)), OpenMode::read);
@@ -230,7 +230,7 @@ private:
     mutable Mutex mutex_{};
     std::vector<SealedSegment> kept_ KVILT_GUARDED_BY(mutex_){};
     std::vector<std::string> premature_ KVILT_GUARDED_BY(mutex_){};
-    std::vector<Timeline> timelines_ KVILT_GUARDED_BY(mutex_){}; // the oldest first
+    std::vector<Timeline> timelines_ KVILT_GUARDED_BY(mutex_){}; // oldest first
 };
 
 } // namespace detail

@@ -1,4 +1,4 @@
-// A segment of a log with files: its file, and its bytes in memory.
+// One segment of a file-backed log, consisting of a file and its bytes in memory.
 // docs/formats/log.md
 #pragma once
 
@@ -10,47 +10,47 @@
 
 namespace kvilt::log::detail {
 
-// `Memory` defines where the bytes of a segment are in memory, and how they get to the file:
+// `Memory` determines where a segment's bytes live in memory and how they reach the file. It must provide:
 //
-//   static constexpr const char* policy;        name of the policy, for errors
-//   static constexpr bool appends;              whether a commit must call append()
-//   Result<void> create(File&, capacity)        for a new file of this length
-//   Result<void> load(File&, bytes, bool read_only)   for an existing file
-//   void reopen(end)                            after load(): appends will continue at `end`
-//   void use_small_pages(File&, end) const      evicts the large folios around and behind `end`, and gets no new ones
+//   static constexpr const char* policy;             the policy's name, for error messages
+//   static constexpr bool appends;                   true if a commit must call append()
+//   Result<void> create(File&, capacity)             sets up memory for a new file of this length
+//   Result<void> load(File&, bytes, bool read_only)  sets up memory for an existing file
+//   void reopen(end)                                 after load(), prepares for appends to resume at `end`
+//   void use_small_pages(File&, end) const           evicts large folios from `end` on, and prevents new ones
 //   char* data() const
-//   Result<void> append(File&, from, count)     data()[from, from + count) is complete
-//   Result<void> flush(File&)                   writes everything appended to the file; may run beside append()
-//   void will_sync(begin, end) const            the file will be synced, and [begin, end) was not yet; for any thread
-//   void will_append(begin, end) const          the writer will soon write to [begin, end); may run beside it
-//   void file_replaced(end)                           another file now has [0, end); nothing will be appended
-//   Result<Stored> stored(File&, end)           the part of [0, end) that has reached the file
+//   Result<void> append(File&, from, count)          reports that data()[from, from + count) is complete
+//   Result<void> flush(File&)                        writes all appended bytes; may run concurrently with append()
+//   void will_sync(begin, end) const                 hints that [begin, end) is about to be synced; any thread
+//   void will_append(begin, end) const               hints that [begin, end) is about to be written; any thread
+//   void file_replaced(end)                          a new file now holds [0, end), and no more appends will follow
+//   Result<Stored> stored(File&, end)                returns the part of [0, end) that has reached the file
 //
-// When the segment is freed, the log uses the object and its file again for a later segment. The mutex of the log
-// guards all members that change, except `end`, which only the writer changes.
+// After a segment is freed, the log may reuse this object and its file for a later segment. The log's mutex guards all
+// mutable fields except `end`, which only the writer modifies.
 template <ThreadsTag Threads, class Memory>
 struct LogSegment {
     std::string path{};
-    std::unique_ptr<File> file{}; // null for a listed segment, so that a log of many files needs few descriptors
+    std::unique_ptr<File> file{}; // null for a listed segment, to save file descriptors
     std::size_t capacity = 0;
     Memory memory{};
-    Result<void> written{};   // after the error of a write or sync, the content of the file is unknown
-    bool recyclable = true;   // not if the file was closed or replaced, or if subscribers may still read it
-    bool small_pages = false; // see SegmentLog::adapt_to_syncs(); for the writer only
-    // A copy of the store, as `cp -al` makes it, may have a hard link to the file. So the file gets no new frames and
-    // is not recycled, and its mapping is private, because the links between records are addresses in this process.
+    Result<void> written{};   // holds the error after a failed write or sync
+    bool recyclable = true;   // false if the file was closed or replaced, or subscribers may read it
+    bool small_pages = false; // see SegmentLog::adapt_to_syncs(); writer only
+    // True if the file has other hard links, as in a copy of the store made with `cp -al`. Such a file is never
+    // appended to or recycled. It is mapped privately, because the links between records are addresses in this process.
     bool shared = false;
 
-    SegmentNumber number = 0;                                // 0 if the file has no segment
+    SegmentNumber number = 0;                                // 0 if the file does not hold a segment
     typename Threads::template Atomic<std::uint32_t> end{0}; // end of the last frame
     std::uint32_t synced_end = 0;
-    FileHeader header{};             // as recovery has found it; the next two are for recovery only, too
-    bool listed = false;             // the manifest lists it as durable up to its end
-    std::uint32_t rewritten_end = 0; // how far recovery has called rewrite()
+    FileHeader header{};             // as read by recovery
+    bool listed = false;             // recovery found it in the manifest, so it is fully durable
+    std::uint32_t rewritten_end = 0; // how far recovery has rewritten it
 
     Bytes span() const noexcept { return {memory.data(), capacity}; }
 
-    // Begins a segment without frames.
+    // Starts an empty segment by writing its header.
     Result<void> begin(const FileHeader& its_header) {
         number = its_header.number;
         end.store(FileHeader::bytes);
@@ -60,12 +60,12 @@ struct LogSegment {
         return memory.append(*file, 0, FileHeader::bytes);
     }
 
-    // Prepares a recovered, durable segment for more frames. Returns false if it must stay as it is.
+    // Prepares a recovered, durable segment for further appends. Returns false if the segment cannot be reused.
     //
-    // Everything behind the last frame must be zero. The remains of a torn tail carry this segment's number, so they
-    // would become valid again as soon as new frames had filled the gap before them.
+    // Everything after the last frame must be zero. The remnants of a torn tail carry this segment's number, so they
+    // would become valid again once new frames had filled the gap before them.
     bool reopen(FileSystem& files) {
-        constexpr std::size_t room_min = 256; // less is used up by the first commits
+        constexpr std::size_t room_min = 256; // the first few commits would use up anything smaller
         const std::uint32_t at = end.load(std::memory_order_relaxed);
         if (shared || capacity - at < room_min) return false;
         if (file == nullptr) file = files.open(path, OpenMode::write).value_or(nullptr);
@@ -84,16 +84,16 @@ struct LogSegment {
         return memory.stored(*opened, at);
     }
 
-    // Stores no text, because that would need memory.
+    // Drops the error's text, because copying it could fail to allocate.
     void fail(const Error& error) noexcept { written = failure(error.code, error.operation, {}, error.os_code); }
 
-    // After a failure, the owner does not call it again.
+    // The log never calls this again after it has failed.
     Result<void> sync() {
         KVILT_TRY(memory.flush(*file));
         return file->sync();
     }
 
-    // Returns the frame at a place where a valid one was found before.
+    // Decodes the frame at `offset`, which must already have been validated.
     Frame known_frame(std::uint32_t offset) const noexcept {
         const char* at = memory.data() + offset;
         const auto synced_and_kind = coding::load<std::uint64_t>(at + 8);
@@ -103,8 +103,9 @@ struct LogSegment {
                 {at + Frame::header_bytes, coding::load<std::uint32_t>(at + 4)}};
     }
 
-    // Writes after the last frame how far the log is synced. This mark is not part of the log: the next frame, which
-    // contains the same, overwrites it. If it cannot be written, nothing but this proof is missing.
+    // Records the synced position in an empty frame after the end of the log, so that recovery can tell corruption from
+    // a torn tail. The next real frame, which carries the same information, overwrites it. A failure to write the mark
+    // loses only that evidence.
     void write_synced_mark(std::uint64_t identity, LogPosition synced) {
         const std::uint32_t at = end.load(std::memory_order_relaxed);
         if (capacity - at < Frame::header_bytes) return;
@@ -114,10 +115,10 @@ struct LogSegment {
             if (memory.flush(*file)) static_cast<void>(file->write_at(at, {frame, Frame::header_bytes}));
     }
 
-    // Writes recovered bytes again, so that the next sync covers them: they may come from the page cache after a sync
-    // that failed. We use a system call even if the bytes are mapped pages of the file. To store to each page would
-    // cost a page fault, and later a TLB flush when the kernel writes it back. The device starts to write them, while
-    // recovery goes on with the next ones.
+    // Rewrites recovered bytes so that the next sync covers them. After a failed sync, they may exist only as clean
+    // pages in the page cache. This uses a system call even for a mapped file, because dirtying each page through the
+    // mapping would cost a page fault and a later TLB flush. Writeback starts immediately and overlaps the rest of
+    // recovery.
     Result<void> rewrite(std::uint32_t to) {
         if (listed || to <= rewritten_end) return {};
         const std::uint32_t from = std::exchange(rewritten_end, to);
@@ -130,7 +131,7 @@ struct LogSegment {
         return to < rewritten_end + often_bytes ? Result<void>() : rewrite(to);
     }
 
-    // Replaces the file by a new one with the same bytes. Its name is durable after a sync of the directory.
+    // Replaces the file with a new one that has the same contents. The caller must sync the directory afterwards.
     Result<void> rewrite_to_new_file(FileSystem& files, std::uint32_t to) {
         const std::string fresh_path = path + new_file_suffix;
         static_cast<void>(files.remove(fresh_path));

@@ -1,4 +1,4 @@
-// Decides how much of a segment to prefault, so that the writer does not wait for page faults.
+// Decides how much of a segment to prefault, so that the writer does not stall on page faults.
 #pragma once
 
 #include <kvilt/log/concept.hpp>
@@ -9,10 +9,9 @@
 
 namespace kvilt::log::detail {
 
-// Another thread calls advance() from time to time. It prepares a few times as many bytes as the writer has written
-// since the last call. But the next sync writes prepared pages once more, and makes them clean again. So it prepares at
-// most an eighth of the bytes that are not synced yet, and nothing for a writer that syncs each write. For one thread
-// at a time.
+// A background thread calls advance() periodically, and prefaults a few times as many bytes as were written since the
+// previous call. Prefaulted pages are dirty, however, so the next sync writes them out and undoes the work. The lead is
+// therefore limited to an eighth of the unsynced bytes, which is nothing if every write is synced. Not thread-safe.
 class Prefault {
 public:
     static constexpr std::size_t bytes_max = 4 << 20;
@@ -23,7 +22,7 @@ public:
         bool empty() const noexcept { return begin >= end; }
     };
 
-    // Returns what to prepare now in a segment of which `at` is the end in use.
+    // Returns the range to prefault next, given that the segment is filled up to `at`.
     ByteRange advance(LogPosition at, LogPosition synced, std::size_t capacity) noexcept {
         if (std::exchange(number_, at.number) != at.number) used_ = end_ = 0;
         if (std::exchange(synced_, synced) != synced) unsynced_ = end_ = 0;
@@ -39,10 +38,10 @@ public:
 
 private:
     SegmentNumber number_ = 0;
-    std::size_t used_ = 0; // at the last call, as the next one
+    std::size_t used_ = 0; // as of the last call, like synced_
     LogPosition synced_{};
     std::size_t unsynced_ = 0; // bytes written since synced_ last changed
-    std::size_t end_ = 0;      // of the prepared bytes
+    std::size_t end_ = 0;      // end of the prefaulted bytes
 };
 
 } // namespace kvilt::log::detail

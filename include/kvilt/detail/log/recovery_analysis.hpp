@@ -1,5 +1,5 @@
-// Recovery, first part: finds out from the bytes of the log's files which frames count, and whether what is missing is
-// a torn tail or damage. It touches no files.
+// The first step of log recovery: decides which frames survive, and whether missing data is a torn tail or corruption.
+// It never modifies a file.
 // docs/formats/log.md
 #pragma once
 
@@ -12,28 +12,36 @@
 
 namespace kvilt::log::detail {
 
-// What is known about several frames: where they end, and which position they say was synced.
+// A summary of several frames: where they end, and the highest synced position that they record.
 struct FrameRun {
-    std::uint32_t end = 0; // end of the last one
+    std::uint32_t end = 0; // end of the last frame
     LogPosition synced{};
     std::uint64_t bytes = 0;
-    bool sealed = false; // the last one is a seal
+    bool sealed = false; // the last frame is a seal
 
     KVILT_DECL void add(const Frame& frame) noexcept;
 };
 
-// The valid frames at the start of the file that follow each other without a gap.
+// Summarizes the contiguous run of valid frames at the start of the file.
 KVILT_DECL FrameRun frames_from_start(Bytes file, std::uint64_t identity, SegmentNumber number) noexcept;
 
-// All valid frames from `from` on, wherever they begin. `bytes` are those of `file`, from its first one on, and 8-byte
-// aligned. Takes linear time: to check a possible frame costs its length, and all checks together may cost a few times
-// the size of the file. Old bytes and zeros never use up this budget. Only bytes made for the purpose do, and then the
-// rest counts as no frames. Skips holes, of which a young segment mostly consists, because the system would allocate
-// memory for a hole that we read.
+// Summarizes all valid frames at or after `from`, contiguous or not. `bytes` is the 8-byte aligned contents of `file`,
+// starting at offset 0.
+//
+// The search takes linear time. Checking a candidate frame costs its length, and the total is capped at a few times the
+// file size. Stale data and zeros never reach that cap. Deliberately crafted data can, and then the rest of the file is
+// treated as having no frames. Holes, which make up most of a new segment, are skipped because reading them would make
+// the kernel allocate memory.
 KVILT_DECL FrameRun frames_anywhere(Bytes bytes, const File& file, std::uint64_t identity, SegmentNumber number,
                                     std::size_t from = FileHeader::bytes);
 
-// Analyses the segments that count: those in `found`. Those in `headerless` are files without a valid header.
+// Analyzes the live segments in `found`, together with the files in `headerless`, which lack a valid header.
+//
+// 1. A segment that the manifest lists must be complete up to its recorded end.
+// 2. Unlisted segments are numbered consecutively, apart from numbers that the manifest lists or records as freed. The
+//    log ends at the first missing segment or frame.
+// 3. Every frame and segment header records how far the log had been synced when it was written. If any of them, even
+//    one after the gap, shows a synced position beyond the gap, the gap is corruption. Otherwise it is a torn tail.
 template <class Segment>
 class RecoveryAnalysis {
 public:
@@ -61,13 +69,13 @@ public:
     }
 
 private:
-    // The first number at or above `number` of a segment that must exist although the manifest does not list it.
+    // Returns the first segment number at or above `number` that the manifest neither lists nor records as freed.
     std::uint64_t due(std::uint64_t number) const noexcept {
         while (state_.find_sealed(number) != nullptr || state_.is_freed(number)) ++number;
         return number;
     }
 
-    // The manifest says that all of the segment is durable, so nothing may be missing.
+    // The manifest states that the whole segment is durable, so any missing data is corruption.
     Result<void> check_sealed(const SealedSegment& sealed) {
         const Segment* segment = found_.find(sealed.number);
         if (segment == nullptr)
@@ -84,8 +92,8 @@ private:
         return {};
     }
 
-    // Checks the unlisted segments in commit order, up to the first place where something is missing. Later frames do
-    // not count, but they show what had been synced.
+    // Checks the unlisted segments in commit order. Frames after the first gap are discarded, but are still read for
+    // their synced positions.
     void walk() {
         std::uint64_t expected = due(state_.unlisted_from);
         for (const auto& segment : found_) {
@@ -107,8 +115,9 @@ private:
         next_number_ = static_cast<SegmentNumber>(expected);
     }
 
-    // If there is a next segment, its header says where this one ends. Otherwise it ends after the last frame, unless
-    // there are more frames after a gap. That includes a gap after a seal, because the segment may have been reopened.
+    // If there is a next segment, its header says where this one ends. Otherwise the segment ends after its last
+    // contiguous frame, and any later frame reveals a gap. That applies even after a seal, because the segment may have
+    // been reopened.
     FrameRun check_unlisted(const Segment& segment, const Segment* next) {
         const SegmentNumber number = segment.number;
         const bool bounded = next != nullptr;
@@ -125,7 +134,7 @@ private:
         return run;
     }
 
-    // Records that something is missing at `place`, and that the segment had bytes up to `end`.
+    // Records a gap at `place`, in a segment whose data extended to `end`.
     void mark(LogPosition place, std::uint32_t end) noexcept {
         const std::uint32_t begin = std::max<std::uint32_t>(place.offset, FileHeader::bytes);
         if (end > begin) lost_bytes_ += end - begin;
@@ -148,7 +157,8 @@ private:
         return frames_anywhere(headerless.span(), *headerless.file, context_.identity, number);
     }
 
-    // The lowest few numbers of segments that must exist but are in no file, and the number after the last segment.
+    // Returns the first few segment numbers that should exist but were not found, plus the number after the last
+    // segment.
     std::vector<SegmentNumber> missing() const {
         std::vector<SegmentNumber> numbers;
         for (std::uint64_t number = due(state_.unlisted_from); number < next_number_ && numbers.size() < 4;
@@ -179,11 +189,11 @@ private:
     const std::vector<std::shared_ptr<Segment>>& headerless_;
 
     LogScan scan_{};
-    LogPosition synced_{};             // the highest that any frame or header names
-    std::optional<LogPosition> bad_{}; // the first place in commit order where something is missing
+    LogPosition synced_{};             // the highest position recorded by any frame or header
+    std::optional<LogPosition> bad_{}; // the first gap, in commit order
     std::uint64_t lost_bytes_ = 0;
-    bool last_sealed_ = true;       // if there are no unlisted segments, nothing is torn
-    SegmentNumber next_number_ = 0; // the first number after all segments
+    bool last_sealed_ = true;       // true initially, because a fully listed log has no torn tail
+    SegmentNumber next_number_ = 0; // the number after the last segment
 };
 
 } // namespace kvilt::log::detail

@@ -20,7 +20,7 @@ KVILT_DECL FrameRun frames_from_start(Bytes file, std::uint64_t identity, Segmen
 
 KVILT_DECL FrameRun frames_anywhere(Bytes bytes, const File& file, std::uint64_t identity, SegmentNumber number,
                                     std::size_t from) {
-    constexpr std::size_t stretch_bytes = 64_KiB; // how much to read before looking for the next hole
+    constexpr std::size_t stretch_bytes = 64_KiB; // bytes to read before checking for the next hole
     FrameRun run{.end = static_cast<std::uint32_t>(from)};
     std::size_t budget = 4 * bytes.size();
     std::size_t look = from;

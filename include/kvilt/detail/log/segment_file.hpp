@@ -1,4 +1,4 @@
-// The names of the files of a log, and helpers for writing them.
+// Log file names, and helpers for writing log files.
 // docs/formats/log.md
 #pragma once
 
@@ -16,33 +16,33 @@ namespace kvilt::log::detail {
 
 inline constexpr std::uint32_t segment_format_version = 1;
 
-// A file keeps its name when it is used again for another segment, so that reuse does not change the directory.
+// A file keeps its name when it is recycled for another segment, so recycling does not modify the directory.
 KVILT_DECL std::string segment_file_name(std::uint32_t file_number);
 
 KVILT_DECL std::optional<std::uint32_t> segment_file_number(std::string_view name);
 
-// Whether log::WithHistory has written the file: see detail/log/history_files.hpp.
+// The files that log::WithHistory writes; see detail/log/history_files.hpp.
 inline constexpr std::string_view timelines_file = "HISTORY";
 inline bool is_history_file(std::string_view name) { return name == timelines_file || name.starts_with("history-"); }
 
-// Turns an exception into an error: if memory runs out in the middle of a write, the result is as unknown as after any
-// other failure.
+// Converts an exception into an error. Running out of memory in the middle of a write leaves the file in an unknown
+// state, just like any other write failure.
 template <class Write>
 Result<void> without_throwing(Write write) noexcept {
     KVILT_TRY_BLOCK { return write(); }
     KVILT_CATCH(...) { return failure(Errc::full, "write log", {}, ENOMEM); }
 }
 
-// Suffix of the new file while it is written to replace the file of a segment.
+// The suffix of a temporary file that will replace a segment's file.
 inline constexpr const char* new_file_suffix = ".new";
 
-// The lowest offset that can share a folio of the page cache with `offset`. Folios are aligned, and at most 2 MiB.
+// Returns the lowest offset that can share a page cache folio with `offset`. Folios are aligned and at most 2 MiB.
 inline std::size_t folio_begin(std::size_t offset) noexcept { return offset & ~std::size_t{2_MiB - 1}; }
 
-// Whether `bytes`, the content of `file`, are all zero from `at` on. Skips holes.
+// Returns true if `bytes`, the contents of `file`, are all zero from `at` onwards. Holes are not read.
 KVILT_DECL bool is_zero_from(Bytes bytes, const File& file, std::size_t at) noexcept;
 
-// The bytes of a file, which may be a copy.
+// The contents of a file. `bytes` points into either a mapping or `copy`.
 struct StoredBytes {
     kvilt::detail::ZeroedPages copy{};
     Bytes bytes{};

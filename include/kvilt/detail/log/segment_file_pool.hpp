@@ -1,4 +1,4 @@
-// The files of a log: finds them at recovery, creates them, keeps free ones for reuse, and removes them.
+// Manages a log's files: discovers them during recovery, creates them, recycles them and deletes them.
 // docs/formats/log.md
 #pragma once
 
@@ -10,7 +10,7 @@
 
 namespace kvilt::log::detail {
 
-// For one thread at a time, the writer. Only idle_bytes(), prepare_spare() and remove_freed() may run beside it.
+// Used by the writer. Only idle_bytes(), prepare_spare() and remove_freed() may be called concurrently with it.
 template <ThreadsTag Threads, class Memory>
 class SegmentFilePool {
 public:
@@ -43,13 +43,13 @@ public:
     SegmentFilePool(const SegmentFilePool&) = delete;
     SegmentFilePool& operator=(const SegmentFilePool&) = delete;
 
-    // The size of the files without a segment: spare ones, and those that wait to be removed.
+    // Returns the total size of the files that hold no segment, which are spares and files awaiting deletion.
     std::size_t idle_bytes() const noexcept {
         return spare_bytes_.load(std::memory_order_relaxed) + freed_bytes_.load(std::memory_order_relaxed);
     }
 
-    // Reads all files, adds to `segments` those with a segment that may count, and finds out what counts. The other
-    // files stay until remove_leftovers(). Sets `next` above every number that was ever used.
+    // Reads every log file, adds the candidate segments to `segments`, and determines which frames survive. Other files
+    // are kept until remove_leftovers(). Sets `next` above every segment number that has ever been used.
     Result<LogScan> load(const LogState& state, SegmentTable<SegmentPtr>& segments, SegmentNumber& next) {
         headerless_.clear();
         next = state.unlisted_from;
@@ -66,7 +66,7 @@ public:
             next_file_ = std::max(next_file_, *number + 1);
             KVILT_TRY(load_file(context_.directory + "/" + name, state, segments, next));
         }
-        next += static_cast<SegmentNumber>(headerless_.size()); // each may have been any of the next segments
+        next += static_cast<SegmentNumber>(headerless_.size()); // each one may have held any of the following segments
         auto scan = RecoveryAnalysis<Segment>(context_, state, segments, headerless_).run();
         if (scan)
             for (const SegmentPtr& segment : headerless_) add_leftover(segment->path);
@@ -74,38 +74,37 @@ public:
         return scan;
     }
 
-    // The file contains nothing that counts.
+    // Marks a file that contains nothing of value for deletion.
     void add_leftover(std::string path) { leftovers_.push_back(std::move(path)); }
 
-    // Call it when the manifest says what counts. A file that cannot be removed is found again at the next opening.
+    // Call this only after the new manifest is durable. A file that cannot be deleted is retried on the next open.
     void remove_leftovers() {
         for (const std::string& path : leftovers_) static_cast<void>(context_.environment.files->remove(path));
         leftovers_.clear();
     }
 
-    // Returns an object with a file of at least `needed` bytes for segment `number`, a used one if the size is right.
-    // The caller calls its begin().
+    // Returns a file of at least `needed` bytes for segment `number`, recycling a spare if one has a suitable size. The
+    // caller must call begin() on the result.
     Result<SegmentPtr> take(std::size_t needed, SegmentNumber number) {
         if (auto spare = take_spare(needed, number)) return spare;
         const kvilt::detail::MutexLock creating(
             creating_); // only one thread creates the next file, the other waits for it
         if (auto spare = take_spare(needed, number)) return spare;
         auto created = create(named(needed));
-        if (!created && remove_freed() != 0) created = create(named(needed)); // that has freed space on the device
+        if (!created && remove_freed() != 0) created = create(named(needed)); // retry now that space is free
         if (!created) return created;
         const kvilt::detail::MutexLock lock(mutex_);
         last_ = number;
         return created;
     }
 
-    // Removes the file. If that fails, or if a power loss brings the name back, the next opening finds the file and
-    // ignores it.
+    // Deletes the file. If that fails, or a power loss undoes it, the next open finds the file and ignores it.
     void discard(const Segment& segment) noexcept { remove_if_possible(*context_.environment.files, segment.path); }
 
-    // Creates a file for the segment after `last`, if there is none yet, because a writer that creates it must wait for
-    // the device. May run beside the writer, one call at a time. If it fails, take() tries again and returns the error.
-    // It does not keep a file that is too small by now; otherwise the speed of the worker would decide how large
-    // segments get.
+    // Creates the file for the segment after `last` ahead of time, so that the writer does not have to wait for the
+    // device. One call at a time may run concurrently with the writer. Failures are ignored here, and take() reports
+    // them when it retries. A file that has become too small in the meantime is discarded, so that segment sizes do not
+    // depend on the worker's timing.
     void prepare_spare(SegmentNumber last) {
         const kvilt::detail::MutexLock creating(creating_);
         SegmentPtr segment;
@@ -125,8 +124,8 @@ public:
         if (keep(*created, fits)) unfinished.done();
     }
 
-    // Keeps up to two free files of the present size for take(), within the limit of the options. Others wait for
-    // remove_freed(), up to half of that limit, because they take memory. Beyond that, the file is removed at once.
+    // Keeps up to two freed files of the current size as spares, within `spare_bytes_max`. Other files are queued for
+    // remove_freed(). Queued files still occupy memory, so beyond half of that limit a file is deleted immediately.
     void recycle(SegmentPtr segment) {
         const auto reusable = [this](std::size_t capacity) { return sizes_.reusable(capacity); };
         RemoveUnlessDone unfinished(*this, *segment);
@@ -134,7 +133,7 @@ public:
             unfinished.done();
     }
 
-    // Keeps at most `keep_bytes` of free files; the others wait for remove_freed().
+    // Keeps at most `keep_bytes` of spare files, and queues the rest for remove_freed().
     void drop_spares(std::size_t keep_bytes) {
         const kvilt::detail::MutexLock lock(mutex_);
         while (spare_bytes_.load(std::memory_order_relaxed) > keep_bytes) {
@@ -144,8 +143,8 @@ public:
         }
     }
 
-    // Removes the files that wait for it, and returns how many. This is separate because it takes milliseconds: the
-    // system frees each page. Any thread may call it; best is one that nobody waits for.
+    // Deletes the queued files and returns their number. This is a separate step because the kernel takes milliseconds
+    // to free their pages. Any thread may call it, preferably a background thread.
     [[gnu::noinline]] std::size_t remove_freed() {
         std::vector<SegmentPtr> freed;
         {
@@ -168,7 +167,7 @@ private:
                segment_file_number(name.substr(0, name.size() - std::strlen(new_file_suffix)));
     }
 
-    // Removes the file at the end of the scope unless done() was called, also after an exception.
+    // Deletes the file on scope exit, including by exception, unless done() has been called.
     class RemoveUnlessDone {
     public:
         RemoveUnlessDone(SegmentFilePool& store, Segment& file) noexcept : store_(store), file_(&file) {}
@@ -233,8 +232,8 @@ private:
         return {};
     }
 
-    // If two files have the same number, one is from a rotate() that failed after it wrote the header and was tried
-    // again: it has no frames. Keeps the other one.
+    // Two files can have the same number if rotate() failed after writing the header and was then retried. The file
+    // from the failed attempt has no frames, so this keeps the other.
     void add_newer(SegmentTable<SegmentPtr>& segments, SegmentPtr loaded) {
         if (const Segment* present = segments.find(loaded->number)) {
             if (!is_newer(*loaded, *present)) return add_leftover(loaded->path);
@@ -249,7 +248,7 @@ private:
         return used == other_used ? one.header.previous_end > other.header.previous_end : used;
     }
 
-    // Returns a file that is to be created. No name is used twice, even if creating it fails.
+    // Chooses the name and size of a new file. A name is never reused, even if creating the file fails.
     SegmentPtr named(std::size_t needed) {
         const kvilt::detail::MutexLock lock(mutex_);
         return named(needed, lock);
@@ -261,8 +260,8 @@ private:
         return segment;
     }
 
-    // Creates the file with a header that says that it has no segment yet. The header is written first, because
-    // recovery searches all of a file that has none.
+    // Creates the file with a header that marks it as unused. Without a header, recovery would have to search the whole
+    // file for frames.
     Result<SegmentPtr> create(SegmentPtr segment) {
         RemoveUnlessDone unfinished(*this, *segment);
         auto opened = context_.environment.files->open(segment->path, OpenMode::create);
@@ -307,7 +306,7 @@ private:
                std::min(spare_bytes_max_, 2 * sizes_.wanted());
     }
 
-    // Returns null if no spare file has the right size.
+    // Returns null if no spare file has a suitable size.
     SegmentPtr take_spare(std::size_t needed, SegmentNumber number) {
         const kvilt::detail::MutexLock lock(mutex_);
         for (auto spare = spares_.begin(); spare != spares_.end(); ++spare) {
@@ -323,17 +322,17 @@ private:
 
     const LogContext context_;
     const std::size_t spare_bytes_max_;
-    Mutex creating_;      // held while a file is created; taken before the next one
-    mutable Mutex mutex_; // guards the next five
+    Mutex creating_;      // held while creating a file; acquired before mutex_
+    mutable Mutex mutex_; // also guards sizes_, last_ and next_file_
     SegmentSizes sizes_;
-    SegmentNumber last_ = 0; // the last segment that got a file
+    SegmentNumber last_ = 0; // the last segment that was given a file
     std::uint32_t next_file_ = 1;
     std::vector<SegmentPtr> spares_ KVILT_GUARDED_BY(mutex_){};
-    std::vector<SegmentPtr> freed_ KVILT_GUARDED_BY(mutex_){}; // they wait for remove_freed()
+    std::vector<SegmentPtr> freed_ KVILT_GUARDED_BY(mutex_){}; // queued for remove_freed()
     typename Threads::template Atomic<std::size_t> spare_bytes_{0};
     typename Threads::template Atomic<std::size_t> freed_bytes_{0};
     std::vector<std::string> leftovers_{};
-    std::vector<SegmentPtr> headerless_{}; // files without a valid header; only during load()
+    std::vector<SegmentPtr> headerless_{}; // files without a valid header; used only during load()
 };
 
 } // namespace kvilt::log::detail

@@ -1,4 +1,4 @@
-// The log of all policies with files. `Memory` defines how the bytes of a segment are kept and written.
+// The implementation shared by all file-backed log policies. `Memory` defines how a segment is buffered and written.
 // docs/policies/log.md
 #pragma once
 
@@ -12,7 +12,7 @@
 
 namespace kvilt::log::detail {
 
-// See LogPolicy for the members, LogSegment for what Memory must be.
+// See LogPolicy for the contract of each method, and LogSegment for the requirements on `Memory`.
 template <ThreadsTag Threads, class Memory>
 class SegmentLog {
 public:
@@ -66,8 +66,8 @@ public:
         return sealed;
     }
 
-    // Only the segment with the highest number ever used can continue: recovery expects the numbers of unlisted
-    // segments to be consecutive.
+    // Only the highest-numbered segment ever used can be reopened, because recovery expects unlisted segments to be
+    // numbered consecutively.
     [[gnu::noinline]] LogPosition reopen_last() {
         Segment* const last = find(next_ - 1);
         if (last == nullptr || !last->reopen(*context().environment.files)) return {};
@@ -122,7 +122,7 @@ public:
             segments_.reserve_one();
         }
         KVILT_TRY_ASSIGN(segment, store_.take(FileHeader::bytes + overhead + body_bytes, next_));
-        // The header tells recovery where the previous segment ends. So that one ends now, even if this write fails.
+        // The new header records where the previous segment ends, so that segment must end now even if the write fails.
         close_active();
         const FileHeader header{.number = next_,
                                 .identity = context().identity,
@@ -161,11 +161,11 @@ public:
         return {};
     }
 
-    // Only one sync runs at a time. The kernel reports lost pages to one caller only, and the next sync succeeds. A
-    // thread that has waited here finds the file marked as failed.
+    // Syncs are serialized because the kernel reports a writeback error to only one caller, and a later sync would
+    // succeed. A thread that waited here instead finds the segment marked as failed.
     [[gnu::noinline]] Result<void> sync(SegmentNumber from = 0, SegmentNumber to = ~SegmentNumber{0}) {
         const kvilt::detail::MutexLock syncing(syncing_);
-        const SegmentNumber last = std::min(to, end().number); // later ones were begun after the call
+        const SegmentNumber last = std::min(to, end().number); // later segments were started after this call
         for (std::size_t bytes = 0;;) {
             const SegmentRange one = next_unsynced(from);
             if (one.segment == nullptr || one.number > last) {
@@ -182,7 +182,7 @@ public:
             const kvilt::detail::MutexLock lock(mutex_);
             Segment* segment = segments_.find(one.number);
             if (!done) one.segment->fail(done.error());
-            if (segment == nullptr) continue; // freed meanwhile: no longer needed
+            if (segment == nullptr) continue; // freed during the sync, so the result is irrelevant
             if (!done) return done;
             segment->synced_end = std::min(one.end, segment->end.load(std::memory_order_relaxed)); // see roll_back()
             advance_synced();
@@ -225,7 +225,7 @@ public:
 
     [[gnu::noinline]] Result<void> seal() {
         KVILT_TRY(sync());
-        if (active_ == nullptr || end() == reopened_at_) return {}; // a run without writes leaves the log as it was
+        if (active_ == nullptr || end() == reopened_at_) return {}; // nothing was written, so leave the log untouched
         if (!active_->written) return active_->written;
         KVILT_TRY(commit(FrameKind::seal, 0));
         return sync();
@@ -308,13 +308,13 @@ public:
         return bytes;
     }
 
-    // Checks the bytes in the files, and the copy in memory if there is one. Nothing may be freed meanwhile.
+    // Verifies the files and, if there is one, the separate copy in memory. No segment may be freed during the call.
     [[gnu::noinline]] Result<std::uint64_t> verify() const {
         std::uint64_t bytes = 0;
         for (const Segment* segment = find_from(0); segment != nullptr; segment = find_from(segment->number + 1)) {
             KVILT_TRY_ASSIGN(stored, segment->stored(*context().environment.files));
             if (Memory::appends) KVILT_TRY(verify_frames({segment->number, 0}));
-            if (stored.bytes.empty()) continue; // nothing was written to it yet
+            if (stored.bytes.empty()) continue; // nothing has been written to the file yet
             const FrameRun run = frames_from_start(stored.bytes, context().identity, segment->number);
             if (!FileHeader::read(stored.bytes, "log") || run.end != stored.bytes.size())
                 return damaged_frame(segment->path, run.end);
@@ -349,16 +349,16 @@ public:
 
 protected: // for WithHistory
     using Segment = LogSegment<Threads, Memory>;
-    // The bytes that a sync works on. Keeps the file open if the segment is freed meanwhile.
+    // The byte range that one sync covers. It keeps the file open even if the segment is freed during the sync.
     struct SegmentRange {
         SegmentNumber number = 0;
-        std::uint32_t begin = 0; // what is before it is durable
+        std::uint32_t begin = 0; // everything before this offset is already durable
         std::uint32_t end = 0;
         std::shared_ptr<Segment> segment{};
         Result<void> written{};
     };
 
-    // After each body there is always room for a frame header and a seal.
+    // The space needed in addition to a body: its frame header, and a seal frame after it.
     static constexpr std::size_t overhead = 2 * Frame::header_bytes;
 
     SegmentLog(const LogContext& context, const Options& options) : store_(context, options) {}
@@ -380,16 +380,17 @@ protected: // for WithHistory
         large_syncs_.store(bytes < 256_KiB ? 0 : std::min(before + 1, 2U), std::memory_order_relaxed);
     }
 
-    // The kernel caches a file that is accessed sequentially in folios of up to 2 MiB, and writes back a whole folio if
-    // one byte of it was changed through a mapping. Large folios make unsynced commits two to three times as fast, and
-    // make each small sync write hundreds of KiB. So a segment begins with them, and changes to small pages at its
-    // first sync, unless the last two syncs were large. Only clean pages can be evicted, so commits that arrived during
-    // that sync are synced too. Returns false if that fails. The caller holds the writer lock.
+    // The kernel caches a sequentially accessed file in folios of up to 2 MiB, and writes back a whole folio if a
+    // single byte of it is modified through a mapping. Large folios make unsynced commits two to three times faster,
+    // but make every small sync write hundreds of KiB. A segment therefore starts with large folios and switches to
+    // small pages on its first sync, unless the last two syncs were large. Only clean pages can be evicted, so this
+    // also syncs any commits that arrived during that sync, and returns false if it cannot. The caller holds the writer
+    // lock.
     bool adapt_to_syncs(Segment& active) {
-        constexpr std::size_t small_file_bytes = 64_KiB; // readahead creates no large folios in such a file
+        constexpr std::size_t small_file_bytes = 64_KiB; // readahead creates no large folios in files this small
         if (active.small_pages || active.capacity <= small_file_bytes) return true;
         if (large_syncs_.load(std::memory_order_relaxed) >= 2) return true;
-        if (!sync(active.number)) return false; // the segment keeps the error for the next sync
+        if (!sync(active.number)) return false; // the segment stores the error for the next sync
         active.memory.use_small_pages(*active.file, active.end.load(std::memory_order_relaxed));
         active.small_pages = true;
         return true;
@@ -411,7 +412,8 @@ protected: // for WithHistory
         return segments_.find_from(number);
     }
 
-    // Keeps the segments in `scan`, with their ends; other segments become leftovers. `scan` may have been truncated.
+    // Trims the segments to the ends listed in `scan`, which may have been truncated. Unlisted segments become
+    // leftovers.
     [[gnu::noinline]] void apply_scan(const LogScan& scan) {
         std::vector<SegmentNumber> cut;
         auto wanted = scan.segments.begin();
@@ -431,7 +433,7 @@ protected: // for WithHistory
         active_ = nullptr;
     }
 
-    // Writes buffered bytes to the file before the next segment begins. If that fails, they stay in the buffer.
+    // Writes out buffered bytes before the next segment starts. On failure, they stay in the buffer.
     Result<void> flush_active() {
         if (active_ == nullptr || !Memory::appends || has_failed(*active_)) return {};
         return without_throwing([this] { return active_->memory.flush(*active_->file); });
@@ -442,7 +444,8 @@ protected: // for WithHistory
         return !segment.written;
     }
 
-    // The first segment from `from` on with bytes that are not durable; without a segment if there is none.
+    // Returns the first segment at or after `from` that has unsynced bytes. If there is none, the result's segment is
+    // null.
     SegmentRange next_unsynced(SegmentNumber from) const {
         const kvilt::detail::MutexLock lock(mutex_);
         for (const auto& segment : segments_) {
@@ -453,7 +456,7 @@ protected: // for WithHistory
         return {};
     }
 
-    // Moves synced_ to the first byte that may not be durable. Freed segments do not matter.
+    // Advances synced_ to the first byte that may not be durable, ignoring freed segments.
     void advance_synced() noexcept KVILT_REQUIRES(mutex_) {
         LogPosition durable = LogPosition::unpack(synced_.load(std::memory_order_relaxed));
         for (const auto& segment : segments_) {
@@ -463,17 +466,17 @@ protected: // for WithHistory
         synced_.store(durable.packed(), std::memory_order_release);
     }
 
-    SegmentFilePool<Threads, Memory> store_; // for the writer only, except where its members say otherwise
+    SegmentFilePool<Threads, Memory> store_; // writer only, except where its methods say otherwise
     kvilt::detail::CheckedMutex<typename Threads::Mutex> syncing_; // held during a sync; taken before the next one
     mutable kvilt::detail::CheckedMutex<typename Threads::Mutex>
         mutex_; // guards segments_, their synced_end and the failures of their files
-    SegmentTable<std::shared_ptr<Segment>> segments_; // only the writer changes it
-    Segment* active_ = nullptr;                       // for the writer only, as the next one
-    bool ended_ = false;                              // active_ was ended, and store_ already knows how full it was
+    SegmentTable<std::shared_ptr<Segment>> segments_; // only the writer modifies it, so it reads without mutex_
+    Segment* active_ = nullptr;                       // modified only by the writer, as is ended_
+    bool ended_ = false; // the active segment has ended, and store_ has been told how full it was
     SegmentNumber next_ = 1;
     LogPosition reopened_at_{};
     Prefault prefault_;                                          // for prepare_ahead()
-    typename Threads::template Atomic<unsigned> large_syncs_{0}; // in a row, up to two
+    typename Threads::template Atomic<unsigned> large_syncs_{0}; // consecutive large syncs, capped at two
     typename Threads::template Atomic<std::uint64_t> end_{0};
     typename Threads::template Atomic<std::uint64_t> synced_{0};
 };

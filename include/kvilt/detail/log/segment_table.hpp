@@ -1,4 +1,4 @@
-// The table of a log's segments, and the size of the next one. All logs use both.
+// The list of a log's segments and the rule for sizing the next one, shared by all log policies.
 // docs/policies/log.md
 #pragma once
 
@@ -11,11 +11,11 @@
 
 namespace kvilt::log::detail {
 
-// The largest body: a batch, and what the engine adds to it. Offsets in such a segment still fit into 32 bits.
+// The largest frame body: a maximum-size batch plus the engine's overhead. Offsets in its segment still fit in 32 bits.
 inline constexpr std::size_t body_bytes_max = batch_bytes_max + 1_MiB;
 inline constexpr std::size_t segment_bytes_least = 4_KiB;
 
-// The size of segments doubles from `least` to `most`, so that an empty store is small and a busy one rarely rotates.
+// Segment sizes double from `least` to `most`, so that an empty store stays small and a busy one rarely rotates.
 class SegmentSizes {
 public:
     SegmentSizes(std::size_t least, std::size_t most, std::size_t cap) noexcept
@@ -25,29 +25,29 @@ public:
 
     void limit(std::size_t cap) noexcept { cap_ = std::max(cap, segment_bytes_least); }
 
-    // The size of the next segment if `needed` bytes must fit. If that is more than the maximum, the segment is just
-    // large enough.
+    // Returns the size of the next segment, which must hold `needed` bytes. A frame that exceeds the usual size gets a
+    // segment just large enough for it.
     std::size_t capacity(std::size_t needed) const noexcept { return round_up(std::max(wanted(), needed), 4_KiB); }
-    // Call it when a segment was begun: the one before it used `used` bytes of its `capacity`, or 0 of 0 if there was
-    // none. The next size only doubles if at least half was used: a small memtable may leave segments that are large
-    // enough.
+    // Called when a segment ends, having used `used` of its `capacity` bytes. Both are 0 if there was no active
+    // segment. The next size doubles only if at least half was used, because a small memtable may never fill larger
+    // segments.
     void grow(std::size_t used, std::size_t capacity) noexcept {
         if (2 * used >= capacity) next_ = std::min(most_, next_ * 2);
     }
 
-    // Call it after recovery has found `bytes` in the log. Segments then keep growing with the log, even if no process
-    // lives long enough to fill two.
+    // Called after recovery has found `bytes` in the log. This keeps segments growing with the log even if no process
+    // lives long enough to fill two of them.
     void continue_after(std::size_t bytes) noexcept { next_ = std::clamp(bytes / 4, least_, most_); }
 
-    // Whether `count` segments are clearly more than one process begins while it writes `bytes`.
+    // Returns true if `count` is clearly more segments than a single process would create while writing `bytes`.
     KVILT_DECL bool too_many(std::size_t count, std::size_t bytes) const noexcept;
 
-    // Whether a free segment of that size is good enough for the next one, although the wanted size may have changed a
-    // little.
+    // Returns true if a free segment of this capacity is within a factor of two of the wanted size, and so can be
+    // reused.
     bool reusable(std::size_t capacity) const noexcept { return capacity >= wanted() / 2 && capacity / 2 <= wanted(); }
     std::size_t wanted() const noexcept { return std::min(next_, cap_); }
 
-    // Checks the two options of a policy; errors name `policy`.
+    // Validates a policy's minimum and maximum segment sizes. `policy` is used in error messages.
     KVILT_DECL static Result<void> validate(std::size_t least, std::size_t most, const char* policy);
 
 private:
@@ -57,23 +57,23 @@ private:
     std::size_t cap_ = 0;
 };
 
-// Whether it is time to prepare the next segment. Not earlier, because a freed segment, whose pages are in memory,
-// would do as well.
+// Returns true when it is time to prepare the next segment. Waiting until then gives a freed segment, whose pages are
+// already in memory, a chance to be reused instead.
 inline bool nearly_full(std::size_t used, std::size_t capacity) noexcept {
     return capacity - used <= std::max<std::size_t>(capacity / 8, 1_MiB);
 }
 
-// The segments in commit order. `Pointer` owns one, which has a `number` and a `span()`. Not thread-safe. The segments
-// themselves do not move.
+// The segments in commit order. `Pointer` is an owning pointer to a type with `number` and `span()`, so the segments
+// themselves never move. Not thread-safe.
 template <class Pointer>
 class SegmentTable {
 public:
     using Segment = typename Pointer::element_type;
 
-    // After this, add() does not throw.
+    // Guarantees that the next add() does not throw.
     void reserve_one() { segments_.reserve(segments_.size() + 1); }
 
-    // There must be no segment with its number.
+    // The table must not already contain a segment with this number.
     Segment& add(Pointer segment) {
         const auto place = segments_.begin() + static_cast<std::ptrdiff_t>(place_of(segment->number));
         return **segments_.insert(place, std::move(segment));
@@ -91,13 +91,13 @@ public:
         Segment* segment = find_from(number);
         return segment != nullptr && segment->number == number ? segment : nullptr;
     }
-    // The first segment with this or a higher number, or null.
+    // Returns the first segment at or after `number`, or null.
     Segment* find_from(SegmentNumber number) const noexcept {
         const std::size_t place = place_of(number);
         return place < segments_.size() ? segments_[place].get() : nullptr;
     }
 
-    // The segment that contains the address, or null. Takes linear time.
+    // Returns the segment that contains `address`, or null. Takes linear time.
     Segment* find_address(const void* address) const noexcept {
         for (const auto& segment : segments_) {
             const auto begin = reinterpret_cast<std::uintptr_t>(segment->span().data());
@@ -113,7 +113,7 @@ public:
     Pointer last() const noexcept { return empty() ? nullptr : segments_.back(); }
 
 private:
-    // The place of the first segment with this or a higher number.
+    // Returns the index of the first segment at or after `number`.
     std::size_t place_of(SegmentNumber number) const noexcept {
         return first_index(segments_.size(), [&](std::size_t place) { return segments_[place]->number >= number; });
     }

@@ -1,4 +1,4 @@
-// Verifies frames of an open WAL segment before their records are written elsewhere under a new checksum.
+// Verifies the frames of an open WAL segment before their records are rewritten elsewhere under a new checksum.
 // docs/decisions/0055-verify-what-is-rewritten.md
 #pragma once
 
@@ -12,9 +12,10 @@ namespace kvilt::log::detail {
 
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> damaged_frame(const std::string& path, std::size_t offset);
 
-// Verifies the frames that begin in [from.offset, until), and returns where the last one ends. `segment` ends with
-// its last frame. Never stops at a frame without records, because a LogCursor steps over those into the next frame.
-// Flattened, because the cleaner runs it for every record: the calls would slow down each overwrite.
+// Verifies the frames that start in [from.offset, until), and returns the end of the last one. `segment` must end at a
+// frame boundary. It never stops after an empty frame, because a LogCursor would step over that frame into the next
+// one. The function is flattened because the cleaner verifies every record, and the call overhead would slow down
+// overwrites.
 [[gnu::flatten]] inline Result<std::uint32_t> verify_frames(Bytes segment, std::uint64_t identity, LogPosition from,
                                                             std::size_t until, const std::string& path) {
     from.offset = std::max<std::uint32_t>(from.offset, FileHeader::bytes);
@@ -27,10 +28,10 @@ namespace kvilt::log::detail {
     return from.offset;
 }
 
-// Verifies the frame that contains the byte at `inside`, and returns its records. A record does not point to its
-// frame, so this searches backwards for a valid header. The search is as long as the frame, unless that is damaged.
-// If bytes of a value look like a header, checking that false frame may read a link while a writer changes it. The
-// checksum rejects the false frame whatever the link is, but ThreadSanitizer can report the read.
+// Verifies the frame that contains the byte at `inside`, and returns its records. Records do not point to their frames,
+// so this searches backwards for a valid header. Unless the frame is corrupt, the search stays within it. If part of a
+// value resembles a header, checking that candidate may read a link while a writer modifies it. The checksum rejects
+// the candidate regardless, but ThreadSanitizer may report the read.
 KVILT_DECL Result<Bytes> verify_frame_around(Bytes segment, std::uint64_t identity, LogPosition inside,
                                              const std::string& path);
 

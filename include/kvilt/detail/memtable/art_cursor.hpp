@@ -1,4 +1,4 @@
-// A cursor over the keys of the radix tree, for both directions.
+// A bidirectional cursor over the keys of the radix tree.
 #pragma once
 
 #include <kvilt/detail/memtable/art_path.hpp>
@@ -7,22 +7,22 @@
 
 namespace kvilt::memtable::detail {
 
-// A node on the path to the cursor's position, and which of its entries leads there. For a small node the cursor stores
-// the bytes of its children as a bitmap when it enters the node: so it needs no sorting.
+// One node on the path to the cursor's position, and the entry that the path follows. Small nodes are unsorted, so on
+// entering one the cursor builds a bitmap of its key bytes.
 template <ThreadsTag Threads>
 class ArtFrame {
 public:
     using Node = ArtNode<Threads>;
     using Ref = ArtRef<Threads>;
 
-    // The values of position_: before all entries, at the key that ends here, at a byte (0 to 255), after all entries.
+    // Special values of position_, which is otherwise a key byte from 0 to 255. `terminator` is the key that ends here.
     static constexpr int before = -2, terminator = -1, after = 256;
 
     ArtFrame(Node& node, int position) noexcept : node_(&node), position_(position) {
         if (small()) note_bytes();
     }
 
-    // Moves to the next entry that is not null; returns null at the end.
+    // Moves to the next non-null entry and returns it. Returns null at the end.
     [[gnu::always_inline]] Ref forward() noexcept {
         while (position_ < after) {
             position_ = position_ == before ? terminator : byte_from(position_ + 1);
@@ -41,7 +41,7 @@ public:
         return {};
     }
 
-    // Replaces the node that forward() has returned. For the writer.
+    // Replaces the child that forward() last returned. Only the writer may call this.
     void replace_child(Ref with) noexcept {
         visit_node(*node_, [&](auto& known) {
             known.find(static_cast<std::uint8_t>(position_))->store(with, std::memory_order_relaxed);
@@ -49,7 +49,7 @@ public:
     }
 
 private:
-    static constexpr int prefetch_ahead = 8; // in bytes of the key, for nodes that have most of them
+    static constexpr int prefetch_ahead = 8; // how many slots ahead to prefetch in large nodes
 
     bool small() const noexcept { return node_->kind <= ArtKind::twenty_four; }
 
@@ -68,7 +68,7 @@ private:
         });
     }
 
-    // The lowest byte at or above `from` that may have a child, or `after`.
+    // Returns the lowest byte at or above `from` that may have a child, or `after`.
     int byte_from(int from) const noexcept {
         if (!small()) {
             prefetch(from + prefetch_ahead);
@@ -82,7 +82,7 @@ private:
         return bits == 0 ? after : static_cast<int>(64 * word) + std::countr_zero(bits);
     }
 
-    // The highest byte at or below `to` that may have a child, or `terminator`.
+    // Returns the highest byte at or below `to` that may have a child, or `terminator`.
     int byte_up_to(int to) const noexcept {
         if (!small()) {
             prefetch(to - prefetch_ahead);
@@ -112,8 +112,8 @@ private:
     std::array<std::uint64_t, 4> bytes_{};
 };
 
-// Lives within one epoch pin. It stores the nodes on the path to its position. A node, even a replaced one, keeps all
-// entries that are in the tree all the time (see ArtNode): so the cursor need not notice what the writer does.
+// Stores the path from the root to its position, and must not outlive the caller's epoch pin. Replaced nodes keep their
+// entries (see ArtIndex), so the cursor never has to react to concurrent writes.
 template <ThreadsTag Threads>
 class ArtCursor {
     using Frame = ArtFrame<Threads>;
@@ -131,8 +131,8 @@ public:
             const std::size_t depth = node.depth;
             const std::size_t differs = first_difference(node, key, from);
             if (differs < depth && differs < key.size() && byte_at(key, differs) > shared_byte(node, differs))
-                return next();                                         // all keys of the node are below `key`
-            const bool above = differs < depth || key.size() == depth; // all of them are above, or one is equal
+                return next();                                         // every key in this subtree is below `key`
+            const bool above = differs < depth || key.size() == depth; // every key in this subtree is at or above `key`
             frames_.emplace_back(node, above ? Frame::before : byte_at(key, depth));
             if (above) return next();
             at = child_of(node, byte_at(key, depth));
@@ -149,7 +149,7 @@ public:
             previous();
         else
             seek_last();
-        while (valid() && record_->key() >= key) previous(); // the writer has just inserted these
+        while (valid() && record_->key() >= key) previous(); // skip keys that the writer just inserted
     }
 
     void seek_first() {
@@ -166,7 +166,7 @@ public:
         if (root.is_node()) previous();
     }
 
-    // next() and previous() need a valid cursor.
+    // next() and previous() require a valid cursor.
     void next() {
         while (!frames_.empty()) {
             const Ref entry = frames_.back().forward();

@@ -12,8 +12,22 @@
 
 namespace kvilt::memtable::detail {
 
-// One writer, and any number of readers without locks, each with an epoch pin. A step down the tree costs one or two
-// cache misses and reads no record; only the last step reads the record.
+// The tree supports one writer and any number of concurrent readers. Readers take no locks and never validate or
+// restart, unlike with optimistic lock coupling. Each level costs one or two cache misses, and only the last step of a
+// lookup reads a record.
+//
+// 1. Every change becomes visible through a single release store, after the new child or node is fully initialized.
+// 2. A node's depth, prefix and kind are immutable. To grow or shrink a node, the writer copies it and swaps the
+//    pointer in its parent.
+// 3. A slot is never reassigned to another key byte. Removing a child stores null in its slot, and a node that fills up
+//    with such slots is copied.
+// 4. A replaced node is never modified again, and is freed only after every reader that might be in it has released its
+//    epoch pin.
+// 5. A node in the tree has at least two entries, and a replaced node keeps at least one, so a descent from any node
+//    reaches a record.
+//
+// It follows that a reader finds every key that stays in the tree for the duration of its lookup or scan, even if the
+// nodes on its path are replaced.
 template <ThreadsTag Threads>
 class ArtIndex {
     using Node = ArtNode<Threads>;
@@ -32,7 +46,7 @@ public:
         SteppedLookup(const ArtIndex& index, Bytes key) noexcept
             : key_(key), at_(index.root_.load(std::memory_order_seq_cst)) {}
 
-        // Does one iteration of the loop in find(). find() does not use it, because that would take 14 more
+        // Performs one iteration of the loop in find(). find() has its own copy because calling this would cost 14 more
         // instructions.
         bool step() noexcept {
             if (!at_.is_node()) return false;
@@ -65,7 +79,7 @@ public:
         const Bytes key = record->key();
         Slot* slot = &root_;
         Node* owner = nullptr; // the node that contains the slot
-        std::size_t from = 0;  // how many bytes of the key have led here
+        std::size_t from = 0;  // the number of key bytes consumed so far
         for (;;) {
             const Ref at = slot->load(std::memory_order_relaxed);
             if (!at.is_node()) return put_in_slot(*slot, owner, at.record(), record, from);
@@ -94,7 +108,7 @@ public:
         }
     }
 
-    // Inlines all that it calls. Without the attribute, that depends on the rest of the program.
+    // Flattened, because otherwise inlining here would depend on the rest of the translation unit.
     [[gnu::flatten]] LogRecord* find(Bytes key) const noexcept {
         Ref at = root_.load(std::memory_order_seq_cst);
         while (at.is_node()) {
@@ -132,7 +146,7 @@ public:
     std::size_t bytes_used() const noexcept { return pool_.bytes(); }
 
 private:
-    // The slot that holds a key, the node that contains this slot, and the slot that points to this node.
+    // The slot that holds a key, the node that contains that slot, and the slot that points to that node.
     struct SlotPath {
         Slot* slot;
         Node* owner = nullptr;
@@ -154,7 +168,7 @@ private:
         return path;
     }
 
-    // Puts `record` into a slot that holds the record `present`, or nothing.
+    // Stores `record` in a slot that is empty or holds the record `existing`.
     LogRecord* put_in_slot(Slot& slot, Node* owner, LogRecord* present, LogRecord* record, std::size_t from) {
         const Bytes key = record->key();
         if (present != nullptr) {
@@ -174,8 +188,8 @@ private:
         return present;
     }
 
-    // Inserts a node between `slot` and its present content, because the new key differs from it at `depth`. There the
-    // present keys have `other_byte`, or -1 if the present key ends.
+    // Inserts a node between `slot` and its contents, because the new key diverges from the existing keys at `depth`.
+    // `other_byte` is their byte at that position, or -1 if the existing key ends there.
     void split_path(Slot& slot, std::size_t depth, Ref present, int other_byte, LogRecord* record) {
         Node& node = make(ArtKind::four, static_cast<std::uint32_t>(depth), Node::tail(record->key().substr(0, depth)));
         const auto enter = [&node](int byte, Ref entry) {
@@ -191,11 +205,11 @@ private:
         publish(slot, node, record);
     }
 
-    // Adds a child to the node in `slot`; a full node is first copied to a larger one.
+    // Adds a child to the node in `slot`. A full node is first copied into a larger one.
     void add(Slot& slot, Node& node, LogRecord* record) {
         const std::uint8_t byte = byte_at(record->key(), node.depth);
         record->set_older(nullptr);
-        const bool done = visit_node(node, [byte, record](auto& known) { // by value: g++ 12 warns of references
+        const bool done = visit_node(node, [byte, record](auto& known) { // g++ 12 warns about reference captures here
             if (known.full()) return false;
             known.add(byte, Ref(record));
             return true;
@@ -218,7 +232,7 @@ private:
         count_.store(count() + 1, std::memory_order_relaxed);
     }
 
-    // Replaces a node that has only one entry by this entry, and a node with few entries by a smaller one.
+    // Replaces a node that has a single entry with that entry, and a sparse node with a smaller one.
     void shrink(Slot& slot, Node& node) noexcept {
         static constexpr std::size_t too_few[] = {0, 3, 8, 18, 40};
         if (node.live == 1) {
@@ -226,7 +240,7 @@ private:
             retire(node);
         } else if (children(node) <= too_few[static_cast<std::size_t>(node.kind)]) {
             KVILT_TRY_BLOCK { slot.store(Ref(&copy(node, kind_for(children(node)))), std::memory_order_release); }
-            KVILT_CATCH(const std::bad_alloc&) { // the node stays as large as it was
+            KVILT_CATCH(const std::bad_alloc&) { // keep the larger node
                 return;
             }
             retire(node);
@@ -242,8 +256,8 @@ private:
         visit_node(node, [&](auto& known) { known.add(byte, child); });
     }
 
-    // The smallest kind with room for so many children. Large kinds keep some spare room, because copying them costs
-    // most.
+    // Returns the smallest kind that can hold `child_count` children. The large kinds leave some headroom, because they
+    // are the most expensive to copy.
     static ArtKind kind_for(std::size_t child_count) noexcept {
         if (child_count <= 4) return ArtKind::four;
         if (child_count <= 11) return ArtKind::eleven;
@@ -287,14 +301,14 @@ private:
         pool_.retire(&node, static_cast<std::size_t>(node.kind));
     }
 
-    // Copies the whole tree to fresh memory, after it has shrunk much: about 100 ns a node. A reader sees either the
-    // old tree or the new one.
+    // Copies the whole tree to fresh memory after it has shrunk substantially, at about 100 ns per node. A reader sees
+    // either the old tree or the new one.
     void move_nodes() {
         const Ref top = root_.load(std::memory_order_relaxed);
         if (!top.is_node()) return;
         path_cache_.invalidate();
         Node& root = copy(*top.node(), top.node()->kind);
-        std::vector<ArtFrame<Threads>> path; // copied nodes; the entries ahead are still the old ones
+        std::vector<ArtFrame<Threads>> path; // copied nodes whose remaining entries still point to old nodes
         path.emplace_back(root, ArtFrame<Threads>::before);
         while (!path.empty()) {
             const Ref old = path.back().forward();

@@ -16,7 +16,7 @@ namespace kvilt::memtable::detail {
 template <ThreadsTag Threads>
 struct ArtNode;
 
-// What a slot of a node holds: nothing, a record or a node.
+// The contents of a slot: a tagged pointer to a record or a node, or null.
 template <ThreadsTag Threads>
 class ArtRef {
 public:
@@ -40,19 +40,13 @@ private:
     std::uintptr_t bits_ = 0;
 };
 
-// The kinds of nodes, named by the number of children that they have room for. Each capacity fills pairs of cache
-// lines; eleven has room for the ten digits.
+// Node kinds, named after their capacity. The capacities are chosen to fill whole cache lines, and `eleven` has room
+// for all ten decimal digits.
 enum class ArtKind : std::uint8_t { four, eleven, twenty_four, sixty_one, all };
 
-// The first members of every node. All keys below a node share their first `depth` bytes, and the node stores the last
-// eight of them. Nodes with a single child do not exist (path compression): readers skip the bytes between, and compare
-// the whole key when they reach its record.
-//
-// There is one writer, and readers take no locks. The last store of add() publishes a child, and storing null in its
-// slot removes it. A slot is never used again for another byte; a node that is full of removed children is copied
-// instead. So a reader that is in a node, even if the node has been replaced, finds every child that is in the tree all
-// the time under its own byte. A node in the tree has at least two entries, and one that was replaced keeps at least
-// one of them.
+// The header common to all node kinds. All keys below a node share their first `depth` bytes, of which the node stores
+// the last eight. Paths are compressed, so no node has a single entry. Lookups skip the compressed bytes and compare
+// the full key when they reach a record. ArtIndex lists the invariants that make concurrent reads safe.
 template <ThreadsTag Threads>
 struct ArtNode {
     using Ref = ArtRef<Threads>;
@@ -60,25 +54,25 @@ struct ArtNode {
 
     const std::uint32_t depth;
     const ArtKind kind;
-    typename Threads::template Atomic<std::uint8_t> used{0}; // slots in use, in order (not in kind all)
-    std::uint16_t live = 0;                                  // number of entries that are not null; for the writer only
+    typename Threads::template Atomic<std::uint8_t> used{0}; // slots assigned so far; unused in ArtKind::all
+    std::uint16_t live = 0;                                  // non-null entries; writer only
     const std::uint64_t prefix;
-    Slot terminator{Ref{}}; // the record of the key that has exactly `depth` bytes
+    Slot terminator{Ref{}}; // the record whose key is exactly `depth` bytes long
 
     ArtNode(ArtKind of, std::uint32_t at, std::uint64_t last_shared) noexcept
         : depth(at), kind(of), prefix(last_shared) {}
 
     static constexpr std::size_t prefix_bytes = sizeof(prefix);
 
-    // Prefetches the whole of a small node, and the beginning of a large one.
+    // Prefetches all of a small node, or the start of a large one.
     static void prefetch(const ArtNode* node) noexcept { prefetch_lines(node, 2); }
 
-    // The byte that all keys below have at `position`, which must be one of the last eight before `depth`.
+    // Returns the byte that all keys below this node have at `position`, which must be in [depth - 8, depth).
     std::uint8_t prefix_byte(std::size_t position) const noexcept {
         return static_cast<std::uint8_t>(prefix >> (8 * (position + prefix_bytes - depth)));
     }
 
-    // The `prefix` of a node whose keys begin with `shared`.
+    // Computes the `prefix` field for a node whose keys start with `shared`.
     static std::uint64_t tail(Bytes shared) noexcept {
         const std::size_t bytes = std::min(shared.size(), prefix_bytes);
         char last[prefix_bytes] = {};
@@ -87,13 +81,14 @@ struct ArtNode {
     }
 };
 
-// A node that stores its children in the order in which they were added.
+// A node that stores its children in insertion order.
 template <ThreadsTag Threads, ArtKind Kind, std::size_t Capacity>
 struct ArtSmall : ArtNode<Threads> {
     using typename ArtNode<Threads>::Ref;
     using typename ArtNode<Threads>::Slot;
 
-    std::array<typename Threads::template Atomic<std::uint64_t>, (Capacity + 7) / 8> bytes{}; // eight to a word
+    std::array<typename Threads::template Atomic<std::uint64_t>, (Capacity + 7) / 8>
+        bytes{}; // key bytes, eight per word
     std::array<Slot, Capacity> children{};
 
     ArtSmall(std::uint32_t at, std::uint64_t last_shared) noexcept : ArtNode<Threads>(Kind, at, last_shared) {}
@@ -104,13 +99,13 @@ struct ArtSmall : ArtNode<Threads> {
         return find_from<0>(byte, this->used.load(std::memory_order_acquire));
     }
 
-    // Searches `bytes` from this word on. Recursive, because g++ joins the exits of a loop at a cost of four
-    // instructions.
+    // Searches `bytes` starting at `word`. It is recursive because g++ spends four extra instructions merging the exits
+    // of a loop.
     template <std::size_t word>
     [[gnu::always_inline]] Slot* find_from(std::uint8_t byte, std::size_t count) noexcept {
         constexpr std::uint64_t ones = 0x0101'0101'0101'0101, highs = ones << 7;
         const std::uint64_t differing = bytes[word].load(std::memory_order_relaxed) ^ (ones * byte);
-        const std::uint64_t equal = (differing - ones) & ~differing & highs; // only its lowest bit is exact
+        const std::uint64_t equal = (differing - ones) & ~differing & highs; // only the lowest set bit is reliable
         if (equal != 0) {
             const std::size_t at = 8 * word + static_cast<unsigned>(std::countr_zero(equal)) / 8;
             return at < count ? &children[at] : nullptr;
@@ -128,7 +123,7 @@ struct ArtSmall : ArtNode<Threads> {
         this->used.store(static_cast<std::uint8_t>(at + 1), std::memory_order_release);
     }
 
-    // Visits all bytes and their children, null ones too, until `visit` returns true.
+    // Visits each key byte and its child, including null children, until `visit` returns true.
     template <class Visitor>
     bool any_child(Visitor visit) const noexcept {
         const std::size_t count = this->used.load(std::memory_order_acquire);
@@ -141,14 +136,14 @@ struct ArtSmall : ArtNode<Threads> {
     }
 };
 
-// A node with a table that maps each byte to the number of a slot.
+// A node with a lookup table from key byte to slot number.
 template <ThreadsTag Threads>
 struct ArtIndexed : ArtNode<Threads> {
     using typename ArtNode<Threads>::Ref;
     using typename ArtNode<Threads>::Slot;
     static constexpr std::size_t capacity = 61;
 
-    std::array<typename Threads::template Atomic<std::uint8_t>, 256> numbers{}; // from 1 on; 0 means no child
+    std::array<typename Threads::template Atomic<std::uint8_t>, 256> numbers{}; // 1-based; 0 means no child
     std::array<Slot, capacity> children{};
 
     ArtIndexed(std::uint32_t at, std::uint64_t last_shared) noexcept
@@ -181,7 +176,7 @@ struct ArtIndexed : ArtNode<Threads> {
     }
 };
 
-// A node with a slot for each byte.
+// A node with one slot for every possible key byte.
 template <ThreadsTag Threads>
 struct ArtFull : ArtNode<Threads> {
     using typename ArtNode<Threads>::Ref;
@@ -210,7 +205,7 @@ using Art11 = ArtSmall<Threads, ArtKind::eleven, 11>;
 template <ThreadsTag Threads>
 using Art24 = ArtSmall<Threads, ArtKind::twenty_four, 24>;
 
-// Calls `action` with the node, cast to its own type.
+// Calls `action` with the node downcast to its concrete type.
 template <ThreadsTag Threads, class Action>
 [[gnu::always_inline]] inline decltype(auto) visit_node(ArtNode<Threads>& node, Action action) {
     switch (node.kind) {

@@ -1,4 +1,4 @@
-// Comparing keys with the bytes that the nodes of the radix tree leave out.
+// Compares keys against the compressed paths of the radix tree.
 #pragma once
 
 #include <kvilt/detail/memtable/art_node.hpp>
@@ -8,8 +8,8 @@
 
 namespace kvilt::memtable::detail {
 
-// The first position at or behind `from` where two keys differ, given that they are equal before it. If one is a prefix
-// of the other it is the length of the shorter one.
+// Returns the first position at or after `from` where the keys differ, assuming that they are equal before it. If one
+// is a prefix of the other, returns the length of the shorter key.
 inline std::size_t first_difference(Bytes a, Bytes b, std::size_t from) noexcept {
     const std::size_t end = std::min(a.size(), b.size());
     for (; from + 8 <= end; from += 8) {
@@ -31,7 +31,7 @@ template <ThreadsTag Threads>
     return slot == nullptr ? ArtRef<Threads>{} : slot->load(std::memory_order_acquire);
 }
 
-// The first entry of the node that is not null. A reader may find none if the writer changes entries at the same time.
+// Returns the node's first non-null entry. A reader that races with the writer may find none.
 template <ThreadsTag Threads>
 ArtRef<Threads> any_entry(ArtNode<Threads>& node) noexcept {
     ArtRef<Threads> found = node.terminator.load(std::memory_order_acquire);
@@ -45,8 +45,8 @@ ArtRef<Threads> any_entry(ArtNode<Threads>& node) noexcept {
     return found;
 }
 
-// Returns a record below `top`: mostly the same one each time, so that it stays in the cache. A node always has at
-// least one entry.
+// Returns some record below `top`. It is usually the same one each time, so it tends to be in cache. The inner loop
+// terminates because a node always has at least one entry.
 template <ThreadsTag Threads>
 const LogRecord* any_record(ArtNode<Threads>& top) noexcept {
     using Ref = ArtRef<Threads>;
@@ -59,16 +59,16 @@ const LogRecord* any_record(ArtNode<Threads>& top) noexcept {
     return at.record();
 }
 
-// The byte that all keys below `node` have at `position`, which is less than the node's depth.
+// Returns the byte that all keys below `node` have at `position`, which must be less than the node's depth.
 template <ThreadsTag Threads>
 std::uint8_t shared_byte(ArtNode<Threads>& node, std::size_t position) noexcept {
     if (node.depth - position <= node.prefix_bytes) return node.prefix_byte(position);
     return byte_at(any_record(node)->key(), position);
 }
 
-// The first position where `key` differs from the keys below `node`, given that they are equal up to `from`. It is the
-// length of `key` if that is shorter, and the depth of the node if they do not differ before it. The node must store
-// the bytes from `from` on.
+// Returns the first position where `key` diverges from the path of `node`, assuming that they match up to `from`. If
+// there is no mismatch, returns the smaller of the key's length and the node's depth. The node's stored prefix must
+// cover the bytes from `from` onwards.
 template <ThreadsTag Threads>
 [[gnu::always_inline]] inline std::size_t prefix_difference(const ArtNode<Threads>& node, Bytes key,
                                                             std::size_t from) noexcept {
@@ -86,19 +86,20 @@ template <ThreadsTag Threads>
     return from;
 }
 
-// The same for any node; it may have to read a record.
+// Like prefix_difference(), but works for any node, reading a record if the stored prefix is too short.
 template <ThreadsTag Threads>
 std::size_t first_difference(ArtNode<Threads>& node, Bytes key, std::size_t from) noexcept {
     if (node.depth - from <= node.prefix_bytes) return prefix_difference(node, key, from);
     return first_difference(key, any_record(node)->key().substr(0, node.depth), from);
 }
 
-// Caches the path of one node, for the writer. If all keys share a long prefix, the node at the top does not store all
-// of it, and without the cache each put would have to find a record to compare with.
+// Caches the full path of one node for the writer. If all keys share a long prefix, the top node cannot store all of
+// it, and without this cache every put would have to find a record to compare against.
 template <ThreadsTag Threads>
 class ArtPathCache {
 public:
-    // first_difference() for a node that has more than `prefix_bytes` bytes behind `from`.
+    // Equivalent to the free function first_difference(), for a node whose path extends more than `prefix_bytes` beyond
+    // `from`.
     [[gnu::noinline]] std::size_t first_difference(ArtNode<Threads>& node, Bytes key, std::size_t from) noexcept {
         const std::size_t depth = node.depth;
         if (depth > bytes_max) [[unlikely]]
@@ -109,7 +110,7 @@ public:
         }
         return detail::first_difference(key, {path_.data(), depth}, from);
     }
-    // The tree must call it before it frees a node, because another node may get the same address.
+    // Must be called before a node is freed, because another node may reuse its address.
     void invalidate(const ArtNode<Threads>& node) noexcept {
         if (node_ == &node) node_ = nullptr;
     }

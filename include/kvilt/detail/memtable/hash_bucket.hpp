@@ -1,4 +1,4 @@
-// A small hash table with open addressing. The hash index consists of such buckets and grows by one at a time.
+// A small open-addressing hash table. The hash index is made of these buckets, and grows one bucket at a time.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -12,9 +12,9 @@
 
 namespace kvilt::memtable::detail {
 
-// The content of a slot in one word: the address of a record in bits 3 to 47, the mark of caches in bit 0, and in the
-// other bits a tag of 18 bits of the key's hash. The highest bits of the tag give the home slot of the key, so that a
-// bucket can grow without reading a key.
+// The contents of a slot, packed into one word. Bits 3 to 47 hold the record's address, bit 0 is the reference bit used
+// by caches, and the other 18 bits are a tag taken from the key's hash. The top bits of the tag determine the key's
+// home slot, so a bucket can grow without reading any keys.
 class HashWord {
 public:
     HashWord() = default;
@@ -36,8 +36,8 @@ public:
     HashWord with_mark() const noexcept { return HashWord(bits_ | mark_bit); }
     HashWord without_mark() const noexcept { return HashWord(bits_ & ~mark_bit); }
 
-    // The slot where the search for a key begins, its home slot, among 2^slot_bits slots. A word has only 16 bits for
-    // it: if there are more slots, as for keys whose hashes agree, records form clusters.
+    // Returns the slot, out of 2^slot_bits, at which probing for a key starts. Only 16 bits of the tag are available
+    // for this, so records cluster in larger buckets. Those arise only when many hashes collide.
     static std::size_t home_slot(std::uint64_t hash, unsigned slot_bits) noexcept {
         const std::uint64_t known = hash >> 48;
         return slot_bits <= 16 ? known >> (16 - slot_bits) : known << (slot_bits - 16);
@@ -52,8 +52,8 @@ private:
     std::uint64_t bits_ = 0;
 };
 
-// The header of a bucket. Behind it are the slots, and then for each slot those bits of its key's hash by which the
-// directory chooses a bucket: so splitting a bucket reads no key. Only the writer uses the counts and these bits.
+// The header of a bucket. It is followed by the slots, and then by the directory bits of each slot's hash, so that a
+// split does not have to read any keys. Only the writer uses the counts and the directory bits.
 template <ThreadsTag Threads>
 struct alignas(64) HashBucket {
     using Slot = typename Threads::template Atomic<HashWord>;
@@ -61,7 +61,7 @@ struct alignas(64) HashBucket {
 
     std::uint32_t live = 0;
     std::uint32_t used = 0; // live and deleted slots
-    const unsigned depth;   // how many directory bits all its keys have in common
+    const unsigned depth;   // the number of directory bits that all its keys share
 
     explicit HashBucket(unsigned shared_bits) : depth(shared_bits) {}
     Slot* slots() noexcept { return reinterpret_cast<Slot*>(this + 1); }
@@ -74,7 +74,7 @@ struct alignas(64) HashBucket {
     }
 };
 
-// The address of a bucket and its number of slots in one word, so that a look-up need not read the header.
+// Packs a bucket's address and size into one word, so that a lookup does not have to read the header.
 template <ThreadsTag Threads>
 class HashBucketRef {
 public:
@@ -97,7 +97,7 @@ public:
     std::size_t used_max() const noexcept { return slot_count() / 4 * 3; }
 
     struct Place {
-        Slot* slot = nullptr; // null if the key is not there
+        Slot* slot = nullptr; // null if the key is absent
         HashWord word{};
     };
 
@@ -113,7 +113,7 @@ public:
     void prefetch(std::uint64_t hash) const noexcept {
         prefetch_line(bucket()->slots() + HashWord::home_slot(hash, slot_bits()));
     }
-    // The record that find() would compare first.
+    // Returns the first record that find() would compare against the key.
     const LogRecord* first_tagged(std::uint64_t hash) const noexcept {
         Slot* const slots = bucket()->slots();
         for (std::size_t at = HashWord::home_slot(hash, slot_bits());; at = (at + 1) & mask()) {
@@ -123,7 +123,7 @@ public:
         }
     }
 
-    // Adds a word, for the writer. The key must not be in the bucket, and the bucket must have room.
+    // Inserts a word. The key must be absent and the bucket must have room. Only the writer may call this.
     [[gnu::always_inline]] void add(HashWord word, DirectoryBits directory_bits) const noexcept {
         Bucket& head = *bucket();
         Slot* const slots = head.slots();
@@ -139,8 +139,8 @@ public:
         slots[at].store(word, std::memory_order_release);
     }
 
-    // Removes a slot's record, for the writer. Live words never move, so that a concurrent reader cannot miss one.
-    // Deleted slots in front of an empty slot become empty too: no search has to pass them.
+    // Removes the record in `slot`. Only the writer may call this. Live words never move, so a concurrent reader cannot
+    // miss one. Deleted slots that directly precede an empty slot become empty too, since no probe needs to cross them.
     void remove(Slot* slot) const noexcept {
         Bucket& head = *bucket();
         Slot* const slots = head.slots();

@@ -1,5 +1,5 @@
-// Extendible hashing: a directory of small buckets, each of which grows and splits by itself. So no put has to wait for
-// the copying of more than one bucket.
+// An extendible hash table: a directory of small buckets that grow and split independently. This avoids the pause of
+// rehashing the whole table during a put.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -15,16 +15,16 @@
 
 namespace kvilt::memtable::detail {
 
-// A random seed, the same as long as the process lives. An attacker who does not know it cannot choose keys that share
-// a bucket. Nothing on disk depends on it.
+// Returns a random seed that is fixed for the life of the process. Without knowing it, an attacker cannot choose keys
+// that collide. Nothing on disk depends on the seed.
 inline std::uint64_t process_seed() {
     static const std::uint64_t seed = kvilt::detail::PosixRandom().next();
     return seed;
 }
 
-// One writer, and any number of readers without locks. A bucket never changes so that a reader could miss a key. To
-// grow, split or shrink a bucket the writer makes a copy and publishes it in the directory. With `Marks`, find() marks
-// the records that it returns.
+// Supports one writer and any number of lock-free readers. In-place changes never make a reader miss a key. To grow,
+// split or shrink a bucket, the writer builds a copy and publishes it in the directory. If `Marks` is set, find() sets
+// the reference bit of the record that it returns.
 template <ThreadsTag Threads, bool Marks>
 class HashIndex {
     using Bucket = HashBucket<Threads>;
@@ -102,20 +102,20 @@ public:
         count_.store(count() - 1, std::memory_order_relaxed);
         if (bucket.slot_bits() > slot_bits_min && bucket.bucket()->live < bucket.slot_count() / 4) {
             KVILT_TRY_BLOCK { rebuild(bucket, hash, bucket.slot_bits() - 1); }
-            KVILT_CATCH(const std::bad_alloc&) { // the bucket stays as large as it was
+            KVILT_CATCH(const std::bad_alloc&) { // keep the larger bucket
             }
         }
         if (pool_.mostly_free()) pool_.compact([this] { move_buckets(); });
     }
 
-    // find() without marking.
+    // Like find(), but does not set the reference bit.
     LogRecord* peek(Bytes key) const {
         const auto hash = hash_of(key);
         const auto place = bucket_of(hash).find(hash, key);
         return place.slot != nullptr ? place.word.record() : nullptr;
     }
 
-    // Returns whether `head` is the newest record of its key and marked, and clears the mark.
+    // Clears the reference bit of `head`. Returns true if `head` is the newest record of its key and the bit was set.
     bool test_and_clear_mark(LogRecord* head) {
         const auto place = place_of(head);
         if (place.slot == nullptr || !place.word.marked()) return false;
@@ -129,7 +129,7 @@ public:
         BucketRef last{};
         for (std::size_t at = 0; at < directory.count(); ++at) {
             const BucketRef bucket = directory.entries[at].load(std::memory_order_acquire);
-            if (bucket == last) continue; // the entries of one bucket are neighbours
+            if (bucket == last) continue; // a bucket's directory entries are adjacent
             bucket.for_each([&](HashWord word, std::size_t) { visit(word.record()); });
             last = bucket;
         }
@@ -140,8 +140,8 @@ public:
 
 private:
     static constexpr unsigned slot_bits_min = 3;
-    static constexpr unsigned slot_bits_split = 12; // a bucket of 4096 slots splits
-    static constexpr unsigned slot_bits_max = 24;   // for keys that cannot be separated by splitting
+    static constexpr unsigned slot_bits_split = 12; // a bucket splits when it reaches 4096 slots
+    static constexpr unsigned slot_bits_max = 24;   // for keys that splitting cannot separate
     static constexpr unsigned depth_max = 32;
 
     static constexpr std::size_t size_classes = slot_bits_max - slot_bits_min + 1;
@@ -152,7 +152,7 @@ private:
         return bytes;
     }
 
-    // The directory: an entry for each value of the hash bits that follow the tag.
+    // The directory has one entry for each value of the `depth` hash bits that follow the tag.
     struct Directory {
         using Entry = typename Threads::template Atomic<BucketRef>;
 
@@ -185,7 +185,7 @@ private:
         return place.word.record() == head ? place : typename BucketRef::Place{};
     }
 
-    // If the writer stores to the slot at the same time the mark may get lost, but never a record.
+    // A race with the writer can lose the reference bit, but never a record.
     static void mark(Slot* slot, HashWord word) noexcept {
         if constexpr (Threads::many)
             slot->compare_exchange_strong(word, word.with_mark(), std::memory_order_relaxed);
@@ -200,8 +200,8 @@ private:
     }
     void retire(BucketRef bucket) noexcept { pool_.retire(bucket.bucket(), bucket.slot_bits() - slot_bits_min); }
 
-    // Makes room in the full bucket of `hash`: removes deleted slots, doubles it or splits it. Returns the bucket that
-    // replaces it.
+    // Makes room in the full bucket for `hash` by purging deleted slots, doubling it or splitting it. Returns the new
+    // bucket for `hash`.
     BucketRef make_room(BucketRef full, std::uint64_t hash) {
         const bool crowded = full.bucket()->live >= full.slot_count() / 2;
         if (!crowded) return rebuild(full, hash, full.slot_bits());
@@ -213,8 +213,8 @@ private:
         return rebuild(full, hash, full.slot_bits() + 1);
     }
 
-    // Whether the bucket should be split rather than doubled. Not if all its keys would go to one half, nor if the
-    // directory would grow faster than the index.
+    // Returns true if the bucket should be split rather than doubled. Splitting is pointless if all keys would land in
+    // the same half, and is avoided if the directory would grow faster than the index.
     bool may_split(BucketRef full) const noexcept {
         const Directory& directory = *directory_.load(std::memory_order_relaxed);
         const unsigned depth = full.bucket()->depth;
@@ -264,16 +264,16 @@ private:
         retire(full);
     }
 
-    // Which half of a split bucket a key goes to. If the directory has more than 16 bits, from two hundred million keys
-    // on, the key must be read.
+    // Decides which half of a split bucket a key belongs to. The key has to be read only if the directory has more than
+    // 16 bits, which happens at about two hundred million keys.
     bool in_upper_half(HashWord word, DirectoryBits directory_bits, unsigned depth) const noexcept {
         constexpr unsigned known = std::numeric_limits<DirectoryBits>::digits;
         if (depth < known) return (directory_bits >> (known - 1 - depth) & 1) != 0;
         return (hash_of(word.record()->key()) << 16 << depth) >> 63 != 0;
     }
 
-    // Copies the whole index to fresh memory, after it has shrunk much, and merges buckets that have few keys. Reads no
-    // key.
+    // Copies the whole index to fresh memory after it has shrunk substantially, merging sparse buckets. It does not
+    // read any keys.
     void move_buckets() {
         const Directory& before = *directory_.load(std::memory_order_relaxed);
         unsigned depth = static_cast<unsigned>(std::bit_width(count() / 1024));
@@ -309,7 +309,7 @@ private:
         directory_bytes_.store(directory->count() * sizeof(BucketRef), std::memory_order_relaxed);
         Directory* const before = directory_.exchange(directory.release(), std::memory_order_seq_cst);
         KVILT_TRY_BLOCK { epochs_.retire_delete(birth_epoch_, before); }
-        KVILT_CATCH(const std::bad_alloc&) { // never freed, because a reader may still use it
+        KVILT_CATCH(const std::bad_alloc&) { // leak it, because a reader may still be using it
         }
     }
 

@@ -1,4 +1,4 @@
-// The first record of each part of a batch that spans several shards: it lists all parts, so that recovery can find out
+// The descriptor that starts each part of a cross-shard batch. It lists all the parts, so that recovery can tell
 // whether the batch is complete.
 // docs/formats/log.md
 #pragma once
@@ -11,7 +11,7 @@
 
 namespace kvilt::cluster {
 
-// For each part: u64 shard | u64 first sequence.
+// The encoding is one entry per part: u64 shard | u64 first sequence.
 class BatchParts {
 public:
     static constexpr std::size_t entry_bytes = 16;
@@ -34,7 +34,7 @@ public:
         return all_of([shards](std::size_t shard, Sequence) { return shard < shards; });
     }
 
-    // judge(std::size_t shard, Sequence first) -> bool
+    // Returns true if `judge(std::size_t shard, Sequence first)` is true for every entry.
     template <class Judge>
     bool all_of(Judge judge) const {
         for (std::size_t at = 0; at < text_.size(); at += entry_bytes)

@@ -1,4 +1,4 @@
-// Batches that span several shards: all shards get their part or none does, also across a crash.
+// Cross-shard batches, which are applied to all of their shards or to none, even across a crash.
 // docs/decisions/0002-batches-over-shards.md
 #pragma once
 
@@ -15,6 +15,19 @@
 
 namespace kvilt::cluster {
 
+// There is no coordinator log. The batch is split into one part per shard, and each part goes into that shard's own
+// log, preceded by a descriptor (BatchParts) that lists all the parts.
+//
+// 1. The writer locks of all involved shards are acquired in ascending order, and held until every part is published.
+//    Snapshots take the writer locks too, so a snapshot sees either the whole batch or none of it.
+// 2. Every part is staged before any is committed, and every part is committed before any is published. Running out of
+//    memory or room therefore leaves no trace.
+// 3. The descriptor holds the first sequence of each part, and the last sequence of each shard that was only read.
+//    Recovery keeps the batch only if every one of those shards has reached its sequence (see ShardOpener).
+// 4. If one part cannot be written, all shards of the batch become read-only. Otherwise a later record could reach the
+//    sequence of the missing part, and make the batch look complete.
+// 5. A durable write syncs all shards (see Router::synced()), so dropping an incomplete batch never discards a synced
+//    write.
 template <class P>
 class BatchWriter {
 public:
@@ -26,8 +39,8 @@ public:
 
     explicit BatchWriter(const std::vector<std::unique_ptr<Engine>>& shards) : shards_(shards) {}
 
-    // Every part lists all parts with their first sequences, and the shards in `read` with their last ones. Recovery
-    // keeps a batch only if it finds all of them. Returns whether holds() was true.
+    // Applies `parts` if `holds()` returns true, and returns the result of that check. `read` lists the additional
+    // shards that the check depends on. Both vectors are sorted by shard.
     template <class Condition>
     Result<bool> apply(const std::vector<Part>& parts, const std::vector<std::size_t>& read, Condition&& holds,
                        const WriteOptions& options) {
@@ -37,7 +50,7 @@ public:
             KVILT_TRY_ASSIGN(blocked, try_apply(parts, read, holds, applied));
             if (blocked == nullptr && !applied) return false;
             if (blocked == nullptr) break;
-            writing.unlock(); // this thread may wait for a transaction, whose commit needs the mutex
+            writing.unlock(); // this thread may wait for a transaction whose commit needs the mutex
             KVILT_TRY(blocked->maintenance().wait_for_room());
             writing.lock();
         }
@@ -48,14 +61,14 @@ public:
         return true;
     }
 
-    // While a thread holds it, no batch is written.
+    // Holding this mutex blocks all cross-shard batches.
     auto& mutex() noexcept { return mutex_; }
 
 private:
     using Staged = typename engine::Writer<P>::Staged;
     using Locks = std::vector<std::unique_lock<typename P::Threads::Mutex>>;
 
-    // Locks the writers of these shards in the order of their numbers, as Router::take_snapshot() does.
+    // Acquires the writer locks of these shards in ascending order, as Router::take_snapshot() does.
     Locks lock(const std::vector<Part>& parts, const std::vector<std::size_t>& read) const {
         Locks locks;
         auto next = read.begin();
@@ -70,7 +83,7 @@ private:
         return locks;
     }
 
-    // Returns null, or the shard that must first make room in memory.
+    // Returns the shard that must make room before the batch can be retried, or null if the attempt has finished.
     template <class Condition>
     Result<Engine*> try_apply(const std::vector<Part>& parts, const std::vector<std::size_t>& read, Condition& holds,
                               bool& applied) {
@@ -96,7 +109,7 @@ private:
 
     engine::Writer<P>& writer_of(const Part& part) const { return shards_[part.shard]->writer(); }
 
-    // Allocates all memory before the first part is written to a log, so that either all parts are written or none.
+    // Stages every part, which performs all allocations. If one throws, the parts already staged are rolled back.
     std::vector<Staged> stage(const std::vector<Part>& parts, const std::vector<std::size_t>& read,
                               std::size_t descriptor_bytes) {
         BatchParts descriptor;
@@ -126,8 +139,7 @@ private:
                                      });
     }
 
-    // If one part cannot be written, the other shards of the batch refuse further writes. Recovery regards a part as
-    // present if its shard has reached the part's sequence, so a later record could hide that a part is missing.
+    // Commits every part. If one fails, the others are rolled back and their shards become read-only (invariant 4).
     Result<void> commit(const std::vector<Part>& parts, const std::vector<Staged>& staged) {
         for (std::size_t failed = 0; failed < parts.size(); ++failed) {
             auto committed = writer_of(parts[failed]).commit(staged[failed]);

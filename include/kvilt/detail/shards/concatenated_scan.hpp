@@ -1,4 +1,4 @@
-// Scans shards one after the other, where each shard holds greater keys than the one before.
+// Scans range-partitioned shards one after another, which yields the keys in order.
 #pragma once
 
 #include <kvilt/detail/backend/cursor.hpp>
@@ -10,15 +10,15 @@
 
 namespace kvilt::cluster {
 
-// A detail::Cursor over at least one shard. It does not know the boundaries of the shards, so a pass seeks in every
-// shard up to the one that has its first entry.
+// A detail::Cursor over one or more shards. It does not know the shard boundaries, so a pass seeks in each shard in
+// turn until it finds its first entry.
 template <class P>
 class ConcatenatedScan : public kvilt::detail::CursorBase<ConcatenatedScan<P>> {
 public:
     explicit ConcatenatedScan(std::vector<engine::Scan<P>> scans) : scans_(std::move(scans)), current_(scans_.data()) {
         static_assert(kvilt::detail::Cursor<ConcatenatedScan>);
     }
-    ConcatenatedScan(ConcatenatedScan&&) noexcept = default; // no copies: current_ would point into the original
+    ConcatenatedScan(ConcatenatedScan&&) noexcept = default; // a copy's current_ would point into the original
     ConcatenatedScan& operator=(ConcatenatedScan&&) noexcept = default;
 
     Bytes key() const noexcept { return current_->key(); }
@@ -30,7 +30,7 @@ private:
     friend kvilt::detail::CursorBase<ConcatenatedScan>;
     using Direction = kvilt::detail::Direction;
 
-    // Without a gap, each scan is new or has run off the end at which this pass starts.
+    // If `gap` is empty, every scan is either new or positioned at the end where this pass starts.
     bool start(Direction direction, std::optional<Bytes> gap) {
         if (gap)
             for (auto& scan : scans_) scan.seek(*gap);

@@ -1,4 +1,4 @@
-// Merges the scans of several shards into one in key order.
+// Merges the scans of several shards into a single scan in key order.
 // docs/policies/partition.md
 #pragma once
 
@@ -11,8 +11,8 @@
 
 namespace kvilt::cluster {
 
-// A detail::Cursor over a heap of scans that have no key in common. Each step takes at most 2 * log2(shards)
-// comparisons. An error of one scan ends the whole scan, because the result would otherwise have a gap.
+// A detail::Cursor over a heap of scans with disjoint keys. Each step takes at most 2 * log2(shards) comparisons. An
+// error in any shard ends the whole scan, because the result would otherwise silently omit keys.
 template <class P>
 class MergedScan : public kvilt::detail::CursorBase<MergedScan<P>> {
 public:
@@ -29,7 +29,7 @@ private:
     friend kvilt::detail::CursorBase<MergedScan>;
     using Direction = kvilt::detail::Direction;
 
-    // Without a gap, each scan is new or has run off the end at which this pass starts.
+    // If `gap` is empty, every scan is either new or positioned at the end where this pass starts.
     bool start(Direction direction, std::optional<Bytes> gap) {
         reverse_ = direction == Direction::backward;
         heap_.clear();
@@ -75,7 +75,7 @@ private:
     }
 
     std::vector<engine::Scan<P>> scans_;
-    std::vector<std::size_t> heap_{}; // scans that are on an entry
+    std::vector<std::size_t> heap_{}; // the scans that are positioned on an entry
     Result<void> status_{};
     bool reverse_ = false;
 };

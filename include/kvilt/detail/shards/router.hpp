@@ -1,5 +1,5 @@
-// A store of several engines in one process, each in its own directory. Calls go directly to the engine that owns the
-// key.
+// A sharded store: several engines in one process, each with its own directory. Calls go straight to the engine that
+// owns the key.
 // docs/policies/partition.md
 #pragma once
 
@@ -22,19 +22,19 @@
 
 namespace kvilt::cluster {
 
-// A Backend: see docs/design/backend.md.
+// Implements the Backend concept (docs/design/backend.md).
 //
-// Each node of the partition has one engine, which is called a shard here and on disk. Thread-safe under threads::Many:
-// threads write to different shards in parallel. A batch that spans several shards locks the writers of all of them, in
-// the order of their numbers.
+// Each node of the partition policy has one engine, which is called a shard both here and on disk. The router is
+// thread-safe under threads::Many, and writes to different shards run in parallel. BatchWriter handles batches that
+// span several shards.
 template <class P, PartitionPolicy Partition>
 class Router final : private engine::ShardGroup {
-    static constexpr bool expires = P::expires; // all shards then share one clock
+    static constexpr bool expires = P::expires; // if so, all shards share one clock
 
 public:
     using Policies = P;
     using Engine = engine::Engine<P>;
-    using ReadPoint = std::vector<typename engine::SnapshotsOf<P>::type::Mark>; // one for each shard
+    using ReadPoint = std::vector<typename engine::SnapshotsOf<P>::type::Mark>; // one per shard
     using Map = typename Partition::Map;
     using ScanCursor = std::conditional_t<scatters<Partition>, MergedScan<P>, ConcatenatedScan<P>>;
     using StoreDirectory = engine::StoreDirectoryOf<P>;
@@ -79,7 +79,7 @@ public:
             shard->state().exclusive_use.share_with(exclusive_use_);
         }
     }
-    // A shard's maintenance calls the other shards, so it stops in all of them before the first one is destroyed.
+    // A shard's maintenance calls into the other shards, so all maintenance must stop before any shard is destroyed.
     ~Router() {
         stop_expiry();
         for (auto& shard : shards_) shard->maintenance().stop();
@@ -111,9 +111,9 @@ public:
         return commit_if(batch, [&] { return kvilt::detail::all_equal(*this, condition); }, options, std::move(read));
     }
 
-    // Applies the batch if check() returns true, as a Result<bool>. Returns whether it did. `read` are the shards on
-    // which check() depends, sorted: their writers are locked with those that the batch changes, and a crash that loses
-    // what was read there also loses the batch.
+    // Applies the batch if `check()`, which returns Result<bool>, yields true. Returns the result of the check. `read`
+    // is the sorted list of shards that the check depends on. Those shards are locked along with the ones being
+    // written, and a crash that loses the data read from them also loses the batch.
     template <class Check>
     Result<bool> commit_if(const Batch& batch, Check&& check, const WriteOptions& options,
                            std::vector<std::size_t> read) {
@@ -166,7 +166,7 @@ public:
         return shards_[shard]->read(key, in_shard(at, shard), std::forward<Use>(use));
     }
 
-    // One shard after the other if their keys are in that order, else merged.
+    // Concatenates the shards' scans if the shards are in key order, and merges them otherwise.
     ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const
         requires(Map::ordered || scatters<Partition>)
     {
@@ -184,7 +184,7 @@ public:
         return shards_[shard]->cursor(std::move(range), in_shard(at, shard), KeySpace::all);
     }
 
-    // One sequence for each shard, taken while no thread writes to any shard. All check TTLs against the same time.
+    // Takes a snapshot of every shard while holding all writer locks. The snapshots share one time for TTL checks.
     ReadPoint take_snapshot() const {
         const auto entered = exclusive_use_.enter();
         const auto locks = lock_all();
@@ -228,7 +228,7 @@ public:
         return shards_.front()->time_until(deadline);
     }
 
-    // ---- upkeep
+    // ---- maintenance
 
     Result<void> sync()
         requires P::durable
@@ -263,8 +263,8 @@ public:
         return closed;
     }
 
-    // Holds back batches that span several shards, so that the copies of all shards contain the same batches. Copies
-    // the shard with the catalogue of maps last, so that it lists every map of which another copy has rows.
+    // Blocks cross-shard batches, so that the copies of all shards contain the same batches. The shard with the
+    // catalogue is copied last, so that it lists every collection that has rows in the other copies.
     Result<void> checkpoint(const std::string& directory)
         requires P::on_disk
     {
@@ -282,7 +282,7 @@ public:
         return {};
     }
 
-    // While the returned lock exists, no checkpoint is made.
+    // Blocks checkpoints for as long as the returned lock is held.
     auto hold_back_checkpoints() { return std::unique_lock(batches_.mutex()); }
     void wait_for_checkpoint() { const std::lock_guard passed(batches_.mutex()); }
 
@@ -325,8 +325,8 @@ private:
             for (auto& shard : shards_) shard->expiry().stop();
     }
 
-    // The first deadline changes the format of a store on disk, which the first shard records for all. No checkpoint
-    // may have a deadline in one shard and lack that format.
+    // The first deadline changes the on-disk format, which the first shard records for the whole store. Checkpoints are
+    // blocked so that none can contain a deadline without the format marker.
     Result<void> enable_expiry_for(const PutOptions& options)
         requires expires
     {
@@ -337,7 +337,7 @@ private:
         return expiry.enable();
     }
 
-    // Returns whether anything had expired.
+    // Returns true if any records were dropped.
     bool drop_expired()
         requires expires
     {
@@ -354,8 +354,8 @@ private:
         return first;
     }
 
-    // A durable write syncs all shards. If it synced only its own, a power loss could keep it and lose an earlier
-    // acknowledged write on another shard; or recovery could cut it off together with an incomplete batch before it.
+    // A durable write syncs all shards. If it synced only its own, a power loss could keep this write but lose an
+    // earlier one on another shard. Recovery could also discard it along with an incomplete batch that precedes it.
     template <class Options, class Write>
     auto synced(const Options& options, Write write) -> decltype(write(options)) {
         if (!shards_.front()->syncs({.sync = options.sync})) return write(options);
@@ -368,8 +368,8 @@ private:
         return written;
     }
 
-    // If one shard fails to sync, all become read-only: they may have taken parts of a batch that the failed shard has
-    // lost.
+    // If one shard fails to sync, all become read-only, because they may hold parts of a batch that the failed shard
+    // has lost.
     Result<void> make_durable() override {
         if constexpr (P::durable)
             for (auto& shard : shards_)
@@ -380,7 +380,7 @@ private:
         return {};
     }
 
-    // Checks that the directories of the store and of all shards are still there.
+    // Checks that the directories of the store and of every shard still exist.
     Result<void> check_present() {
         Result<void> there;
         if constexpr (P::on_disk) {
@@ -421,7 +421,7 @@ private:
         };
         batch.for_each([&](const LogRecord& record) {
             if (record.kind() != Kind::range_tombstone) return add(shard_index(record.key()), record);
-            for (std::size_t shard = 0; shard < shards_.size(); ++shard) add(shard, record); // any may have such keys
+            for (std::size_t shard = 0; shard < shards_.size(); ++shard) add(shard, record); // a range can span shards
         });
         std::sort(parts.begin(), parts.end(), [](const Part& a, const Part& b) { return a.shard < b.shard; });
         return parts;

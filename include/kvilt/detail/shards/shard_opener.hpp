@@ -1,4 +1,4 @@
-// Opens all shards of a store together, and drops batches that span several shards and are not complete.
+// Opens all shards of a store together, and discards incomplete cross-shard batches.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -18,9 +18,9 @@ inline std::string shard_directory(const std::string& directory, std::size_t sha
     return directory + "/shard-" + std::to_string(shard);
 }
 
-// The store's directory contains a lock, and a manifest with the file formats and the partition's layout. The manifest
-// is written when all shards exist. So a shard that is missing later is an error, and is never replaced by an empty
-// one.
+// The store's top-level directory holds the lock, and a manifest that records the file formats and the partition
+// layout. That manifest is written only after all shards exist. A shard that goes missing later is therefore an error,
+// and is never silently replaced with an empty one.
 template <class P>
     requires P::on_disk
 class ShardOpener {
@@ -46,7 +46,8 @@ public:
         if constexpr (P::durable) KVILT_TRY(drop_incomplete_batches());
         if (!options_.read_only)
             for (std::size_t shard = 0; shard < nodes.size(); ++shard) KVILT_TRY(owner_of(nodes, shard).claim());
-        // An engine may flush or clean when it starts, so all parts of its batches must be durable by then.
+        // An engine may flush or clean as soon as it starts, so every shard must finish recovery before any engine
+        // does.
         std::vector<std::unique_ptr<engine::State<P>>> states;
         for (Shard& shard : shards_) {
             KVILT_TRY_ASSIGN(state, shard.recovery.finish());
@@ -80,8 +81,8 @@ private:
                 chosen.empty() ? shard_directory(disk_.directory, shard) : files.absolute(chosen)};
     }
 
-    // If the user chose the directory, its manifest records the number of the shard, so that two directories cannot be
-    // exchanged.
+    // If the user chose the shard's directory, its manifest records the shard number, so that swapped directories are
+    // detected.
     Result<engine::Recovery<P>> begin(engine::EngineOptions<P> options, const NodeSpec& node) const {
         if (node.directory.empty())
             return engine::Recovery<P>::begin(std::move(options), shard_directory(disk_.directory, shards_.size()),
@@ -90,8 +91,8 @@ private:
         return engine::Recovery<P>::begin(std::move(options), node.directory, disk_.environment);
     }
 
-    // Cutting one log may remove a part that another log needs, so this repeats until nothing changes. It never removes
-    // synced writes: all parts of a batch are synced before anything after one of them is.
+    // Truncating one log can remove a part of a batch that another log contains, so this iterates to a fixed point. It
+    // never discards a synced write, because a write counts as synced only once all shards have been synced.
     Result<void> drop_incomplete_batches() {
         for (Shard& shard : shards_) KVILT_TRY(collect(shard));
         for (bool changed = true; changed;) {

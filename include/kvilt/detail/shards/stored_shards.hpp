@@ -1,4 +1,4 @@
-// Where nodes keep the records of each shard, also after shards were split.
+// Maps each shard of a ring to the location of its records on a node, taking shard splits into account.
 // docs/decisions/0047-a-split-moves-nothing.md
 #pragma once
 
@@ -10,28 +10,27 @@
 
 namespace kvilt::cluster {
 
-inline constexpr std::size_t shards_max = 4096; // to which splits lead; each node has digests of all
+inline constexpr std::size_t shards_max = 4096; // limits splitting, because every node keeps a digest per shard
 
-// The keys of `shard` from `key` on became a new shard, which got the next number.
+// Records that the keys of `shard` from `key` onwards became a new shard, with the next unused number.
 struct ShardSplit {
     ShardId shard = 0;
     std::string key{};
     friend bool operator==(const ShardSplit&, const ShardSplit&) = default;
 };
 
-// A stored key begins with the number of the shard that its key had when the ring was made: see StoredKey. A split does
-// not change that number. It only says between which keys the records of each part are.
+// A stored key starts with the number of the shard that owned it when the ring was created (see StoredKey). A split
+// never changes that prefix. It only defines the key range that each resulting shard covers.
 class StoredShards {
 public:
     explicit StoredShards(std::size_t shards) : first_shards_(shards) {}
 
     std::size_t count() const noexcept { return parts_.empty() ? first_shards_ : parts_.size(); }
-    // The number that stored keys begin with.
+    // Returns the prefix of this shard's stored keys.
     [[gnu::always_inline]] ShardId number(ShardId shard) const noexcept {
         return shard < first_shards_ ? shard : parts_[shard].number;
     }
-    // The records of a shard with this number: keys from the first one up to but not including the second one. Empty:
-    // there is no limit.
+    // Under that prefix, the shard covers the keys in [from, to). An empty bound means unbounded.
     Bytes from(ShardId shard) const noexcept { return parts_.empty() ? Bytes() : Bytes(parts_[shard].from); }
     Bytes to(ShardId shard) const noexcept { return parts_.empty() ? Bytes() : Bytes(parts_[shard].to); }
 
@@ -50,7 +49,7 @@ private:
     };
 
     std::size_t first_shards_;
-    std::vector<Part> parts_{}; // of all shards; empty if none was split
+    std::vector<Part> parts_{}; // one per shard; empty until the first split
 };
 
 } // namespace kvilt::cluster

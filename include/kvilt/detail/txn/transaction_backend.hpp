@@ -1,4 +1,4 @@
-// The backend of one attempt of a transaction, on top of the backend of its store.
+// The backend for one attempt of a transaction, layered on the backend of its store.
 // docs/decisions/0029-the-log-tells-of-conflicts.md, docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
@@ -14,22 +14,23 @@
 
 namespace kvilt::detail {
 
-// Measures one attempt of a transaction. It does nothing unless the store has a monitor: see <kvilt/monitoring.hpp>.
+// Times one attempt of a transaction. It does nothing unless the store has a monitor; see <kvilt/monitoring.hpp>.
 template <class Store>
 struct TransactionMonitor {
-    using Unmonitored = Store; // the transaction reads from it and commits to it
+    using Unmonitored = Store; // the backend that the transaction reads from and commits to
 
     explicit TransactionMonitor(Store&) noexcept {}
     static Store& unmonitored(Store& store) noexcept { return store; }
     static Result<bool> reported(Result<bool> committed) { return committed; }
 };
 
-// Reads from a snapshot, which it takes at the first read, and from its own writes. Buffers all writes until
-// try_commit(), and ignores their option `sync`. For one thread; destroy it before `Store`, the backend of the store.
+// Reads from the transaction's own writes and from a snapshot, which is taken on the first read. All writes are
+// buffered until try_commit(), and their `sync` option is ignored. Not thread-safe, and must be destroyed before
+// `Store`, the store's backend.
 //
-// With TTLs, time stands still within the transaction: a value that it has read or written stays visible to it until
-// the end, so a row and its index entries never disagree. If a value that it has read expires before the commit, the
-// transaction runs again, as if another writer had erased the value.
+// With TTLs, time stands still inside the transaction. A value that it has read or written stays visible until the end,
+// so a row and its index entries never disagree. If a value that it has read expires before the commit, the transaction
+// is retried as if another writer had erased that value.
 template <class Store>
 class TransactionBackend {
     using Monitor = TransactionMonitor<Store>;
@@ -39,7 +40,8 @@ class TransactionBackend {
     static constexpr bool ordered = Provides<Base, Capability::ordered_keys>;
 
 public:
-    // The one snapshot of the transaction, with the writes that it had made when the read point was taken.
+    // A read point is the transaction's single snapshot, plus the writes that it had made when the read point was
+    // taken.
     using ReadPoint = WriteSet::Reader;
     using ScanCursor = TransactionScan<Base, typename Base::ScanCursor, false>;
     using ShardCursor = TransactionScan<Base, ShardCursorOf<Base>, true>;
@@ -60,11 +62,11 @@ public:
 
     const void* store() const noexcept { return store_; }
 
-    // Writes everything, unless another commit has changed what was read here, or a fence no longer holds. Returns
-    // whether it did. Must be the last call if it returns true or an error.
+    // Commits the buffered writes and returns true, unless the read set has changed or a fence no longer holds. No
+    // other call may follow if it returns true or an error.
     Result<bool> try_commit(const WriteOptions& options) { return monitor_.reported(commit_writes(options)); }
 
-    // See engine::OptimisticCommit. Call it before the first read.
+    // See engine::OptimisticCommit. Must be called before the first read.
     void hold_back_writers(LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
 
     // ---- writing
@@ -97,7 +99,7 @@ public:
         return same;
     }
 
-    // These two erase the keys one by one, so the ranges become part of the read set.
+    // These two functions erase keys individually, so the ranges become part of the read set.
     Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options)
         requires ordered
     {
@@ -124,7 +126,7 @@ public:
     ReadPoint take_snapshot() const { return ReadPoint(writes_); }
     void release_snapshot(const ReadPoint&) const noexcept {}
 
-    // Finds the transaction's own write, or else the value at its snapshot. `use` must not write the same key.
+    // Reads the transaction's own write if there is one, and the snapshot otherwise. `use` must not write the same key.
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         if (const auto* const own = writes_.find(key, at.snapshot != nullptr ? at.snapshot->at() : writes_.last())) {
@@ -161,7 +163,7 @@ public:
 
     // ---- TTL
 
-    // Decides once, for a row and all its index entries, whether the TTL has already run out.
+    // Decides once, for a row and all of its index entries, whether the TTL has already elapsed.
     Result<Deadline> deadline_of(const PutOptions& options)
         requires expires
     {
@@ -181,7 +183,7 @@ public:
 
 private:
     Result<bool> commit_writes(const WriteOptions& options) {
-        if (writes_.empty()) return true; // what was read was there at the moment of the snapshot
+        if (writes_.empty()) return true; // a read-only transaction is serialized at its snapshot
         KVILT_TRY_ASSIGN(batch, writes_.batch());
         for (const auto& fence : fences_.fences()) batch.require(*fence);
         Result<bool> committed = commit_.commit(batch, reads_, options, read_until_);
@@ -189,7 +191,7 @@ private:
         return committed;
     }
 
-    // The fence of a write must hold now, and again at the commit.
+    // A write's fence must hold both now and at commit time.
     Result<void> require(const Fence& fence) {
         KVILT_TRY(fence.check());
         fences_.require(fence);
@@ -197,7 +199,7 @@ private:
     }
     static Result<void> require() noexcept { return {}; }
 
-    // Closes its cursor before each write of a batch, so that the write set can drop the versions that it replaces.
+    // Closes the cursor before applying each batch, so that the write set can drop the versions being replaced.
     Result<void> erase_each(std::size_t shard, Range rest) {
         constexpr std::size_t batch_bytes = 256_KiB;
         for (;;) {
@@ -215,7 +217,7 @@ private:
         }
     }
 
-    // Empty if `options` sets no TTL.
+    // Returns nullopt if `options` does not set a TTL.
     template <class Options>
     Result<std::optional<Deadline>> deadline_in([[maybe_unused]] const Options& options) {
         if constexpr (TtlOptions<Options>)
@@ -226,7 +228,7 @@ private:
         return std::optional<Deadline>();
     }
 
-    // Each value that the scan finds lowers read_until_.
+    // Opens a scan that lowers read_until_ to the earliest deadline that it encounters.
     template <class Scan>
     Scan open_scan(ReadAt<ReadPoint> own, const engine::ReadSet::Place& place, Range range) const {
         typename Base::ReadPoint stored = commit_.snapshot();
@@ -241,11 +243,11 @@ private:
 
     [[no_unique_address]] Monitor monitor_; // outlives commit_, so that hooks run after its locks are released
     const Store* store_;
-    mutable typename Base::Committer commit_; // changed by reads, as the other members are
+    mutable typename Base::Committer commit_; // mutable because reads update it, like the next two fields
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
-    Batch fences_{};                            // has no records
-    mutable Deadline read_until_ = no_deadline; // when the first value that was read expires
+    Batch fences_{};                            // holds only fences, never records
+    mutable Deadline read_until_ = no_deadline; // the earliest deadline of any value that was read
 };
 
 } // namespace kvilt::detail

@@ -1,4 +1,4 @@
-// Decides from the return value of a transaction's function whether to commit or to abort.
+// Uses the return value of a transaction's function to decide whether to commit or abort.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -15,7 +15,7 @@
 
 namespace kvilt::detail {
 
-// std::expected, and the types of other libraries that have its interface.
+// Matches std::expected and similar types from other libraries.
 template <class T>
 concept ExpectedLike = requires(const T& outcome) {
     typename T::value_type;
@@ -28,8 +28,8 @@ inline constexpr bool is_unexpected = false;
 template <class E>
 inline constexpr bool is_unexpected<std::unexpected<E>> = true;
 
-// Types whose purpose is to report an error. category() finds std::error_code, std::error_condition and those of Boost;
-// ok() finds the Status of Abseil, gRPC, LevelDB and RocksDB.
+// Matches types that exist to report errors. The category() test matches std::error_code, std::error_condition and
+// their Boost equivalents. The ok() test matches the Status types of Abseil, gRPC, LevelDB and RocksDB.
 template <class T>
 concept ErrorLike = std::same_as<T, Error> || std::same_as<T, Errc> || std::same_as<T, std::exception_ptr> ||
                     std::convertible_to<T*, const std::exception*> || is_unexpected<T> ||
@@ -38,8 +38,8 @@ concept ErrorLike = std::same_as<T, Error> || std::same_as<T, Errc> || std::same
                         { status.ok() } -> std::same_as<bool>;
                     };
 
-// Whether a T may carry an error that flatten() does not see: by itself, or within an optional, variant, pair or
-// tuple. Containers are data, such as a list of the rows that an import has skipped.
+// True if a T can carry an error that flatten() would miss, either directly or inside an optional, variant, pair or
+// tuple. Containers are treated as data, since they may be something like a list of rows that an import skipped.
 template <class T>
 struct HidesError : std::bool_constant<ErrorLike<T>> {};
 template <template <class...> class Wrapper, class... Parts>
@@ -59,7 +59,7 @@ struct HasClearOutcome {
                   "data, wrap it in a struct.");
 };
 
-// The error type that holds both the application's error E and the errors in `Others`.
+// An error type that can hold both the application's error E and the errors in `Others`.
 template <class E, class Others>
 struct JoinedError {
     static_assert(std::same_as<Others, Error> || std::same_as<Others, std::variant<E, Error>>,
@@ -74,7 +74,7 @@ struct JoinedError<Error, Others> {
 template <class E, class Others>
 struct JoinedError<std::variant<E, Error>, Others> : JoinedError<E, Others> {};
 
-// The outcome of a function that returns a T. It is never nested, so that one check tells whether the transaction has
+// The outcome of a function that returns T. It is never nested, so a single check tells whether the transaction
 // committed.
 template <class T>
 struct OutcomeOf {
@@ -87,7 +87,7 @@ struct OutcomeOf<T> {
     using type = std::expected<typename Inner::value_type, typename JoinedError<Own, typename Inner::error_type>::type>;
 };
 template <class E>
-struct OutcomeOf<std::unexpected<E>> { // rejected by HasClearOutcome, whose message should be the first error
+struct OutcomeOf<std::unexpected<E>> { // HasClearOutcome rejects this, and its message should come first
     using type = Result<void>;
 };
 
@@ -99,8 +99,9 @@ inline constexpr bool is_yes_or_no = std::same_as<T, bool>;
 template <class T>
 inline constexpr bool is_yes_or_no<std::optional<T>> = true;
 
-// The return type of transact(): the outcome, as an Answer if its value could be taken for the success of the call, and
-// in the form that a range-for loop may go over if it has a container.
+// The return type of transact(). It is an Answer if the value could be mistaken for the success of the call, an
+// OwningResult if the value is a container (so that a range-based for loop over it is safe), and otherwise the plain
+// outcome.
 template <class Returned, class Outcome = typename OutcomeOf<Returned>::type, class T = typename Outcome::value_type>
 using TransactResult = std::conditional_t<is_yes_or_no<T>, Answer<T, typename Outcome::error_type>,
                                           std::conditional_t<std::same_as<Returned, OwningResult<T>> || IsContainer<T>,

@@ -1,4 +1,4 @@
-// Formats the error of a transaction that has run out of attempts.
+// Builds the error for a transaction that has used up its attempts.
 #pragma once
 
 #include <kvilt/detail/txn/transaction_outcome.hpp>

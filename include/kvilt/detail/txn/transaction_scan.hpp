@@ -1,4 +1,4 @@
-// Scans within a transaction: merges the snapshot of the store with the transaction's own writes.
+// Scans inside a transaction, which merge the store's snapshot with the transaction's own writes.
 #pragma once
 
 #include <kvilt/backend/backend.hpp>
@@ -11,22 +11,23 @@
 
 namespace kvilt::detail {
 
-// The detail::Cursor of a TransactionBackend. Shows the state at its creation, whatever the transaction writes
-// meanwhile. Use it only while the transaction runs. `Cursor` is the cursor of `Backend`: over all shards, or over
-// `one_shard`.
+// The detail::Cursor of a TransactionBackend. It shows the state at the time of its creation, even if the transaction
+// writes more afterwards, and it must not be used after the transaction ends. `Cursor` is the underlying backend's
+// cursor, over a single shard if `one_shard` is set and over all shards otherwise.
 //
-// Each pass adds one range to the read set: from where the pass started through the last entry that it returned, or to
-// the end if it got there. Keys that a seek jumps over were not observed, and are not in the read set.
+// Each pass adds one range to the read set. The range extends from the start of the pass through the last entry
+// returned, or to the end of the scan if the pass got that far. Keys that a seek jumps over were not observed, so they
+// are not included.
 //
-// A transaction that drains a queue scans again and again behind the keys that it has erased. So a scan records long
-// runs of such keys in the write set, and later scans skip them, as an engine's scans do
-// (detail/engine/read/empty_ranges.hpp).
+// A transaction that drains a queue would otherwise rescan the keys that it has erased on every iteration. A scan
+// therefore records long runs of erased keys in the write set so that later scans can skip them, just as the engine
+// does (detail/engine/read/empty_ranges.hpp).
 template <class Backend, class Cursor, bool one_shard>
 class TransactionScan : public CursorBase<TransactionScan<Backend, Cursor, one_shard>> {
 public:
     using Place = engine::ReadSet::Place;
 
-    // The inputs of a scan: the store at the snapshot `at`, and the writes of the transaction as `own` sees them.
+    // The two inputs of a scan: the store as of snapshot `at`, and the transaction's writes as of `own`.
     struct Source {
         const Backend* backend;
         typename Backend::ReadPoint at;
@@ -48,11 +49,11 @@ private:
     using Direction = detail::Direction;
     using Entry = WriteSet::Writes::value_type;
 
-    static constexpr std::size_t run_keys_min = 16; // passing fewer keys is cheaper than a seek of the stored cursor
+    static constexpr std::size_t run_keys_min = 16; // for fewer keys, stepping is cheaper than a seek
 
-    // The own keys that one step has passed. The scan has found nothing at or between them.
+    // The write-set keys that one step has skipped. The scan found no entry at or between them.
     struct Run {
-        bool at_start = false; // nor before them
+        bool at_start = false; // it found no entry before them either
         std::size_t keys = 0;
         Bytes first{};
         Bytes last{};
@@ -61,7 +62,7 @@ private:
     bool reverse() const noexcept { return direction_ == Direction::backward; }
     bool before(Bytes a, Bytes b) const noexcept { return reverse() ? b < a : a < b; }
 
-    // Without a gap, the stored cursor is new or has run off the end at which this pass starts.
+    // If `gap` is empty, the stored cursor is either new or positioned at the end where this pass starts.
     bool start(Direction direction, std::optional<Bytes> gap) {
         if (!stored_) open_stored();
         direction_ = direction;
@@ -82,14 +83,14 @@ private:
         return record_read(find_entry(false));
     }
 
-    // Moves to the next entry of either input, unless the transaction has erased it.
+    // Moves to the next entry from either input, skipping keys that the transaction has erased.
     bool find_entry(bool at_start) {
         shown_ = nullptr;
         Run run{.at_start = at_start};
         while (own_ != nullptr && !(stored_valid_ && before(stored_->key(), own_->first))) {
             const WriteSet::Write* const write = own_write();
             if (stored_valid_ && stored_->key() == own_->first) {
-                if (write == nullptr) { // the stored entry counts
+                if (write == nullptr) { // no visible write, so use the stored entry
                     step_own();
                     break;
                 }
@@ -107,7 +108,7 @@ private:
         return shown_ != nullptr || stored_valid_;
     }
 
-    // Updates the range of this pass in the read set, and returns `found`.
+    // Updates this pass's range in the read set, and returns `found`.
     bool record_read(bool found) {
         Range& read = read_.get();
         if (!found) {
@@ -121,7 +122,7 @@ private:
         return found;
     }
 
-    // The far end of the empty range in which the pass begins, if there is one.
+    // If the pass starts inside a known empty range, returns the far end of that range.
     std::optional<std::string> bound_of_empty_start() const {
         if (own_ == nullptr) return std::nullopt;
         if (!reverse()) return skip(pass_.from, false);
@@ -132,14 +133,14 @@ private:
         return empty_->any() ? empty_->skip(key, {source_.own.at()}, backward) : std::nullopt;
     }
 
-    // Moves past the current own key, and past the empty range around it.
+    // Moves past the current write-set key and any empty range around it.
     void pass_own(Run& run) {
         if (run.keys++ == 0) run.first = own_->first;
         run.last = own_->first;
         const auto bound = skip(own_->first, reverse());
         if (!bound) return step_own();
         seek_own(*bound);
-        if (stored_valid_ && (stored_->key() < *bound) != reverse()) { // it is inside the empty range
+        if (stored_valid_ && (stored_->key() < *bound) != reverse()) { // the stored cursor is inside the empty range
             stored_->seek(*bound);
             step_stored();
         }
@@ -164,7 +165,8 @@ private:
 
     void step_stored() { stored_valid_ = step(*stored_, direction_); }
 
-    // Moves to the first own key of this pass beyond the gap before the key `gap`, or beyond the end of all keys.
+    // Moves to the first write-set key in the scan direction from the gap before `gap`. An empty `gap` means the
+    // position after the last key.
     void seek_own(std::optional<Bytes> gap) {
         const auto& writes = source_.writes->writes();
         at_ = gap ? writes.lower_bound(*gap) : writes.end();
@@ -179,7 +181,7 @@ private:
         if (pass_.contains(entry->first)) own_ = &*entry;
     }
 
-    // The version of the current own key that belongs to this scan, or null.
+    // Returns the version of the current write-set key that this scan sees, or null.
     const WriteSet::Write* own_write() const {
         if (place_.rows == KeySpace::user && is_row_key(own_->first)) return nullptr;
         if constexpr (one_shard)
@@ -192,9 +194,9 @@ private:
     Place place_;
     Range range_;
     Range pass_{};                   // the part of range_ that the current pass covers
-    std::optional<Cursor> stored_{}; // over range_; opened by the first step
+    std::optional<Cursor> stored_{}; // covers range_; opened on the first step
     WriteSet::EmptyRanges* empty_ = nullptr;
-    engine::ReadSet::RangeRef read_{};       // what the current pass has observed
+    engine::ReadSet::RangeRef read_{};       // the range that the current pass has observed
     WriteSet::Writes::const_iterator at_{};  // the boundary between own_ and the entry that follows it in scan order
     const Entry* own_ = nullptr;             // the next key of the write set within the pass
     const WriteSet::Write* shown_ = nullptr; // set while the current entry comes from the write set

@@ -17,18 +17,18 @@
 
 namespace kvilt::detail {
 
-// A small multi-version store, so that a scan is not disturbed by what the transaction writes during the loop. For one
-// thread.
+// A small multi-version store, so that a scan is unaffected by writes that the transaction makes while iterating. Not
+// thread-safe.
 //
-// 1. Every write has a sequence. A reader registers the sequence at which it reads, as a snapshot of an engine does.
-// 2. Writing a key frees all its older versions that no registered reader sees.
-// 3. The write set never commits a part of a batch: see apply().
+// 1. Every write gets a sequence number. A reader registers the sequence that it reads at, like an engine snapshot.
+// 2. Writing a key frees all of its older versions that no registered reader can see.
+// 3. A partly applied batch is never committed; see apply().
 class WriteSet {
     using Readers = engine::Snapshots<threads::One>;
 
 public:
     struct Write {
-        std::optional<std::string> value{}; // empty: the key is erased
+        std::optional<std::string> value{}; // empty if the key is erased
         Deadline deadline = no_deadline;
         Sequence sequence = 0;
     };
@@ -36,15 +36,15 @@ public:
     using Writes = std::map<std::string, Versions, std::less<>>;
     using EmptyRanges = engine::EmptyRanges<threads::One>;
 
-    // The deadline of a put whose TTL has already run out. Such a put erases the key.
+    // The deadline of a put whose TTL has already elapsed. Such a put erases the key.
     static constexpr Deadline expired = 0;
 
-    // Keeps the versions at one sequence alive. It may be destroyed after the write set.
+    // Keeps the versions visible at one sequence alive. It may outlive the write set.
     class Reader {
     public:
-        // Reads at the last write.
+        // Reads as of the latest write.
         explicit Reader(const WriteSet& writes) : readers_(writes.readers_), at_(readers_->take(writes.last_)) {}
-        // Reads where `other` does.
+        // Reads at the same sequence as `other`.
         Reader(const Reader& other) : readers_(other.readers_), at_(other.at_) { readers_->add(at_); }
         Reader(Reader&&) noexcept = default;
         Reader& operator=(Reader other) noexcept {
@@ -83,7 +83,8 @@ public:
         prune(at->second);
     }
 
-    // Writes all puts and erases of the batch. After an error nothing is written. After an exception, batch() fails.
+    // Applies all puts and erases in the batch. An error leaves the set unchanged. An exception can leave the batch
+    // partly applied, in which case batch() will fail.
     Result<void> apply(const Batch& batch) {
         KVILT_TRY(batch.check());
         if (batch.erases_ranges())
@@ -97,7 +98,7 @@ public:
         return {};
     }
 
-    // The version that a reader at `at` sees, or null.
+    // Returns the version that a reader at `at` sees, or null.
     static const Write* visible(const Versions& versions, Sequence at) noexcept {
         for (const Write& write : versions)
             if (write.sequence <= at) return &write;
@@ -108,12 +109,12 @@ public:
         return found == writes_.end() ? nullptr : visible(found->second, at);
     }
 
-    // The ranges in which scans at `place` have found that the transaction has erased every key.
+    // Returns the ranges that scans of `place` have found to be entirely erased by the transaction.
     EmptyRanges& empty_ranges(const engine::ReadSet::Place& place) {
         return empty_ranges_.try_emplace(place, *readers_).first->second;
     }
 
-    // The last write of each key.
+    // Returns a batch that contains the latest write to each key.
     Result<Batch> batch() const {
         if (unfinished_batches_ != 0)
             return failure(Errc::invalid_argument, "transact",

@@ -1,4 +1,5 @@
-// Reads the commits of an engine in order, from its log and from what log::WithHistory keeps of it.
+// Reads an engine's commits in order for the change feed, from the log and from the segments that log::WithHistory has
+// archived.
 // docs/decisions/0036-followers-read-the-log.md
 #pragma once
 
@@ -13,21 +14,21 @@
 
 namespace kvilt::engine {
 
-// A place between two commits of an engine.
+// A position between two commits of an engine.
 struct HistoryPosition {
     std::uint64_t timeline = 0; // see log::Timeline
-    Sequence seen = 0;          // the last commit before it
-    LogPosition log{};          // of the next frame, or of an earlier one
+    Sequence seen = 0;          // the last commit before this position
+    LogPosition log{};          // at or before the next frame
 };
 
-// The place after everything that a snapshot sees. `end` is an end of the log that was read before the snapshot was
-// taken.
+// Returns the position just after the last commit that `snapshot` sees. `end` must be a log end position that was read
+// before the snapshot was taken.
 template <class P>
 HistoryPosition present_position(Engine<P>& engine, LogPosition end, Sequence snapshot) {
     return {engine.state().log->history().timeline().id, snapshot, end};
 }
 
-// The last sequence of each engine of a store, at a moment when no batch is written to some of them only.
+// Returns the last sequence of each engine, at an instant when no cross-shard batch is partly published.
 template <class Local>
 std::vector<Sequence> last_sequences(Local& backend) {
     std::vector<std::unique_lock<typename Local::Policies::Threads::Mutex>> locks;
@@ -44,18 +45,19 @@ std::vector<Sequence> last_sequences(Local& backend) {
     return failure(Errc::gap, "read changes", why + "; copy the store anew with kvilt::copy_and_subscribe()");
 }
 
-// For one thread. Holds no lock and no pin, so the store does not wait for it. It keeps the segment that it reads.
+// Not thread-safe. It holds no lock or epoch pin, so it never blocks the store, but it does keep its current segment
+// readable.
 template <class P>
 class CommitReader {
 public:
-    // Errc::gap: the position is of another store, or of a history that this store does not have.
+    // Returns Errc::gap if the position comes from another store, or from a timeline that this store does not share.
     static Result<CommitReader> open(Engine<P>& engine, HistoryPosition position) {
         const State<P>& state = engine.state();
         const auto& history = state.log->history();
         if (!history.contains(position.timeline, position.seen) || position.seen > state.published.load())
             return history_gap("the position is not in the history of this store, which may be a restored copy");
-        // A crash may have cut frames without commits before the position, and the segment may have been reopened
-        // since. Then the offset is no longer the beginning of a frame.
+        // After a crash, recovery may have discarded empty frames before the position and then reopened the segment.
+        // The offset might no longer be a frame boundary, so start from the beginning of the segment.
         if (position.timeline != history.timeline().id) position.log.offset = 0;
         position.timeline = history.timeline().id;
         return CommitReader(state, position);
@@ -64,8 +66,8 @@ public:
     const HistoryPosition& position() const noexcept { return position_; }
     Sequence seen() const noexcept { return position_.seen; }
 
-    // Returns the next frame with commits up to `last`, or null if this reader has passed them all. The frame stays
-    // valid until advance().
+    // Returns the next frame that contains commits up to `last`, or null if there are none left. The frame stays valid
+    // until advance().
     Result<const Frame*> peek(Sequence last) {
         const auto entered = state_->exclusive_use.enter();
         while (!frame_ && position_.seen < last) {
@@ -82,7 +84,7 @@ public:
         return frame_ ? &*frame_ : nullptr;
     }
 
-    // Goes on behind the frame that peek() has returned.
+    // Moves past the frame that peek() returned.
     void advance() noexcept {
         position_.seen = highest_;
         position_.log.offset = static_cast<std::uint32_t>(frame_->end());
@@ -92,7 +94,7 @@ public:
 private:
     CommitReader(const State<P>& state, const HistoryPosition& position) : state_(&state), position_(position) {}
 
-    // The commits that are missing are after the end of this segment.
+    // Moves to the next segment, once the current one has been read to its end.
     Result<void> enter_next_part() {
         const bool first = part_.number == 0;
         KVILT_TRY_ASSIGN(next, state_->log->find_part(first ? position_.log.number : part_.number + 1));
@@ -103,7 +105,8 @@ private:
         return {};
     }
 
-    // Keeps the frame if it holds news. What the cleaner has copied is none.
+    // Stores the frame in frame_ if it contains new commits, and skips it otherwise. The cleaner's copies are never
+    // new.
     Result<void> look_at(const Frame& frame) {
         Sequence lowest = 0;
         bool descriptor = frame.kind == FrameKind::part;
@@ -120,7 +123,7 @@ private:
         case FrameKind::copy:
         case FrameKind::seal:
             break;
-        default: // a kind that was added later, and that subscribers must not miss
+        default: // a newer frame kind, which subscribers must not silently skip
             return history_gap("the log has a change that this program cannot show");
         }
         if (highest_ <= position_.seen) {
@@ -141,8 +144,8 @@ private:
     const State<P>* state_;
     HistoryPosition position_;
     typename P::Log::Part part_{};
-    std::optional<Frame> frame_{}; // not passed yet
-    Sequence highest_ = 0;         // in frame_
+    std::optional<Frame> frame_{}; // returned by peek(), but not yet consumed
+    Sequence highest_ = 0;         // the highest sequence in frame_
 };
 
 } // namespace kvilt::engine

@@ -1,5 +1,5 @@
-// Finds out what was committed since a transaction began, from the records in the log. So other writers need not note
-// anything for transactions.
+// Finds the commits made since a transaction's snapshot by reading the log, so that other writers do not have to track
+// anything on behalf of transactions.
 // docs/decisions/0029-the-log-tells-of-conflicts.md
 #pragma once
 
@@ -12,28 +12,28 @@ namespace kvilt::engine {
 enum class Changes : std::uint8_t {
     none,
     some,
-    more,    // none so far
-    unknown, // the log no longer has all of these commits
+    more,    // no conflict so far, but more commits remain
+    unknown, // the log no longer has all of the commits
 };
 
-// How far a transaction has gone through the commits since its snapshot.
+// A transaction's progress through the commits made since its snapshot.
 struct CommitCursor {
     LogCursor log{};
-    Sequence seen = 0; // of the last commit that it has passed, or of the snapshot
+    Sequence seen = 0; // the last sequence checked; initially the snapshot's
 
-    // `end` is an end of the log that was read before the snapshot was taken.
+    // `end` must be a log end position that was read before the snapshot was taken.
     static CommitCursor at(LogPosition end) noexcept {
         return {.log = {.number = end.number, .offset = end.offset, .frame_end = end.offset}};
     }
 };
 
-// Goes through the next commits, at most `steps_max`: whether one of them wrote a record for which
-// affects(const LogRecord&) is true. The caller holds the writer lock or a SegmentPin, so that no segment is freed
-// meanwhile.
+// Examines up to `steps_max` further records, and reports whether `affects(const LogRecord&)` is true for any of them.
+// The caller holds the writer lock or a SegmentPin, so that no segment is freed during the call.
 //
-// Records have consecutive sequences. So a missing one shows that a segment was freed, or that a record was published
-// after the snapshot but lies before the first position. Copies made by the cleaner have old sequences, the descriptors
-// of batches over shards have sequence 0, and records that were rolled back have the highest one.
+// Committed records have consecutive sequence numbers. A gap means that a segment was freed, or that a record published
+// after the snapshot lies before the starting position. Three kinds of record are skipped: the cleaner's copies, which
+// have old sequences; cross-shard batch descriptors, which have sequence 0; and rolled-back records, which have the
+// maximum sequence.
 template <class P, class Affects>
 Changes commits_since(const State<P>& state, CommitCursor& cursor, std::size_t steps_max, Affects affects) {
     const Sequence last = state.published.load();

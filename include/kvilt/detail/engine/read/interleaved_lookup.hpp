@@ -1,4 +1,4 @@
-// Look-ups of several keys in one index, whose cache misses overlap: see detail/core/interleave.hpp.
+// Looks up several keys in one index with overlapping cache misses; see detail/core/interleave.hpp.
 #pragma once
 
 #include <kvilt/detail/core/interleave.hpp>
@@ -10,7 +10,7 @@
 
 namespace kvilt::engine {
 
-// For an index without stepped look-ups: record() does all the work.
+// The fallback for an index that has no stepped lookup. All the work happens in record().
 template <class Index>
 class PlainLookup {
 public:
@@ -35,8 +35,8 @@ struct SteppedLookupOf<Index> {
 
 inline constexpr std::size_t interleaved_lookups_max = 16;
 
-// Prefetches what find(), put() and replace() will read for these keys, at most interleaved_lookups_max. The caller is
-// the writer or holds a pin.
+// Prefetches what find(), put() and replace() will read for up to interleaved_lookups_max keys. The caller must be the
+// writer or hold an epoch pin.
 template <class Index>
 void prefetch(const Index& index, std::span<const Bytes> keys) {
     if constexpr (SteppedLookupIndex<Index>) {
@@ -46,8 +46,8 @@ void prefetch(const Index& index, std::span<const Bytes> keys) {
     }
 }
 
-// Collects records and calls act(record) for each, in order. Before that, it prefetches for several records at once
-// what act() will read in `index`. Call flush() after the last record.
+// Calls act(record) for each record in order, after prefetching the index entries for a group of records at a time.
+// Call flush() after adding the last record.
 template <class Index, class Act>
 class PrefetchQueue {
 public:

@@ -1,4 +1,4 @@
-// Prefetches what a request will read in an engine, so that look-ups in several engines overlap their cache misses.
+// Prefetches the data that a request will read, so that lookups in several engines overlap their cache misses.
 #pragma once
 
 #include <kvilt/detail/engine/engine.hpp>
@@ -8,8 +8,8 @@ namespace kvilt::engine {
 
 enum class LookupPurpose : std::uint8_t { read, write };
 
-// One look-up in steps, which alternate with the steps of look-ups in other engines: see detail/core/interleave.hpp. It
-// changes nothing, and no later result depends on it. `key` and the engine must outlive it.
+// A stepped lookup that can be interleaved with lookups in other engines; see detail/core/interleave.hpp. It only warms
+// the cache, and no result depends on it. `key` and the engine must outlive it.
 template <class P>
 class PrefetchLookup {
 public:
@@ -17,15 +17,15 @@ public:
     bool step() noexcept { return lookup_.step(); }
 
 private:
-    // The pin is a compiler barrier, after which engine.state() would be loaded again.
+    // Takes the State directly, because the pin is a compiler barrier that would force engine.state() to be reloaded.
     PrefetchLookup(State<P>& state, Bytes key) : pin_(state.epochs), lookup_(state.active->index, key) {}
 
     typename Epochs<typename P::Threads>::Pin pin_;
     typename SteppedLookupOf<typename P::Index>::type lookup_;
 };
 
-// With tables, the key may be in the memtable or in a table. Only the likelier place is prefetched: to prefetch both
-// costs more than it saves.
+// In an LSM store, the key may be in the memtable or in an SSTable. Only the more likely location is prefetched,
+// because prefetching both costs more than it saves.
 template <class P>
     requires P::tables
 class PrefetchLookup<P> {

@@ -1,4 +1,4 @@
-// What a transaction has read: keys, and ranges of keys.
+// The keys and key ranges that a transaction has read.
 #pragma once
 
 #include <kvilt/core/range.hpp>
@@ -17,23 +17,23 @@
 
 namespace kvilt::engine {
 
-// For one thread. Call sort() after the last change and before contains().
+// Not thread-safe. Call sort() after the last change and before contains().
 class ReadSet {
 public:
-    // Where a scan reads.
+    // The scope of a scan.
     struct Place {
-        std::optional<std::size_t> shard{}; // empty: the whole node
+        std::optional<std::size_t> shard{}; // empty for a scan of all shards
         KeySpace rows = KeySpace::all;
         friend auto operator<=>(const Place&, const Place&) = default;
     };
 
-    // Takes amortized logarithmic time. Memory grows with the number of distinct keys, however often they are read.
+    // Takes amortized logarithmic time. Memory use depends on the number of distinct keys, not on the number of reads.
     void add(Bytes key) {
         if (keys_.size() >= 2 * sorted_ + unsorted_min) sort_keys();
         keys_.emplace_back(key);
     }
 
-    // A range in the set, which a scan extends as it moves. Valid until sort().
+    // A handle to a range in the set, which a scan extends as it advances. sort() invalidates it.
     struct RangeRef {
         std::vector<Range>* ranges = nullptr;
         std::size_t index = 0;
@@ -55,7 +55,7 @@ public:
         return false;
     }
 
-    // Whether the write of this record may change what was read.
+    // Returns true if writing `record` could change the result of a read in this set.
     bool affected_by(const LogRecord& record) const {
         return record.kind() != Kind::range_tombstone ? contains(record.key()) : overlaps(record);
     }
@@ -70,7 +70,7 @@ private:
 
     [[gnu::noinline]] KVILT_DECL bool overlaps(const LogRecord& range_tombstone) const;
 
-    // Sorts the ranges, and makes one of those that overlap or touch.
+    // Sorts the ranges and merges any that overlap or touch.
     KVILT_DECL static void unite(std::vector<Range>& ranges);
 
     static bool lies_in(const std::vector<Range>& ranges, Bytes key) {

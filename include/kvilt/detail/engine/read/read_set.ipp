@@ -1,4 +1,4 @@
-// Sorts a read set, and compares it with range tombstones.
+// Sorts a read set and tests it against range tombstones.
 #pragma once
 
 #include <kvilt/detail/engine/read/read_set.hpp>
@@ -10,7 +10,8 @@ KVILT_DECL void ReadSet::sort() {
     for (auto& [place, ranges] : ranges_) unite(ranges);
 }
 
-// The next two have KVILT_DECL only on their declarations: g++ warns if `inline` follows [[gnu::noinline]].
+// The next two functions have KVILT_DECL only on their declarations, because g++ warns if `inline` follows
+// [[gnu::noinline]].
 void ReadSet::sort_keys() {
     std::sort(keys_.begin(), keys_.end());
     keys_.erase(std::unique(keys_.begin(), keys_.end()), keys_.end());

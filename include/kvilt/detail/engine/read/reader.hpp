@@ -1,4 +1,5 @@
-// Point reads search the active memtable, the frozen ones and the tables, newest first, and return the first hit.
+// Point reads. They search the active memtable, the frozen memtables and the SSTables in that order, and stop at the
+// first match.
 #pragma once
 
 #include <kvilt/detail/engine/read/interleaved_lookup.hpp>
@@ -11,7 +12,7 @@
 
 namespace kvilt::engine {
 
-// For any thread. What is found stays valid as long as the pin.
+// Safe to use from any thread. A record that it finds stays valid while the pin is held.
 template <class P>
 class Reader {
 public:
@@ -19,8 +20,8 @@ public:
 
     explicit Reader(const State<P>& state) : state_(state) {}
 
-    // Calls `use(const Record&)` with the newest record of `key` at or below `at` and returns true, or returns false if
-    // there is none. A tombstone is a record, too.
+    // Calls `use(const Record&)` with the newest record of `key` at or below `at`, which may be a tombstone. Returns
+    // false if there is no such record.
     template <class Use>
     Result<bool> find(const Pin& pin, Bytes key, Sequence at, Use&& use) const {
         if constexpr (!P::tables) {
@@ -35,7 +36,7 @@ public:
         }
     }
 
-    // The same with the newest published record.
+    // Like find(), but for the newest published record.
     template <class Use>
     Result<bool> find_newest(const Pin& pin, Bytes key, Use&& use) const {
         if constexpr (!P::tables) {
@@ -49,8 +50,8 @@ public:
         }
     }
 
-    // The same for at most interleaved_lookups_max keys, whose cache misses overlap. Calls use(n, record) for each key
-    // that has a record, in order.
+    // Like find_newest(), but for up to interleaved_lookups_max keys, with overlapping cache misses. Calls use(n,
+    // record) in order for each keys[n] that has a record.
     template <class Use>
     Result<void> find_newest_of(const Pin& pin, std::span<const Bytes> keys, Use&& use) const {
         assert(keys.size() <= interleaved_lookups_max);
@@ -93,7 +94,7 @@ public:
 private:
     using Heads = std::array<const LogRecord*, interleaved_lookups_max>;
 
-    // Those of a store without tables.
+    // Returns the range tombstones of a log-only store.
     [[gnu::always_inline]] const RangeTombstonesPtr* range_tombstones() const noexcept {
         if constexpr (P::erases_ranges)
             return state_.range_tombstones();
@@ -108,7 +109,7 @@ private:
         return hides(erased, record, state_.published.load(std::memory_order_acquire));
     }
 
-    // Finds the newest published record of each key that has none in `heads` yet.
+    // Fills each null entry of `heads` with the key's newest published record in `memtable`, if it has one.
     void find_newest_of_each(const MemTableInstance<P>& memtable, std::span<const Bytes> keys, Heads& heads) const {
         using SteppedLookup = typename SteppedLookupOf<typename P::Index>::type;
         std::array<SteppedLookup, interleaved_lookups_max> lookups;
@@ -136,16 +137,16 @@ private:
         return find_in_tables(pin, view, key, at, use);
     }
 
-    // For a reader of the newest records. A range tombstone is in the view before it is published.
+    // Checks range tombstones at the published sequence, because a tombstone enters the view before it is published.
     [[gnu::always_inline]] bool hides(const SuperVersion<P>& view, const LogRecord& record) const noexcept {
         if (view.range_tombstones == nullptr) [[likely]]
             return false;
         return view.hides(record, state_.published.load(std::memory_order_acquire));
     }
 
-    // The newest published record is the head, if that is published, else the one behind it. The latter stays there
-    // until the head is published; after that the writer may unlink it. So we check afterwards that the head was still
-    // unpublished.
+    // The newest published record is the head of the chain or, if the head is unpublished, its predecessor. The writer
+    // may unlink the predecessor as soon as it publishes the head. So after following the link, this confirms that the
+    // head is still unpublished, and retries otherwise.
     [[gnu::always_inline]] const LogRecord* newest_in(const MemTableInstance<P>& memtable, Bytes key) const {
         for (;;) {
             const LogRecord* head = memtable.index.find(key);
@@ -158,7 +159,7 @@ private:
         }
     }
 
-    // The caller has loaded `view` before, so nothing in its tables is newer than what is published now.
+    // `view` was loaded before `published`, so its SSTables contain nothing newer than the sequence used here.
     template <class Use>
     [[gnu::always_inline]] Result<bool> find_newest_in(const Pin& pin, const SuperVersion<P>& view, Bytes key,
                                                        Use&& use) const {
@@ -185,7 +186,8 @@ private:
             view, at, [&](auto& found) { return state_.tables->find(*view.tables, key, at, found); }, use);
     }
 
-    // Whether `find` finds a record in the tables. `found` holds its bytes until `use` returns.
+    // Runs `find` on the SSTables and passes a visible result to `use`. `found` keeps the bytes alive until `use`
+    // returns.
     template <class Found, class Find, class Use>
     Result<bool> use_found(const SuperVersion<P>& view, Sequence at, Find find, Use&& use) const {
         Found found;

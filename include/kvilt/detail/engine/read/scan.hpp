@@ -1,4 +1,4 @@
-// Ordered reads of one snapshot: merges memtables and runs, returns one version of each key, leaves out tombstones.
+// An ordered scan of one snapshot. It merges memtables and runs, returns one version per key, and skips tombstones.
 #pragma once
 
 #include <kvilt/core/range.hpp>
@@ -19,14 +19,14 @@
 
 namespace kvilt::engine {
 
-// Sees all commits up to one sequence as long as it lives, whatever is written, flushed or compacted meanwhile.
-// A detail::Cursor. Destroy it before the store.
+// A detail::Cursor that sees exactly the commits up to one sequence, regardless of concurrent writes, flushes and
+// compactions. It must be destroyed before the store.
 template <class P>
 class Scan : public detail::CursorBase<Scan<P>> {
 public:
     using Mark = typename SnapshotsOf<P>::type::Mark;
 
-    // Reads at sequence `at`, which is already registered as a snapshot, or at the present one.
+    // Reads at `at`, which must be a registered snapshot, or at a new snapshot if `at` is empty.
     Scan(State<P>& state, Range&& range, std::optional<Mark> at, KeySpace rows = KeySpace::all)
         : state_(&state), range_(std::move(range)), rows_(rows) {
         static_assert(detail::Cursor<Scan>);
@@ -35,13 +35,13 @@ public:
         snapshot_ = Registration(state, at);
         at_ = snapshot_.at();
         if constexpr (P::tables) {
-            auto [pin, view] = state.epochs.pin_long(state.view); // after the snapshot: it has all range tombstones
+            auto [pin, view] = state.epochs.pin_long(state.view); // after the snapshot, to see all its range tombstones
             pin_ = Pin(state, std::move(pin));
             view_ = view;
             erased_ = view_->range_tombstones;
         } else {
             pin_ = Pin(state, {});     // see ReseekingCursor
-            view_ = state.view.load(); // there is only one view
+            view_ = state.view.load(); // a log-only store never replaces its view
             const typename Epochs<typename P::Threads>::Pin pin(state.epochs);
             if (const RangeTombstonesPtr* const erased = state.range_tombstones()) erased_ = *erased;
         }
@@ -50,10 +50,10 @@ public:
             if (view_->tables->runs() > 1) reads_ = ReadCounter(state);
     }
 
-    // Finds out how far erased and expired keys reach from one end of `range`. Stops at the first key that is present,
-    // or after `keys_max` absent ones. Later scans skip what it has passed. TTLs are checked against `time`, which a
-    // registered snapshot must hold, or else against the current time. It takes the writer lock for a moment.
-    // Returns false if a writer holds it, unless it `may_wait`.
+    // Measures the run of erased or expired keys at one end of `range`, and records it so that later scans can skip it.
+    // Stops at the first live key or after `keys_max` dead ones. TTLs are checked against `time`, which must belong to
+    // a registered snapshot, or against the current time if `time` is empty. The function briefly takes the writer
+    // lock. If `may_wait` is false and the lock is busy, it gives up and returns false.
     static bool find_empty_range(State<P>& state, Range range, bool reverse, std::size_t keys_max,
                                  [[maybe_unused]] std::optional<Deadline> time = std::nullopt, bool may_wait = true) {
         typename Ranges::Watch watch(state.empty_ranges, range, reverse);
@@ -66,7 +66,7 @@ public:
         if constexpr (P::expires) ahead.at_.now = time.value_or(ahead.at_.now);
         ahead.bound_ = reverse ? *ahead.range_.to : ahead.range_.from;
         ahead.keys_to_explore_ = keys_max;
-        (void)(reverse ? ahead.prev() : ahead.next()); // a scan that reads here reports the error
+        (void)(reverse ? ahead.prev() : ahead.next()); // any error resurfaces in the scan that reads this range
         watch.add_range(ahead.bound_, ahead.moment());
         return true;
     }
@@ -76,17 +76,17 @@ public:
     Cell cell() const noexcept { return {Kind::put, reverse_ ? Bytes(stamp_) : record_->cell.stamp, value()}; }
     Result<void> status() const { return merge_.status(); }
 
-    // The WAL frames and blocks that a scan has verified last. Neighbouring keys mostly share them.
+    // The WAL frames and blocks that a scan verified most recently. Adjacent keys usually share them.
     struct Verified {
         std::array<Bytes, 8> extents{};
         std::size_t count = 0;
     };
 
-    // Verifies the checksum over the current pair. A scan does not do that for the WAL, nor for a mapped block that was
-    // read before. Call it before the pair is stored elsewhere under a new checksum. Costs one checksum of the pair's
-    // frame or block, unless that is in `verified`.
+    // Verifies the checksum that covers the current entry. Scans normally skip this check for the WAL and for mapped
+    // blocks that were read before, so call it before storing the entry elsewhere under a new checksum. It costs one
+    // checksum of the entry's frame or block, unless that is already in `verified`.
     Result<void> verify_current(Verified& verified) const {
-        // In the WAL, the stamp follows the header directly, so no damaged length moves it into another frame.
+        // In the WAL, the stamp directly follows the header, so a corrupt length cannot move it into another frame.
         const char* const address = (reverse_ ? reverse_source_ : record_->cell.stamp.data()) - 1;
         for (const Bytes known : verified.extents)
             if (reinterpret_cast<std::uintptr_t>(address) - reinterpret_cast<std::uintptr_t>(known.data()) <
@@ -117,10 +117,10 @@ private:
         else
             return true;
     }
-    // Bytes that are needed after the next step of the merge.
+    // Holds bytes that must survive the next step of the merge. They are copied unless records are stable.
     using Held = std::conditional_t<stable_records(), Bytes, std::string>;
 
-    // Compares the ends of the keys first, because neighbours in key order mostly begin alike.
+    // Compares the last eight bytes first, because adjacent keys usually share a prefix.
     [[gnu::always_inline]] static bool same(Bytes a, Bytes b) noexcept {
         if (a.size() != b.size()) return false;
         if (a.size() >= 8 && coding::load<std::uint64_t>(a.data() + a.size() - 8) !=
@@ -129,7 +129,8 @@ private:
         return a == b;
     }
 
-    // Keeps the view and everything that it points to. At its end, it frees what a flush or a compaction has replaced.
+    // Keeps the SuperVersion and everything that it references alive. On destruction, it frees whatever flushes and
+    // compactions have replaced in the meantime.
     class Pin {
     public:
         Pin() = default;
@@ -177,8 +178,8 @@ private:
         Mark at_{};
     };
 
-    // Adds to the count of reads what a scan of several runs has cost. For each further run, a seek costs as
-    // much as eight point reads, and eight steps cost as much as one.
+    // Charges a scan over several runs to the read counter that triggers compactions. For each extra run, a seek costs
+    // as much as eight point reads, and eight steps cost as much as one.
     class ReadCounter {
     public:
         ReadCounter() = default;
@@ -225,7 +226,7 @@ private:
         }
         if constexpr (P::tables)
             for (std::size_t run = 0; run < view_->tables->runs(); ++run)
-                if (view_->tables->bounds(run).sequence_lowest <= at_) // else it is newer than the snapshot
+                if (view_->tables->bounds(run).sequence_lowest <= at_) // skip runs that are newer than the snapshot
                     sources.emplace_back(*state_->tables, *view_->tables, run);
         merge_ = detail::Merge<Source>(std::move(sources));
         opened_ = true;
@@ -243,8 +244,8 @@ private:
         return first_backwards(gap && range_.before_end(*gap) ? gap : std::optional<Bytes>(range_.to));
     }
 
-    // The functions that each forward step calls are always inlined: in a file with several stores the compiler would
-    // otherwise run out of its budget for inlining.
+    // The functions on the forward-step path are force-inlined. Otherwise, a translation unit with several store types
+    // would exhaust the compiler's inlining budget.
     [[gnu::always_inline]] bool advance(Direction direction) {
         const auto entered = state_->exclusive_use.enter();
         reads_.step();
@@ -252,8 +253,8 @@ private:
         return pass(record_->key) && find_visible() && (shows(record_->cell) || skip_erased_keys());
     }
 
-    // A queue asks for its first pair again and again. So a scan begins behind the empty range at its start, and
-    // remembers how far that reaches now. The next scan passes only what was erased in between.
+    // A queue repeatedly asks for its first entry. To keep that fast, a scan starts after any known empty range and
+    // records how far the range now extends. The next scan then has to step over only the keys erased in between.
     bool first_forwards(Bytes from) {
         std::optional<std::string> bound;
         if (state_->empty_ranges.any()) bound = state_->empty_ranges.skip(from, moment(), false);
@@ -270,27 +271,28 @@ private:
         return next_backwards();
     }
 
-    // This scan has found that all keys from `from` up to the current one are erased or expired.
+    // Records that every key from `from` up to the current key is erased or expired.
     void remember_empty_start(Bytes from) {
-        if (rows_ == KeySpace::user && first_byte(record_->key) >= first_byte(row_marker)) return; // or are hidden
+        if (rows_ == KeySpace::user && first_byte(record_->key) >= first_byte(row_marker))
+            return; // hidden rows were skipped
         const std::unique_lock lock(state_->writer, std::try_to_lock);
-        if (!lock || state_->published.load(std::memory_order_relaxed) != at_) return; // there may be a newer key
-        if (state_->view.load(std::memory_order_relaxed) != view_) return; // or one that is not in this view
+        if (!lock || state_->published.load(std::memory_order_relaxed) != at_) return; // a newer key may exist
+        if (state_->view.load(std::memory_order_relaxed) != view_) return; // a key may exist in a newer view
         KVILT_TRY_BLOCK { state_->empty_ranges.extend(std::string(from), std::string(record_->key), moment()); }
-        KVILT_CATCH(const std::bad_alloc&) {} // then the next scan passes these keys again
+        KVILT_CATCH(const std::bad_alloc&) {} // the next scan will step over these keys again
     }
 
-    // Goes to the newest visible version of the next key that has one. Returns false at the end.
+    // Moves to the newest visible version of the next key that has one. Returns false at the end.
     [[gnu::always_inline]] bool load() { return fetch() && find_visible(); }
 
-    // Points record_ at the current record of the merge. Returns false at the end.
+    // Points record_ at the merge's current record. Returns false at the end.
     [[gnu::always_inline]] bool fetch() {
         if (!merge_.valid()) return false;
         record_ = &merge_.record();
         return true;
     }
 
-    // The rest of load(), after fetch().
+    // The second half of load(): skips records that this scan must not see.
     [[gnu::always_inline]] bool find_visible() {
         do {
             if (record_->key.empty() || first_byte(record_->key) >= checked_from_) {
@@ -308,11 +310,11 @@ private:
         return false;
     }
 
-    // Goes past the rows of maps if `key` is one of them and they are hidden.
+    // If `key` is a collection row and this scan hides those rows, seeks past all of them and returns true.
     bool skip_rows(Bytes key) {
         if (rows_ == KeySpace::all || !is_row_key(key)) return false;
         reverse_ ? merge_.seek_before(row_marker) : merge_.seek(behind_rows);
-        skipped_ = explored_ = false; // what was known about the erased keys here ends
+        skipped_ = explored_ = false; // the current run of erased keys ends here
         return true;
     }
 
@@ -328,12 +330,12 @@ private:
         return true;
     }
 
-    // Whether a range tombstone hides the record.
+    // Returns true if a range tombstone hides the record.
     bool is_erased(const Record& record) const noexcept {
         return erased_ != nullptr && erased_->hides(record.key, record.sequence, at_);
     }
 
-    // Goes behind the range that was erased as a whole, unless a later key is in it.
+    // Seeks past the empty range around the current key, if one is known, and returns true if it did.
     bool skip_erased_range() {
         const auto bound = state_->empty_ranges.skip(record_->key, moment(), false);
         if (bound) merge_.seek(*bound);
@@ -342,9 +344,9 @@ private:
 
     [[gnu::always_inline]] bool shows(const Cell& cell) const noexcept { return state_->snapshots.shows(cell, at_); }
 
-    // Moves past all versions of `key`, and returns fetch().
+    // Moves past all versions of `key`, and returns the result of fetch().
     [[gnu::always_inline]] bool pass(Bytes key) {
-        if constexpr (!stable_records()) key = key_ = key; // the step may free its bytes
+        if constexpr (!stable_records()) key = key_ = key; // advancing may free the key's bytes
         do {
             merge_.next();
             if (!fetch()) return false;
@@ -352,8 +354,8 @@ private:
         return true;
     }
 
-    // In reverse, the versions of a key come oldest first. The last one at or below the snapshot counts, and the merge
-    // has passed it by the time we know that. So key and value are copied.
+    // In reverse, the versions of a key arrive oldest first. The visible one is the last at or below the snapshot, and
+    // the merge has already moved past it by the time that is known. The key and value are therefore saved.
     bool next_backwards() {
         for (std::size_t erased = 0; merge_.valid(); count_erased(erased)) {
             key_ = merge_.record().key;
@@ -377,17 +379,17 @@ private:
         return false;
     }
 
-    static constexpr std::size_t erased_max = 16; // to walk over more costs more than to look up an empty range
+    static constexpr std::size_t erased_max = 16; // beyond this, looking up an empty range is cheaper
 
-    // Passes one more erased key, after `erased` others in a row.
+    // Counts one more erased key in a run that has `erased` keys so far.
     void count_erased(std::size_t& erased) {
         reads_.step();
         if (++erased % erased_max == 0) [[unlikely]]
             skip(erased == erased_max);
     }
 
-    // Many keys in a row were erased: continues after the empty range around them. First explores if no range is known
-    // here, or if more erased keys follow the range that was just skipped.
+    // Called after many consecutive erased keys, to seek past the empty range around them. If no range is known here,
+    // or more erased keys follow the range that was just skipped, it first explores ahead to find one.
     // docs/decisions/0025-scans-skip-empty-ranges.md
     [[gnu::noinline]] void skip(bool first) {
         if (first) skipped_ = explored_ = false;
@@ -397,7 +399,7 @@ private:
         if (keys_to_explore_ != 0) {
             bound_ = bound ? *bound : reverse_ ? Ranges::after(here) : here;
             keys_to_explore_ -= std::min<std::size_t>(keys_to_explore_, erased_max);
-            if (keys_to_explore_ == 0) { // ends this scan
+            if (keys_to_explore_ == 0) { // end the exploring scan here
                 (reverse_ ? range_.from : range_.to.emplace()) = bound_;
                 checked_from_ = 0;
             }
@@ -417,7 +419,7 @@ private:
             Range range = reverse_ ? Range{range_.from, bound_} : Range{bound_, range_.to};
             return find_empty_range(*state_, std::move(range), reverse_, ~std::size_t{0}, moment().time, false);
         }
-        KVILT_CATCH(const std::bad_alloc&) { // then this scan walks over the keys
+        KVILT_CATCH(const std::bad_alloc&) { // fall back to stepping over the keys
             return true;
         }
     }
@@ -431,18 +433,18 @@ private:
     Mark at_{};
     Range range_;
     KeySpace rows_;
-    unsigned checked_from_ = 256; // a key with a smaller first byte is before the end, and no hidden row
+    unsigned checked_from_ = 256; // keys with a smaller first byte need no bounds or visibility checks
     detail::Merge<Source> merge_{{}};
-    const Record* record_ = nullptr; // in merge_, until its next step
-    Record hidden_{};                // stands for a record that a range tombstone hides
+    const Record* record_ = nullptr; // points into merge_; valid until its next step
+    Record hidden_{};                // a stand-in for a record that a range tombstone hides
     Held key_{};
     Held value_{};
     Held stamp_{};
-    const char* reverse_source_ = nullptr; // where the stamp of value_ was; only its address is used
-    std::string bound_{};  // from the start of the present row of erased keys up to here, all are erased
-    bool skipped_ = false; // in the present row
+    const char* reverse_source_ = nullptr; // the address of value_'s stamp; never dereferenced
+    std::string bound_{};                  // every key from the start of the current erased run to here is erased
+    bool skipped_ = false;                 // a range was skipped in the current run
     bool explored_ = false;
-    std::size_t keys_to_explore_ = 0; // if it only explores: how many more erased keys
+    std::size_t keys_to_explore_ = 0; // for an exploring scan: how many more erased keys to visit
     bool reverse_ = false;
     bool opened_ = false;
 };

@@ -1,4 +1,4 @@
-// The sources that a scan merges: memtables, each as it was at one sequence, and runs.
+// The inputs that a scan merges: memtables, viewed at one sequence, and sorted runs.
 #pragma once
 
 #include <kvilt/detail/engine/state.hpp>
@@ -8,11 +8,12 @@
 
 namespace kvilt::engine {
 
-// The cursor of a scan in a store without tables, whose index lives as long as the store. Between two steps, which may
-// be hours apart, it keeps nothing from being freed but the segments of two records.
+// A Merge source that yields the records visible at sequence `at` in a log-only store, whose index lives as long as the
+// store. The steps of a scan may be hours apart, so between steps it protects only the segments of its last two
+// records.
 //
-// Yields the records that a snapshot at `at` sees, as a Source for Merge. Each step holds an epoch pin. Between steps,
-// nodes of the index may be freed: if anything was retired since the last step, the cursor seeks its last key again.
+// Each step holds an epoch pin. Index nodes may be freed between steps, so if anything has been retired since the last
+// step, the cursor seeks back to its last key.
 template <class P>
 class ReseekingCursor {
 public:
@@ -66,13 +67,13 @@ private:
     typename P::Index::Cursor cursor_;
     typename HazardPointers<typename P::Threads>::HazardPointer hazard_;
     Sequence at_;
-    ReclaimEpoch epoch_ = 0; // when the last step began
+    ReclaimEpoch epoch_ = 0; // the epoch at the start of the last step
     bool changed_ = false;
     bool valid_ = false;
     Record record_{};
 };
 
-// A memtable as it was at one sequence, with one record for each key; a Source for Merge.
+// A Merge source that yields one record per key from a memtable, as of sequence `at`.
 template <class Index>
 class MemTableCursor {
 public:
@@ -123,7 +124,7 @@ private:
     bool valid_ = false;
 };
 
-// A Source for Merge in a store with tables.
+// A Merge source for an LSM store, which wraps either a memtable or a run.
 template <class Index, class RunCursor>
 class MemTableOrRun {
 public:
@@ -132,7 +133,7 @@ public:
     MemTableOrRun(const Tables& tables, const Version& version, std::size_t run) : run_(tables, version, run) {}
 
     void seek(Bytes key) { memtable_ ? memtable_->seek(key) : run_.seek(key); }
-    // seek() in three steps: see table/concept.hpp.
+    // seek() split into three steps; see table/concept.hpp.
     void seek_index(Bytes key) {
         if (!memtable_) run_.seek_index(key);
     }

@@ -1,4 +1,4 @@
-// Reads and checks the files of an engine one after the other, because all at once may take hours.
+// Verifies an engine's files one at a time, because verifying all of them can take hours.
 #pragma once
 
 #include <kvilt/detail/core/thread_annotations.hpp>
@@ -8,12 +8,12 @@
 
 namespace kvilt::engine {
 
-// Checks the manifest and the log first, and then each table, also those that are written meanwhile. A store without
-// tables has all its data in the log, which is checked at once.
+// Checks the manifest and the log first, and then each SSTable, including any written during the scrub. A log-only
+// store is checked in a single step.
 template <class P>
 class Scrubber {
 public:
-    // Checks the next file. Returns false if there is none. Errc::corruption.
+    // Checks the next file. Returns false if none remain, or Errc::corruption if the file is damaged.
     Result<bool> step(Engine<P>& engine) {
         State<P>& state = engine.state();
         if constexpr (!P::tables) {
@@ -26,7 +26,7 @@ public:
                 const typename Epochs<typename P::Threads>::Pin pin(state.epochs);
                 return state.tables->verify_next(*state.current_view().tables, table_);
             }
-            const detail::MutexLock lock(state.maintainer); // its holder may replace the manifest file
+            const detail::MutexLock lock(state.maintainer); // keeps the manifest file from being replaced
             KVILT_TRY(Manifest::read(state.disk.environment, state.disk.directory));
             if constexpr (P::durable) {
                 const typename State<P>::SegmentPin reader(state);
@@ -42,7 +42,7 @@ public:
 
 private:
     bool begun_ = false;
-    std::uint64_t table_ = 0; // the last one that was checked
+    std::uint64_t table_ = 0; // the number of the last SSTable checked
 };
 
 } // namespace kvilt::engine
