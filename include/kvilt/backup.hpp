@@ -1,5 +1,5 @@
-// Backups of a store: a directory that has the last ones, in which files that have not changed are stored once.
-// docs/guides/maps.md, docs/formats/backup.md
+// Incremental online backups. Files that have not changed between backups are stored only once.
+// docs/guides/backup.md, docs/formats/backup.md
 #pragma once
 
 #include <kvilt/backend/backend.hpp>
@@ -23,39 +23,58 @@
 
 namespace kvilt {
 
+/// Describes one backup in a Backups directory.
 struct Backup {
+    /// The backup's number. The first is 1, and each later backup has a higher number.
     std::uint64_t number = 0;
-    WallTime time{};                  // when it was made, in whole seconds
-    std::uint64_t bytes = 0;          // of all its files
-    std::uint64_t written_bytes = 0;  // of those that no earlier backup had
-    bool readable = true;             // false: its list of files is damaged
-    std::vector<NodeId> lost_nodes{}; // only from add() and restore(): see there
-    std::string source{};             ///< The directory of the store. Empty for backups made by version 0.6.0.
+    /// When the backup was made, in whole seconds.
+    WallTime time{};
+    /// The total size of the backup's files.
+    std::uint64_t bytes = 0;
+    /// The size of the files that this backup added, excluding those it shares with earlier backups.
+    std::uint64_t written_bytes = 0;
+    /// False if the backup's file list is damaged, in which case it cannot be restored.
+    bool readable = true;
+    /// The nodes of a ring that were left out. Set only by Backups::add() and Backups::restore().
+    std::vector<NodeId> lost_nodes{};
+    /// The directory of the store that was backed up. Empty for backups made by kvilt 0.6.0.
+    std::string source{};
 };
 
-// A directory of backups, on any disk. Each is complete by itself: any of them can be restored or removed, whatever
-// happens to the others. One that was interrupted is no backup, and the next add() removes what is left of it.
-// Threads: several processes and objects may use one directory; those that change it exclude each other with
-// Errc::locked.
+/// A directory of incremental backups, which can be on any disk.
+///
+/// Backups share unchanged files, but each one is complete on its own and can be restored or removed independently of
+/// the others. An interrupted backup is ignored, and the next add() deletes its partial files.
+///
+/// Several objects and processes can use the same directory. Operations that modify it take an exclusive lock, and fail
+/// with Errc::locked if another operation holds the lock.
 class Backups {
 public:
-    // Touches nothing. add() creates the directory. `environment` must outlive this object.
+    /// Refers to `directory` without accessing it; add() creates it if necessary. `environment` must outlive this
+    /// object.
     explicit Backups(const std::string& directory, const Environment& environment = Environment::system())
         : environment_(environment), directory_(environment.files->absolute(directory)) {}
 
-    /// Adds a backup of the store as of one moment, also of all its shards, while other threads read and write.
+    /// Adds a consistent point-in-time backup of `store`, including all its shards, while other threads keep using it.
     ///
-    /// Reads all files of the store, and writes what the last backup lacks: the new part of the WAL, and SSTables that
-    /// were flushed or compacted since. Verifies the checksums of everything that it writes or shares with the last
-    /// backup. A shared file that has gone bad is written again.
+    /// The call reads all of the store's files, but writes only the data that the previous backup lacks: the new part
+    /// of the write-ahead log (WAL), and any SSTables created since. It verifies the checksums of everything that it
+    /// writes or shares with the previous backup, and rewrites any shared file that has become corrupt.
     ///
-    /// The backup of a ring has all nodes that are running; `lost_nodes` names the others. Stopping a node waits for
-    /// the backup.
+    /// A backup of a ring includes the nodes that are running, and Backup::lost_nodes lists the others. An attempt to
+    /// stop a node waits until the backup is finished.
     ///
     /// @retval Errc::corruption The store is damaged. No backup is added.
-    /// @retval Errc::exists The directory has other files, or backups of another store, or its last backup is of
-    ///     another copy of this store that still exists. A restored store may continue the backups of a lost original.
-    /// @retval Errc::locked Another object uses the directory.
+    /// @retval Errc::exists The directory contains unrelated files or backups of a different store, or its latest
+    ///     backup came from another copy of this store that still exists. A restored store can continue the backups of
+    ///     an original that is gone.
+    /// @retval Errc::locked Another operation is using the backup directory.
+    /// @retval Errc::invalid_argument The backup directory is inside the store's directory.
+    /// @retval Errc::unavailable No node of the ring is running.
+    /// @retval Errc::read_only The store has no WAL and must be flushed, but an earlier write failed.
+    /// @retval Errc::full There is not enough disk space. The partial backup is removed.
+    /// @retval Errc::io A file operation failed.
+    /// @retval Errc::closed The store is closed.
     template <class S>
     [[nodiscard]] Result<Backup> add(S& store) {
         static_assert(!S::template has<Capability::type_erased>,
@@ -68,47 +87,70 @@ public:
         if constexpr (Provides<Backend, Capability::replicated>) {
             return add_nodes(backend);
         } else {
-            if constexpr (!Provides<Backend, Capability::durable>) // otherwise what is not in SSTables is in the WAL
+            if constexpr (!Provides<Backend, Capability::durable>) // without a WAL, only flushed data is on disk
                 if (!backend.opened_read_only()) KVILT_TRY(backend.flush());
             return add_shards(backend);
         }
     }
 
-    // From now on, add(), restore() and verify() call show(done, all) again and again, with how many bytes they have
-    // read.
+    /// Sets a callback that add(), restore() and verify() call repeatedly with the bytes read so far and the total.
     KVILT_DECL void on_progress(std::function<void(std::uint64_t done, std::uint64_t all)> show);
 
-    // Returns all backups, the oldest first.
+    /// Returns all complete backups, oldest first.
+    ///
+    /// @retval Errc::not_found The backup directory does not exist.
+    /// @retval Errc::io The directory could not be read.
     [[nodiscard]] KVILT_DECL OwningResult<std::vector<Backup>> list() const;
 
-    // Copies a backup to a new directory, which then opens as a store, and checks each file. 0 stands for the newest
-    // one. Errc: not_found, exists if the directory is not empty, corruption. Nodes of a ring whose files are damaged
-    // are left out, and `lost_nodes` names them: rebuild() them, as others that the backup lacks.
+    /// Restores a backup to a new directory, verifying each file. The directory can then be opened as a store.
+    ///
+    /// For a ring, nodes whose files are damaged are skipped and listed in Backup::lost_nodes. After opening the ring,
+    /// call `cluster().rebuild()` for those nodes and for any that the backup did not include.
+    ///
+    /// @param to The directory to restore to. It must be empty or not yet exist.
+    /// @param number The backup to restore, or 0 for the latest.
+    /// @retval Errc::not_found There is no such backup.
+    /// @retval Errc::exists `to` is not empty.
+    /// @retval Errc::corruption The backup is damaged. For a ring, this means that a shared file or every node is
+    ///     damaged.
+    /// @retval Errc::full There is not enough disk space.
+    /// @retval Errc::io A file operation failed.
     [[nodiscard]] KVILT_DECL Result<Backup> restore(const std::string& to, std::uint64_t number = 0);
 
-    // Reads all files of all backups, shared ones once, and checks them. Returns the number of bytes. Errc::corruption
-    // names each damaged file and the backups that have it. The next add() writes such a file again. If somebody has
-    // removed a file from one backup, and another one has it, this puts it back.
+    /// Reads and verifies every file of every backup. Shared files are read only once.
+    ///
+    /// If a file is missing from one backup but intact in another, verify() puts it back. A damaged file is set aside,
+    /// so that the next add() writes a fresh copy.
+    ///
+    /// @return The number of bytes verified.
+    /// @retval Errc::corruption Files are damaged or missing. The message lists them and the backups that they affect.
+    /// @retval Errc::not_found The backup directory does not exist.
+    /// @retval Errc::locked Another operation is modifying the backup directory.
+    /// @retval Errc::io A file operation failed.
     [[nodiscard]] KVILT_DECL Result<std::uint64_t> verify();
 
-    /// Removes all backups but the newest `count`.
+    /// Deletes all but the latest `count` backups.
     ///
-    /// Before it removes any, it reads the backups that stay, newest first, until it finds one without damage. If
-    /// several copies of a store have backups here, such as a lost original and the store restored from it, each keeps
-    /// its own newest `count`. A store that was moved to another path on another file system counts as a copy.
+    /// Before deleting anything, the call verifies the backups that would remain, newest first, until it finds an
+    /// intact one. If the directory holds backups from several copies of a store, such as a lost original and its
+    /// restored replacement, each copy keeps its own latest `count`. A store that was moved to a different path on a
+    /// different file system counts as a separate copy.
     ///
-    /// The backup of a ring lacks the nodes that were down. An older backup is removed only if a newer, intact one
-    /// stays that lacks no other nodes than the older one. So more than `count` backups may stay, among them the newest
-    /// complete one, until add() has made another complete backup.
+    /// A backup of a ring omits the nodes that were down at the time. An old backup is deleted only if a newer, intact
+    /// backup remains that includes all of its nodes. More than `count` backups may therefore remain, and the latest
+    /// backup that includes every node is always kept.
     ///
-    /// @retval Errc::corruption All backups that would stay are damaged. None is removed; call add().
+    /// @retval Errc::corruption Every backup that would remain is damaged. Nothing is deleted; call add() first.
     /// @retval Errc::invalid_argument `count` is 0.
-    /// @retval Errc::locked Another object uses the directory.
+    /// @retval Errc::not_found The backup directory does not exist.
+    /// @retval Errc::locked Another operation is using the backup directory.
+    /// @retval Errc::io A file operation failed.
     [[nodiscard]] KVILT_DECL Result<void> keep_last(std::size_t count);
 
-    // Like add(), for callers that have engines without a store. `root` is the directory of a store with shards or
-    // nodes. `hold` returns the locks to hold while the moment is chosen. If the engines read a temporary copy of the
-    // files, `location` is the absolute path of the store itself.
+    /// @cond
+    // Like add(), for callers that have engines but no Store. `root` is the top directory of a sharded or replicated
+    // store. hold() returns the locks to hold while the files are pinned. If the engines are reading a temporary copy
+    // of the files, `location` is the absolute path of the real store.
     template <class P, class Hold>
     Result<Backup> add_engines(const std::vector<engine::Engine<P>*>& engines, const engine::StoreDirectory* root,
                                Hold hold, const cluster::BackupPlaces& nodes = {}, const std::string& location = {}) {
@@ -119,7 +161,7 @@ public:
         for (const engine::Engine<P>* const one : engines)
             if (is_within(directory_, one->disk().directory))
                 return failure(Errc::invalid_argument, "back up", directory_ + " is in the store itself");
-        KVILT_TRY(find_incomplete()); // an error before anything is written
+        KVILT_TRY(find_incomplete()); // rejects an unrelated directory before anything is written to it
         KVILT_TRY(files.create_directory(directory_));
         KVILT_TRY_ASSIGN(lock, files.lock(directory_, LockMode::exclusive));
         KVILT_TRY_ASSIGN(interrupted, find_incomplete());
@@ -133,7 +175,7 @@ public:
         KVILT_TRY(files.create_directory(next.directory));
         engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
         if (auto written = write_all(writer, engines, root, hold, nodes, source); !written) {
-            (void)remove_tree(next.directory); // it may have filled the device
+            (void)remove_tree(next.directory); // it may have filled the disk
             return std::unexpected(std::move(written).error());
         }
         KVILT_TRY(files.rename(next.directory, path_of(next.number)));
@@ -142,6 +184,7 @@ public:
         next.directory = path_of(next.number);
         return describe(next);
     }
+    /// @endcond
 
 private:
     using BackupList = engine::BackupList;
@@ -150,8 +193,8 @@ private:
 
     // The backups of one copy of the store.
     struct Series {
-        engine::BackupSource source{};       // of the newest backup
-        std::vector<const Place*> backups{}; // the newest first
+        engine::BackupSource source{};       // the source of the latest backup
+        std::vector<const Place*> backups{}; // newest first
     };
 
     KVILT_DECL Result<std::vector<Series>> split_by_source(const std::vector<Place>& places) const;
@@ -170,7 +213,7 @@ private:
     template <class Backend>
     Result<Backup> add_nodes(Backend& ring) {
         if constexpr (!Backend::Ring::P::durable) KVILT_TRY(ring.flush());
-        // Until the moment is chosen, no shard moves between nodes and no tombstone is purged.
+        // Until the files are pinned, no shard may move between nodes and no tombstone may be purged.
         std::unique_lock members(ring.upkeep().members_mutex);
         std::unique_lock others(ring.operator_mutex());
         const cluster::OpenNodes nodes(ring);
@@ -198,7 +241,7 @@ private:
             const std::string place = root == nullptr ? "" : nodes.place_of(shard);
             KVILT_TRY(files.create_directory(writer.directory() + "/" + place));
             KVILT_TRY(images[shard]->write(writer, place));
-            images[shard].reset(); // its files may be removed
+            images[shard].reset(); // unpins the shard's files
         }
         if (root != nullptr) KVILT_TRY(engine::LiveFiles<P>::write_manifest(writer, "", root->manifest->state()));
         KVILT_TRY(nodes.write_members(writer));
@@ -209,18 +252,18 @@ private:
 
     KVILT_DECL std::string path_of(std::uint64_t number) const;
 
-    // 0 if a backup never has this name.
+    // Returns 0 if `name` is not the name of a backup.
     KVILT_DECL std::uint64_t number_of(const std::string& name) const;
 
-    // Those of complete backups, sorted.
+    // Returns the numbers of all complete backups, in ascending order.
     KVILT_DECL Result<std::vector<std::uint64_t>> find_numbers() const;
 
-    // All complete backups. One whose list is damaged has no files.
+    // Returns all complete backups. A backup whose file list is damaged appears with no files.
     KVILT_DECL Result<std::vector<Place>> find() const;
 
     KVILT_DECL Backup describe(const Place& one) const;
 
-    // The numbers of all backups that have this very file.
+    // Returns the numbers of all backups that share this file.
     KVILT_DECL static std::vector<std::uint64_t> sharing(const std::vector<Place>& places,
                                                          const engine::BackupFile& file);
 
@@ -230,16 +273,16 @@ private:
     KVILT_DECL Result<void> copy_all(const std::vector<Place>& places, const Place& one, const std::string& target,
                                      std::vector<NodeId>& lost);
 
-    // If somebody has removed the file from this backup, another one of `all` may still have it.
+    // Returns a path to the file. If it was deleted from this backup, another backup in `all` may still have it.
     KVILT_DECL std::string find_file(const Place& one, const engine::BackupFile& file,
                                      const std::vector<std::uint64_t>& all) const;
 
-    // Reads a file once, because it has a name in each of these backups. Returns those in which it is lost: damaged or
-    // missing, and no other one has it.
+    // Verifies a file that the backups in `all` share, and relinks it where it is missing or damaged. Returns the
+    // backups in which it could not be repaired.
     KVILT_DECL Result<std::vector<std::uint64_t>> find_lost(const std::vector<std::uint64_t>& all,
                                                             const engine::BackupFile& file);
 
-    // Returns the backups of one series that keep_last(count) removes. Both lists begin with the newest backup.
+    // Returns the backups of one series that keep_last(count) deletes. Both lists are ordered newest first.
     KVILT_DECL Result<std::vector<const Place*>> find_superseded(const std::vector<const Place*>& backups,
                                                                  std::size_t count) const;
 
@@ -248,15 +291,15 @@ private:
     KVILT_DECL Result<bool> is_intact(const std::string& path, const engine::BackupFile& file,
                                       engine::CopyProgress& progress) const;
 
-    // Version 0.6.0 backed up damaged SSTables, and listed them with the hash of the damaged bytes.
+    // Needed because kvilt 0.6.0 backed up damaged SSTables and recorded the hash of the damaged bytes.
     KVILT_DECL Result<bool> has_valid_checksums(const std::string& path) const;
 
-    // So that no later backup shares the damaged file. If it cannot be renamed, that is found again.
+    // Keeps later backups from sharing a damaged file. If the rename fails, the damage is simply detected again.
     void set_aside(const std::string& path) const { (void)environment_.files->rename(path, path + ".damaged"); }
 
     KVILT_DECL Result<void> write_text(const std::string& path, const std::string& text) const;
 
-    // The directories of interrupted backups. Errc::exists: this is no directory of backups.
+    // Returns the directories of interrupted backups, or Errc::exists if this is not a backup directory.
     KVILT_DECL Result<std::vector<std::string>> find_incomplete() const;
 
     Result<void> remove_tree(const std::string& path) const { return kvilt::remove_tree(*environment_.files, path); }

@@ -40,7 +40,8 @@ KVILT_DECL Result<Backup> Backups::restore(const std::string& to, std::uint64_t 
 }
 
 KVILT_DECL Result<std::uint64_t> Backups::verify() {
-    KVILT_TRY_ASSIGN(lock, environment_.files->lock(directory_, LockMode::shared)); // also on a read-only disk
+    KVILT_TRY_ASSIGN(
+        lock, environment_.files->lock(directory_, LockMode::shared)); // a shared lock works on a read-only disk too
     KVILT_TRY_ASSIGN(places, find());
     std::uint64_t bytes = 0;
     for (const Place& one : places) bytes += describe(one).written_bytes;
@@ -54,7 +55,7 @@ KVILT_DECL Result<std::uint64_t> Backups::verify() {
         if (one.list.files.empty()) report(one.directory, BackupList::name, {one.number});
         for (const engine::BackupFile& file : one.list.files) {
             const std::vector<std::uint64_t> all = sharing(places, file);
-            if (all.front() != one.number) continue; // checked before
+            if (all.front() != one.number) continue; // already checked with an earlier backup
             KVILT_TRY_ASSIGN(lost, find_lost(all, file));
             bytes += file.bytes;
             if (!lost.empty()) report(path_of(lost.front()), "/" + file.path, lost);
@@ -79,7 +80,7 @@ KVILT_DECL Result<void> Backups::keep_last(std::size_t count) {
     }
     for (const Place* const one : old) {
         const std::string& path = one->directory;
-        KVILT_TRY(environment_.files->rename(path, path + incomplete)); // from here on it is no backup
+        KVILT_TRY(environment_.files->rename(path, path + incomplete)); // atomically retires the backup
         KVILT_TRY(environment_.files->sync_directory(directory_));
         KVILT_TRY(remove_tree(path + incomplete));
     }
@@ -188,7 +189,7 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
     }
     if (!lost.empty() && directories.size() == 1)
         return failure(Errc::corruption, "restore", one.directory + " has damage in the files of each node");
-    for (std::size_t n = directories.size(); n > 0; --n) // the store itself last
+    for (std::size_t n = directories.size(); n > 0; --n) // the top directory comes last
         KVILT_TRY(engine::Manifest::name_first(environment_, directories[n - 1]));
     return {};
 }
@@ -227,7 +228,7 @@ KVILT_DECL Result<std::vector<std::uint64_t>> Backups::find_lost(const std::vect
 KVILT_DECL Result<std::vector<const Backups::Place*>> Backups::find_superseded(const std::vector<const Place*>& backups,
                                                                                std::size_t count) const {
     KVILT_TRY_ASSIGN(missing, cluster::missing_nodes(*environment_.files, backups));
-    std::vector<std::size_t> intact; // positions of backups that stay and were verified
+    std::vector<std::size_t> intact; // indexes of the backups that are kept and verified
     std::vector<const Place*> superseded;
     for (std::size_t n = 0; n < backups.size(); ++n) {
         if (n == count && intact.empty())

@@ -1,4 +1,4 @@
-// Loads many pairs at once, faster than puts, and all or none of them. <kvilt/kvilt.hpp> does not include it.
+// Bulk loading: ingests many entries by writing SSTables directly. <kvilt/kvilt.hpp> does not include this header.
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
@@ -24,18 +24,23 @@
 
 namespace kvilt {
 
+/// Options for BulkLoad.
 struct BulkLoadOptions {
-    // For the pairs that are not written yet. Half of them are sorted at a time, and become a file.
+    /// The memory, in bytes, for buffering entries that have not been written yet.
+    ///
+    /// Unsorted input is sorted and written in chunks of half this size, up to 512 MiB. More memory means fewer chunks
+    /// to merge.
     std::size_t memory_bytes_max = 128_MiB;
-    // Writes all but the first file (64 MiB) around the system's page cache, if it can. That takes half of the
-    // processor time, and what others read stays in memory. But the first look-ups of the new pairs wait for the
-    // device. If these come soon, and memory has room for all pairs, choose false.
+    /// If true, every file after the first (64 MiB) bypasses the page cache, where the system supports it.
+    ///
+    /// This halves the CPU time and avoids evicting other data, but the first reads of the new entries go to disk. Set
+    /// it to false if you will read the entries soon and they all fit in memory.
     bool direct_io = true;
 };
 
 namespace detail {
 
-// Checked before all else, so that the compiler begins with the sentence.
+// Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 struct CanBulkLoad {
     static_assert(!S::template has<Capability::type_erased>,
@@ -62,20 +67,27 @@ struct BulkRunOf<engine::Engine<P>> {
 
 } // namespace detail
 
-// Collects pairs, and adds all of them to the store with commit():
-//
-//     kvilt::BulkLoad load(store);
-//     for (const auto& [word, count] : words) load.put(word, count);
-//     load.commit().value();
-//
-// They replace the values that their keys have. Of several pairs with one key the last one counts. Until commit() the
-// store is as before, and so it stays if commit() is never called, fails, or the process ends before.
-// Cost: pairs that come in the order of their keys are written once, and take little memory; others are written twice.
-// If the store has threads::Many, a thread of its own writes half of these. Other threads may use the store meanwhile;
-// during commit() their writes wait for some milliseconds.
-// Lifetime: the store may be moved. Closing or destroying it drops the load, which then fails with Errc::closed.
-// Exceptions: if a call throws, for example std::bad_alloc or from a codec, the load fails, and commit() says so.
-// Threads: one at a time. Several threads may each have a BulkLoad of the same store.
+/// Loads many entries into an LSM store by writing SSTables directly, which is faster than individual puts.
+///
+///     kvilt::BulkLoad load(store);
+///     for (const auto& [word, count] : words) load.put(word, count);
+///     load.commit().value();
+///
+/// Loaded entries replace any existing values, and if a key is added more than once, the last value wins. The store
+/// does not change until commit(), so abandoning the load, or crashing before the commit, has no effect on it.
+///
+/// **Cost.** Entries added in key order are written once and need little memory; unsorted entries are written twice.
+/// With threads::Many, a background thread does part of the writing. Other threads can use the store during the load,
+/// though their writes wait for a few milliseconds during commit().
+///
+/// **Errors.** The functions that add entries do not return errors. After the first error they do nothing, and status()
+/// and commit() report it. An exception, such as `std::bad_alloc` or one thrown by a codec, also fails the load.
+///
+/// **Lifetime.** The store may be moved during the load. Closing or destroying it discards the load, which then fails
+/// with Errc::closed.
+///
+/// **Thread safety.** Only one thread at a time may use a BulkLoad, but several threads can each run their own on the
+/// same store.
 template <class S>
 class BulkLoad : detail::CanBulkLoad<S> {
     using Backend = collections::BackendOf<S>;
@@ -84,6 +96,7 @@ class BulkLoad : detail::CanBulkLoad<S> {
     using Threads = typename detail::BulkRunOf<Engine>::Threads;
 
 public:
+    /// Starts a load into `store`. If the store is closed or read-only, status() and commit() report the error.
     explicit BulkLoad(S& store, const BulkLoadOptions& options = {})
         : group_bytes_max_(std::min(options.memory_bytes_max / 2, group_bytes_most)),
           group_bytes_(std::min(group_bytes_max_, ordered_bytes)) {
@@ -97,29 +110,34 @@ public:
             runs_.push_back(engine::begin_run<Run>(engine, options.direct_io));
         }
     }
+    /// A load cannot be copied or moved.
     BulkLoad(const BulkLoad&) = delete;
+    /// A load cannot be assigned.
     BulkLoad& operator=(const BulkLoad&) = delete;
+    /// Discards the load and deletes its files, unless it was committed.
     ~BulkLoad() {
         if (creator_.is_current()) return;
         static_cast<void>(worker_.release()); // the thread and the files belong to the parent process
         for (auto& run : runs_) static_cast<void>(run.release());
     }
 
-    /// The result of in(): adds the entries of a map or the rows of a table. The load and the collection must outlive
-    /// it.
+    /// Adds entries to a map, or rows to a table, as part of a load. The load and the collection must outlive it.
     template <class Collection>
     class Writer {
     public:
+        /// Creates a writer for `collection`. Applications call BulkLoad::in() instead.
         Writer(BulkLoad& load, const Collection& collection) noexcept : load_(load), collection_(collection) {}
 
-        /// Adds an entry of a map. With TTLs, `options` may set one.
+        /// Adds an entry to the map. If the store supports TTLs, `options` can set one.
         template <class Map = Collection, class Key = typed::BracedKey<typename Map::KeyType>>
         void put(const Key& key, typename Map::ValueArgument value, const typename Map::PutOptions& options = {}) {
             load_.add_one([&] { load_.keep_error(load_.pairs_.in(collection_).put(key, value, options)); });
         }
 
-        /// Adds a row of a table. A table with indexes must have no rows before, and no row may come twice; otherwise
-        /// commit() returns Errc::exists.
+        /// Adds a row to the table.
+        ///
+        /// If the table has indexes, it must be empty and no row may be added twice; otherwise commit() fails with
+        /// Errc::exists.
         template <class Table = Collection>
         void put(const typename Table::RowType& row) {
             using Access = detail::CollectionAccess;
@@ -137,7 +155,7 @@ public:
         const Collection& collection_;
     };
 
-    /// Returns an object that adds to a map or table: `load.in(links).put("k3x", link)`.
+    /// Returns a Writer that loads into a map or table: `load.in(links).put("k3x", link)`.
     template <class Collection>
     [[nodiscard]] auto in(Collection&& collection) {
         static_assert(detail::IsCollection<std::remove_cvref_t<Collection>> && std::is_lvalue_reference_v<Collection>,
@@ -145,12 +163,12 @@ public:
         return Writer<std::remove_cvref_t<Collection>>(*this, collection);
     }
 
-    /// Adds one of the store's own keys. With TTLs, `options` may set one. After an error, which commit() returns, all
-    /// puts do nothing.
+    /// Adds an entry to the store's own key space. Any error is reported by status() and commit().
     template <class Key, class Value>
     void put(const Key& key, const Value& value) {
         add_one([&] { pairs_.put(key, value); });
     }
+    /// Adds an entry with a TTL to the store's own key space. The TTL starts at this call, not at commit().
     template <class Key, class Value, class S_ = S>
         requires(S::template has<Capability::expires>)
     void put(const Key& key, const Value& value, const typename S_::PutOptions& options) {
@@ -161,7 +179,7 @@ public:
         });
     }
 
-    // Adds the puts of a batch. Errc::invalid_argument: it also erases something.
+    /// Adds all puts in `batch`. If the batch contains an erase, the load fails with Errc::invalid_argument.
     void add(const Batch& batch) {
         add_one([&] { keep_error(batch.check_rows(backend_.get())); });
         add_one([&] {
@@ -181,19 +199,39 @@ public:
         });
     }
 
-    // The first error so far, for programs that want to stop early.
+    /// Returns the first error so far, so that you can abandon a failed load early.
+    ///
+    /// @retval other The same codes as commit(): Errc::invalid_argument, Errc::exists, Errc::conflict,
+    ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::closed.
     [[nodiscard]] Result<void> status() const {
         if (error_) return std::unexpected(*error_);
         return interrupted_ ? interruption() : backend_.check();
     }
 
-    // Adds all pairs to the store. When it returns they survive power loss, and so does all that was written before.
-    // The object can do nothing more. Errc::full: the device has no room; the store is as before.
-    // In a store with shards, each shard gets its pairs at one moment. An error or a crash during this call may leave
-    // some shards without theirs: then load again.
+    /// Atomically adds all loaded entries to the store. The object cannot be used again afterwards.
+    ///
+    /// On success, the entries and all earlier writes are durable against power loss. On failure, the store is
+    /// unchanged. In a sharded store the commit is atomic only within each shard, so an error or crash during this call
+    /// may leave some shards loaded and others not. In that case, repeat the load.
+    ///
+    /// @retval Errc::invalid_argument An entry is too large or has a reserved key, a batch contained an erase, an
+    ///     earlier call threw an exception, the load was already committed, or this thread is running a transaction on
+    ///     the store.
+    /// @retval Errc::exists A table with indexes was not empty, or a primary key or unique index value was added twice.
+    /// @retval Errc::conflict The schema or indexes of a map or table changed during the load.
+    /// @retval Errc::incompatible The entries have TTLs but the store does not support them, or a collection has fields
+    ///     or indexes that this program does not know about.
+    /// @retval Errc::locked A collection is being migrated.
+    /// @retval Errc::not_found A collection was dropped.
+    /// @retval Errc::read_only The store was opened read-only, or an earlier write failed.
+    /// @retval Errc::full There is not enough disk space or memory.
+    /// @retval Errc::io A file operation failed.
+    /// @retval Errc::corruption A file that had to be read is damaged.
+    /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> commit() {
         keep_error(status());
-        interrupted_ = true; // if the rest throws, the store may have only some of the files, or none
+        interrupted_ = true; // stays set if anything below throws, as the files may be incomplete
         keep_error(guard_.check(backend_));
         if (creator_.is_current()) {
             if (!error_) write_group(true);
@@ -210,17 +248,17 @@ public:
     }
 
 private:
-    static constexpr std::size_t group_bytes_most = 512_MiB; // with one more value, it still is a batch
-    static constexpr std::size_t ordered_bytes = 1_MiB;      // stay in the processor's cache until they are written
+    static constexpr std::size_t group_bytes_most = 512_MiB; // leaves room for one more value within the batch limit
+    static constexpr std::size_t ordered_bytes = 1_MiB;      // small enough to stay in the CPU cache until written
 
-    // Sorted and written as a whole.
+    // A chunk of entries that is sorted and written as a unit.
     struct Group {
         Batch pairs{};
-        std::size_t end = 0;               // of those that belong to it
+        std::size_t end = 0;               // the offset in `pairs` at which this group ends
         std::vector<Sequence> sequences{}; // one for each shard
-        bool one_value = false;            // for each key
-        bool in_order = false;             // behind the group before, whose run it continues
-        bool begun = false;                // the worker has begun to write it
+        bool one_value = false;            // duplicate keys are an error
+        bool in_order = false;             // sorted, and continues the run of the previous group
+        bool begun = false;                // the worker has started writing it
     };
 
     // Stops the worker and removes the files of the load before the store is closed.
@@ -239,7 +277,7 @@ private:
         if (!result && !error_) error_ = std::move(result).error();
     }
 
-    // The records may come from another store, as those of a change feed.
+    // Enables TTLs in this store, because the records may come from another one, for example through a change feed.
     void begin_deadlines() {
         if constexpr (S::template has<Capability::expires>) {
             typename S::PutOptions options{};
@@ -252,8 +290,8 @@ private:
         }
     }
 
-    // Every addition goes through here. After an exception, any part of the pair or of its group may be missing, so
-    // interrupted_ stays set for good.
+    // The common path of all additions. An exception may lose any part of the entry or its group, so interrupted_ then
+    // stays set permanently.
     template <class Add>
     [[gnu::always_inline]] void add_one(Add add) {
         if (error_ || interrupted_ || !backend_.is_open()) return;
@@ -266,8 +304,8 @@ private:
         interrupted_ = false;
     }
 
-    // Writes the collected pairs, or lets the worker do it if that is idle. Unless they are the last ones, the last
-    // pair waits for the next group: that may begin with the same key.
+    // Writes the buffered entries, or hands them to the worker if it is idle. Unless this is the last group, the final
+    // entry is held back, because the next group may start with the same key.
     [[gnu::noinline]] void write_group(bool last) {
         keep_error(creator_.check_is_current());
         keep_error(pairs_.check_rows(backend_.get()));
@@ -276,9 +314,9 @@ private:
         if (error_ || end == 0) return;
         if (in_order_ && !continues_order(end)) {
             in_order_ = false;
-            wait_for_worker(); // which may still write to the run in order
+            wait_for_worker(); // it may still be appending to the sorted run
             group_bytes_ = group_bytes_max_;
-            if (!last && pairs_.bytes().size() < group_bytes_) return; // collect more, because these must be sorted
+            if (!last && pairs_.bytes().size() < group_bytes_) return; // unsorted input uses larger groups
         }
         Batch waiting;
         for (std::size_t at = end; at < pairs_.bytes().size(); at += record_at(pairs_, at)->bytes())
@@ -300,7 +338,7 @@ private:
         return reinterpret_cast<const LogRecord*>(batch.bytes().data() + at);
     }
 
-    // Whether each key is above the one before, from the last one of the group before on.
+    // Whether the keys are strictly increasing, starting from the last key of the previous group.
     bool continues_order(std::size_t end) {
         Bytes before = key_last_;
         for (std::size_t at = 0; at < end;) {
@@ -312,7 +350,7 @@ private:
         key_last_ = before;
         return true;
     }
-    // As long as all pairs come in order, they are one run.
+    // While the input stays sorted, all entries go into a single run.
     Result<void> append(const Group& group) {
         const LogRecord* record = nullptr;
         for (std::size_t at = 0; at < group.end; at += record->bytes()) {
@@ -323,7 +361,7 @@ private:
         return {};
     }
 
-    // Remembers that this table must have no rows. Looks early, so that the user learns of it soon.
+    // Records that this table must be empty at commit, and checks now as well so that the load fails early.
     void use_indexed(Bytes row_prefix) {
         if (error_ || std::find(absent_.begin(), absent_.end(), row_prefix) != absent_.end()) return;
         absent_.emplace_back(row_prefix);
@@ -331,7 +369,7 @@ private:
         keep_error(engine::check_absent(backend_->engine_at(0), std::span<const std::string>(absent_)));
     }
 
-    // Both threads call this.
+    // Called by both the loading thread and the worker.
     Result<void> write(const Group& group) {
         if (group.in_order) return append(group);
         std::vector<const LogRecord*> records;
@@ -348,9 +386,9 @@ private:
         return {};
     }
 
-    // ---- the worker, which writes one group while the caller collects the next one
+    // ---- the worker, which writes one group while the caller fills the next
 
-    // If the worker is idle, exchanges the group for the one that it has written. A group in order waits for that.
+    // If the worker is idle, swaps `group` with the one it has finished. A sorted group waits for it to become idle.
     bool hand_over(Group& group) {
         if constexpr (Threads::many) {
             if (group.in_order) wait_for_worker();
@@ -364,19 +402,19 @@ private:
         } else {
             return false;
         }
-        worker_->wake(); // without the lock, because it may run at once
+        worker_->wake(); // outside the lock, because the worker may run immediately
         return true;
     }
     void write_handed() {
         const std::lock_guard lock(handing_);
         if (handed_.end == 0) return;
-        const bool again = std::exchange(handed_.begun, true); // a group in order may be there in part
+        const bool again = std::exchange(handed_.begun, true); // a sorted group may have been partly appended
         auto written = again && handed_.in_order ? interruption() : write(handed_);
         if (!written && !handed_error_) handed_error_ = std::move(written).error();
         handed_.end = 0;
     }
     void wait_for_worker() {
-        write_handed(); // unless the worker has
+        write_handed(); // does nothing if the worker has already written the group
         if (handed_error_) keep_error(std::unexpected(*handed_error_));
     }
 
@@ -385,7 +423,7 @@ private:
         for (std::size_t shard = 0; shard < runs_.size(); ++shard) KVILT_TRY(finish(shard));
         [[maybe_unused]] const auto held = hold_back_batches();
         if constexpr (Provides<Backend, Capability::sharded, Capability::syncs>)
-            KVILT_TRY(backend_->sync()); // a shard without pairs does not flush
+            KVILT_TRY(backend_->sync()); // a shard that received no entries does not flush
         for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
             Engine& engine = backend_->engine_at(shard);
             for (bool installed = runs_[shard]->empty(); !installed;) {
@@ -400,7 +438,7 @@ private:
 
     Sequence published(std::size_t shard) const { return backend_->engine_at(shard).last_sequence(); }
 
-    // Over shards: a batch, or a checkpoint, is before or after the whole load.
+    // In a sharded store, orders every batch and checkpoint entirely before or after the load.
     [[nodiscard]] auto hold_back_batches() {
         if constexpr (Provides<Backend, Capability::sharded>)
             return backend_->hold_back_checkpoints();
@@ -410,21 +448,21 @@ private:
 
     detail::BackendRef<Backend> backend_{};
     std::size_t group_bytes_max_;
-    std::size_t group_bytes_;                  // of the next group
+    std::size_t group_bytes_;                  // the target size of the next group
     std::vector<std::unique_ptr<Run>> runs_{}; // one for each shard
-    Batch pairs_{};                            // the next group
-    Batch fences_{};                           // of all groups so far; has no records
-    std::size_t last_at_ = 0;                  // where its last pair begins; a row has entries behind it
-    std::vector<std::string> absent_{};        // the beginnings of keys that must be new
-    bool in_order_ = true;                     // all pairs so far
-    std::string key_last_{};                   // of the groups in order
-    bool interrupted_ = false;                 // by an exception
+    Batch pairs_{};                            // the group being filled
+    Batch fences_{};                           // the fences of all groups so far; holds no records
+    std::size_t last_at_ = 0;                  // offset of the last entry added; a row's index entries follow it
+    std::vector<std::string> absent_{};        // key prefixes that must not exist in the store
+    bool in_order_ = true;                     // all entries so far were added in key order
+    std::string key_last_{};                   // the last key of the sorted groups
+    bool interrupted_ = false;                 // a call has thrown an exception
     std::optional<Error> error_{};
     collections::WriteGuard<S> guard_{};
     detail::CreatorProcess creator_{};
 
     [[no_unique_address]] typename Threads::Mutex handing_{}; // guards the next two; held while the worker writes
-    Group handed_{};                                          // is written if `end` is 0
+    Group handed_{};                                          // `end` is 0 once it has been written
     std::optional<Error> handed_error_{};
     std::unique_ptr<Worker> worker_{}; // uses the members above
     detail::Lease<Abandoner> abandoner_{};

@@ -1,12 +1,12 @@
 // Change data capture (CDC): subscribe to a store to keep a cache, a search index or another store up to date.
-// <kvilt/kvilt.hpp> does not include this.
+// <kvilt/kvilt.hpp> does not include this header.
 //
 //     using Shop = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::WithHistory<kvilt::log::Mapped>>;
 //
-//     auto feed = kvilt::subscribe(shop, position).value(); // a position that was kept; or none: from now on
-//     while (auto commit = feed.next(1s).value()) {      // waits for up to a second
-//         for (const kvilt::Change& change : *commit) ... // change.key, .value, .erased_up_to
-//         position = commit->position();                 // keep it with what you have made of the changes
+//     auto feed = kvilt::subscribe(shop, position).value(); // a saved position; omit it to start from now
+//     while (auto commit = feed.next(1s).value()) {         // waits for up to a second
+//         for (const kvilt::Change& change : *commit) ...   // change.key, .value, .erased_up_to
+//         position = commit->position();                    // save it together with the data you derived
 //     }
 //
 // docs/guides/change_feed.md
@@ -29,7 +29,7 @@ namespace kvilt {
 
 namespace detail {
 
-// Checked before all else, so that the compiler begins with the sentence.
+// Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 struct CanSubscribe {
     static_assert(!S::template has<Capability::type_erased>,
@@ -44,7 +44,7 @@ struct CanSubscribe {
     using Feed = ChangeFeed<collections::BackendOf<S>>;
 };
 
-// The present moment: a snapshot, and the places in the logs that belong to it.
+// A snapshot of the current state, together with the log position in each shard that corresponds to it.
 template <class Backend>
 class SubscriptionPoint {
 public:
@@ -77,11 +77,20 @@ private:
 
 } // namespace detail
 
-// Subscribes to the changes of a store from `position` on, or from now on if it is empty. Each put, erase, batch and
-// transaction is one commit. The feed shows only what survives a power loss: if there is news, next() syncs the log.
-// Order: that of the commits; over several shards, that of each shard, and batches stay whole.
-// Errc::gap, also from next(): the store no longer has all changes since the position, or it is a restored copy and
-// never had them. Then call copy_and_subscribe().
+/// Opens a ChangeFeed that delivers the commits made to `store` after `position` (change data capture).
+///
+/// Each put, erase, batch and transaction is one Commit. Commits arrive in the order they were made. In a sharded
+/// store, that order is guaranteed within each shard, and a batch that spans shards still arrives as one commit. The
+/// feed delivers only commits that are durable against power loss, and syncs the log when necessary.
+///
+/// @param store A store whose log policy is log::WithHistory.
+/// @param position A saved Commit::position() or ChangeFeed::position(), or empty to start from the current state.
+/// @retval Errc::gap The store has discarded some of the changes after `position`, or is a restored copy that never had
+///     them. Use copy_and_subscribe() to start over.
+/// @retval Errc::invalid_argument `position` is malformed, or came from a store with a different number of shards.
+/// @retval Errc::read_only The log could not be synced because an earlier write failed.
+/// @retval Errc::io The log could not be read or synced.
+/// @retval Errc::closed The store is closed.
 template <class S>
 [[nodiscard]] Result<typename detail::CanSubscribe<S>::Feed> subscribe(S& store, Bytes position = {}) {
     using Feed = typename detail::CanSubscribe<S>::Feed;
@@ -97,10 +106,17 @@ template <class S>
     return Feed::open(ref, moment.positions());
 }
 
-// Copies the present content of a store, and returns the feed of what comes after it. Calls use(const Commit&) with
-// parts of the content, each as a commit of many puts; only the last one has a position. Delete first what was made of
-// earlier changes. `use` may return a Result<void>, whose error ends the copy.
-// Errc::gap: a bulk load was committed meanwhile. Then begin again.
+/// Delivers the current contents of `store`, then returns a ChangeFeed for the commits that follow.
+///
+/// The contents are passed to `use(const Commit&)` in chunks, each a commit made up of puts. Only the last chunk has a
+/// position. Discard any data derived from an earlier subscription before calling this. `use` can return `void`, or a
+/// `Result<void>` whose error aborts the copy and is returned.
+///
+/// @retval Errc::gap The history moved on during the copy, for example because of a bulk load. Start over.
+/// @retval Errc::read_only The log could not be synced because an earlier write failed.
+/// @retval Errc::corruption The store is damaged.
+/// @retval Errc::io A file operation failed.
+/// @retval Errc::closed The store is closed.
 template <class S, class Use>
 [[nodiscard]] Result<typename detail::CanSubscribe<S>::Feed> copy_and_subscribe(S& store, Use&& use) {
     static_assert(S::template has<Capability::ordered_keys>,
@@ -127,11 +143,21 @@ template <class S, class Use>
     return Feed::open(ref, moment.positions());
 }
 
-// Makes the changes of a commit in another store, all or nothing, and keeps the position under `position_key` there:
-//     auto feed = kvilt::subscribe(shop, copy.get("followed up to").value().value());
-// The copy has the maps, tables and deadlines of the original. Write nothing else to it, and open its maps with
-// open_existing(). While `position_key` is present, opening them builds no index and migrates no row; erase it to
-// promote the copy.
+/// Atomically applies a commit from a change feed to a replica, and saves the commit's position under `position_key`.
+///
+/// To resume after a restart, subscribe from the saved position:
+///
+///     auto feed = kvilt::subscribe(shop, copy.get("position").value().value());
+///
+/// The replica receives the maps, tables and TTLs of the original. Do not write anything else to it, and open its
+/// collections with `open_existing()`. While `position_key` exists, opening a collection does not build indexes or
+/// migrate rows. To promote the replica to a primary, erase that key.
+///
+/// @retval Errc::incompatible The commit has TTLs or range deletions, and the replica does not support them.
+/// @retval Errc::invalid_argument `position_key` is reserved for maps and tables, or the commit is too large.
+/// @retval Errc::closed The store is closed.
+/// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
 template <class S, class Key>
 [[nodiscard]] Result<void> apply(S& copy, const Commit& commit, const Key& position_key) {
     KVILT_TRY(detail::BackendAccess::check(copy));

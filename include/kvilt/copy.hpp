@@ -1,12 +1,11 @@
-// Moves a program's data from one store to another one, of any composition or engine. <kvilt/kvilt.hpp> does not
-// include this.
+// Copies data between stores of any composition or engine. <kvilt/kvilt.hpp> does not include this header.
 //
-//     kvilt::copy(shop, cluster).value();               // while nobody writes to `shop`
+//     kvilt::copy(shop, cluster).value();   // offline: nothing may write to `shop`
 //
-//     kvilt::LiveCopy move(shop, cluster);              // while the program writes to `shop`
-//     move.catch_up().value();                          // copies everything, and what has changed meanwhile
-//     ...                                               // now the program stops writing for a moment
-//     move.finish().value();                            // copies the last changes; the program goes on with `cluster`
+//     kvilt::LiveCopy move(shop, cluster);  // online: the program keeps writing to `shop`
+//     move.catch_up().value();              // copies everything, including concurrent changes
+//     ...                                   // the program pauses its writes
+//     move.finish().value();                // copies the last changes; the program switches to `cluster`
 //
 // docs/guides/moving_data.md
 #pragma once
@@ -21,10 +20,19 @@
 
 namespace kvilt {
 
-// Copies all pairs, maps, tables and deadlines of a store to an empty one. Nobody may write to `from` meanwhile, nor to
-// `to`. After an error or a crash, call it again: it goes on where it has stopped, or from the beginning if `from` is
-// on Redis. Errc::exists: `to` has other keys, or a complete copy. Errc::incompatible: `to` cannot keep what `from`
-// has, such as deadlines. Errc::corruption: `from` is damaged; its files are verified before and after the copy.
+/// Copies all entries, maps, tables and TTLs from one store to an empty store of any type.
+///
+/// Nothing else may write to either store during the copy. After an error or a crash, call copy() again: it resumes
+/// where it stopped, or starts over if `from` is on Redis. The files of `from` are verified before and after the copy.
+///
+/// @return The amount of data copied, including by earlier attempts.
+/// @retval Errc::exists `to` contains unrelated keys or a finished copy.
+/// @retval Errc::incompatible `to` does not support a feature that the data uses, such as TTLs or indexes.
+/// @retval Errc::invalid_argument An entry exceeds the size limits of `to`. The message names the key.
+/// @retval Errc::corruption `from` is damaged. Start again with an empty target, which may have received bad values.
+/// @retval Errc::closed One of the stores is closed.
+/// @retval other An error from reading `from` or writing `to`: Errc::read_only, Errc::full, Errc::io, Errc::siblings,
+///     Errc::unavailable, Errc::unknown.
 template <class From, class To>
     requires requires {
         From::provides;
@@ -43,26 +51,36 @@ template <class From, class To>
     return parts.progress();
 }
 
-// Copies a store while the program writes to it, and follows its changes until the program goes on with the other one.
-// `from` needs a change feed, as for subscribe(). Until finish(), only this object may write to `to`. After an error or
-// a crash, call it again, or make a new one: it goes on where it has stopped. Threads: one at a time. The stores may be
-// moved. Once one is closed or destroyed, calls fail with Errc::closed.
+/// Copies a store while it is being written, then replays its changes until the application switches to the copy.
+///
+/// The source must have a change feed; see subscribe(). Nothing else may write to the target until finish() returns.
+/// After an error or a crash, repeat the call or create a new LiveCopy, and the copy resumes where it stopped.
+///
+/// Only one thread at a time may use the object. The stores may be moved, but once either is closed or destroyed, calls
+/// fail with Errc::closed.
 template <class From, class To>
 class LiveCopy {
     using Feed = typename decltype(subscribe(std::declval<From&>()))::value_type;
     static constexpr bool knows_more = !Provides<From, Capability::remote>; // whether the feed has has_more()
 
 public:
+    /// Prepares to copy `from` to `to`. Nothing is copied until the first call to catch_up() or finish().
     LiveCopy(From& from, To& to, const CopyOptions& options = {}) : parts_(from, to, options) {}
 
-    // When it returns, `to` has all that was written to `from` before the call. The first call copies everything, which
-    // may take long. Call it again until the program has switched, so that `from` still has all changes.
-    // Errc::gap: it has not, or there was a bulk load: begin with an empty store. Others as for copy().
+    /// Brings the target up to date with every write made to the source before this call.
+    ///
+    /// The first call copies the whole store, which can take a long time. Keep calling it regularly until you switch
+    /// over, so that the source does not discard changes that have yet to be copied.
+    ///
+    /// @retval Errc::gap The source has discarded the needed history, or has committed a bulk load. Start again with an
+    ///     empty target.
+    /// @retval other The errors of copy(): Errc::exists, Errc::incompatible, Errc::invalid_argument, Errc::corruption,
+    ///     Errc::closed, Errc::read_only, Errc::full, Errc::io, Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<CopyProgress> catch_up() {
         KVILT_TRY(begin());
         while (!parts_.state.complete) {
             KVILT_TRY(parts_.copy_part());
-            KVILT_TRY(pass_on_known()); // so that the source need not keep them until everything is copied
+            KVILT_TRY(pass_on_known()); // so that the source need not keep its history for the whole copy
         }
         KVILT_TRY(pass_on_known());
         KVILT_TRY(parts_.make_durable());
@@ -70,8 +88,13 @@ public:
         return parts_.progress();
     }
 
-    // The last call, when nobody writes to `from` any more: as catch_up(). From then on the program may write to `to`,
-    // and no copy can: it returns Errc::exists.
+    /// Copies the remaining changes and completes the move. Stop all writes to the source before calling it.
+    ///
+    /// Afterwards the application can write to the target, and further attempts to copy into it fail with Errc::exists.
+    ///
+    /// @retval Errc::gap The source has discarded the needed history, or has committed a bulk load.
+    /// @retval other The errors of copy(): Errc::exists, Errc::incompatible, Errc::invalid_argument, Errc::corruption,
+    ///     Errc::closed, Errc::read_only, Errc::full, Errc::io, Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<CopyProgress> finish() {
         KVILT_TRY(catch_up());
         ready_ = false;
@@ -80,7 +103,7 @@ public:
     }
 
 private:
-    // After an error or an exception, the target alone knows what is copied.
+    // After an error or exception, reloads the progress from the target, which is the only reliable record of it.
     Result<void> begin() {
         if (std::exchange(ready_, false)) return parts_.check();
         feed_.reset();
@@ -93,7 +116,7 @@ private:
         return {};
     }
 
-    // Passes on all that was written before the call, and not much more: a busy program always has something new.
+    // Replays the commits made before this call, then stops: the feed of a busy store would never run dry.
     Result<void> pass_on_known() {
         std::string end;
         if constexpr (!knows_more) {
@@ -104,7 +127,7 @@ private:
         return {};
     }
 
-    // Passes on some commits. Sets `all` if there is none left that pass_on_known() must pass on.
+    // Replays one batch of commits. Sets `all` once pass_on_known() has nothing more to replay.
     Result<void> pass_on(bool& all, const std::string& end) {
         Batch records;
         while (!all && records.bytes().size() < parts_.memory_bytes_max()) {
@@ -125,7 +148,7 @@ private:
 
     detail::CopyInParts<From, To> parts_;
     std::optional<Feed> feed_{};
-    bool ready_ = false; // the last call has succeeded
+    bool ready_ = false; // the previous call succeeded
 };
 
 } // namespace kvilt

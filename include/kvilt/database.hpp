@@ -1,4 +1,4 @@
-// kvilt::Database: a store whose type names no policy. With KVILT_SEPARATE_COMPILATION, this header includes no engine.
+// Database, the type-erased store. With KVILT_SEPARATE_COMPILATION, this header does not include the engine.
 // docs/guides/database.md
 #pragma once
 

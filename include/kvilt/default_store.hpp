@@ -14,8 +14,10 @@
 
 namespace kvilt {
 
-/// The store that Database::open() opens. Open the same directory with this type for the options and features that a
-/// Database lacks, such as backups and bulk loads.
+/// The store type that Database::open() uses: a thread-safe LSM store with a write-ahead log and TTLs.
+///
+/// To use options or features that Database does not expose, such as backups and bulk loads, open the same directory as
+/// a DefaultStore.
 using DefaultStore = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::Single,
                            replication::None, conflict::Expiring>;
 

@@ -1,11 +1,11 @@
-// Moves a program's data to another store while the program writes, if the old one has no change feed: the program
-// writes to both. <kvilt/kvilt.hpp> does not include this.
+// Online migration by dual writes, for source stores that have no change feed. <kvilt/kvilt.hpp> does not include this
+// header.
 //
 //     auto both = kvilt::write_to_both(ring, cluster).value();
-//     both.put("k", "v").value();   // in all threads, also through maps and tables that are opened in `both`
-//     both.copy().value();          // in a thread of its own
-//     ...                           // now the program stops writing for a moment
-//     both.finish().value();        // the program goes on with `cluster`
+//     both.put("k", "v").value();   // all threads write through `both`, or through collections opened on it
+//     both.copy().value();          // backfills the existing data; run it in a separate thread
+//     ...                           // the program pauses its writes
+//     both.finish().value();        // the program switches to `cluster`
 //
 // docs/guides/moving_data.md
 #pragma once
@@ -19,11 +19,14 @@
 
 namespace kvilt {
 
-// Writes to two stores, and copies to the second one what was there before. Reads come from the first one.
-// A write succeeds if the first store has it. If the second one cannot be reached, copy() and finish() write again.
-// It has the operations of Reads, and those of Writes for single keys.
-// Threads: any thread may read and write, if both stores allow that, while one calls copy().
-// Both stores may be moved. Once one is closed or destroyed, calls fail with Errc::closed.
+/// Migrates data by writing to two stores while it backfills the second. Obtain one from write_to_both().
+///
+/// It supports the operations of Reads and the single-key operations of Writes. Reads go to the first store, and a
+/// write succeeds if the first store accepts it. If the second store is unreachable, the key is remembered, and copy()
+/// and finish() retry it.
+///
+/// If both stores are thread-safe, any number of threads can read and write while one thread runs copy(). The stores
+/// may be moved, but once either is closed or destroyed, calls fail with Errc::closed.
 template <class From, class To>
 class DualStore : collections::CanWriteToBoth<From, To>,
                   public Reads<DualStore<From, To>>,
@@ -31,31 +34,50 @@ class DualStore : collections::CanWriteToBoth<From, To>,
     using Backend = collections::DualBackend<From, To>;
 
 public:
+    /// The first store's options for put().
     using PutOptions = typename From::PutOptions;
+    /// The first store's options for erase().
     using EraseOptions = typename From::EraseOptions;
+    /// The first store's result type for put() and erase().
     using PutResult = typename From::PutResult;
+    /// The capabilities that are available through the dual store.
     static constexpr Capabilities provides = Backend::provides;
+    /// True if `provides` contains the given capability.
     template <Capability one>
     static constexpr bool has = provides.has(one);
 
     // ---- moving
 
-    // Makes the second store equal to the first one, whatever is written meanwhile. After an error, call it again; what
-    // is equal is not written again. After a restart, call it from the beginning: the process may have ended between
-    // the two writes of a key.
+    /// Backfills the second store so that it matches the first, even while writes continue.
+    ///
+    /// After an error, call it again; entries that already match are not rewritten. You must also call it again after a
+    /// restart, because the process may have died between the two writes of a key.
+    ///
+    /// @retval Errc::incompatible The second store does not support a feature that the data uses, such as TTLs or
+    ///     indexes.
+    /// @retval Errc::invalid_argument An entry exceeds the size limits of the second store.
+    /// @retval Errc::closed One of the stores is closed.
+    /// @retval other An error from either store: Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::siblings, Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<CopyProgress> copy(const CopyOptions& options = {}) {
         KVILT_TRY(check_not_forked());
         return backend_->copy(options);
     }
 
-    // Call it when nobody writes any more. Writes again what the second store has missed; then go on with that. No
-    // DualStore can write to it from then on. Errc::invalid_argument: copy() has not succeeded.
+    /// Retries any writes that the second store missed, and completes the move. Stop all writes before calling it.
+    ///
+    /// Afterwards, use the second store directly. No DualStore can write to it again.
+    ///
+    /// @retval Errc::invalid_argument The second store may be incomplete. Call copy() until it succeeds.
+    /// @retval Errc::closed One of the stores is closed.
+    /// @retval other An error from either store: Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> finish() {
         KVILT_TRY(check_not_forked());
         return backend_->finish();
     }
 
-    // How many keys the second store has missed, because it could not be reached.
+    /// Returns the number of keys whose writes failed to reach the second store and still need to be retried.
     [[nodiscard]] std::size_t missed() const { return backend_->missed(); }
 
 private:
@@ -63,7 +85,7 @@ private:
     template <class A, class B>
     friend Result<DualStore<A, B>> write_to_both(A& from, B& to);
 
-    // Ends the lifetime of this store's handles when it is destroyed.
+    // On destruction, invalidates the handles that were obtained from this store.
     struct EndsHandles {
         std::shared_ptr<detail::Lifetime> lifetime;
         ~EndsHandles() { lifetime->end(); }
@@ -92,9 +114,16 @@ private:
     detail::Lease<EndsHandles> ends_with_to_;
 };
 
-// From now on, write only through the returned object: in all threads and programs that write to `from`. `to` must be
-// empty, or have been written by such an object. Errc::exists: it has other keys.
-// Errc::invalid_argument: `from` is a Database that holds a remote store.
+/// Starts a dual-write migration from `from` to `to`.
+///
+/// From this point on, every thread and process that writes to `from` must do so through a DualStore. `to` must be
+/// empty, or contain only data from an earlier, unfinished migration of this kind.
+///
+/// @retval Errc::exists `to` contains unrelated keys or a finished copy.
+/// @retval Errc::invalid_argument `from` is a Database that wraps a remote store. Pass the remote store itself.
+/// @retval Errc::closed The store is closed.
+/// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
+///     Errc::corruption, Errc::unavailable, Errc::unknown.
 template <class From, class To>
 [[nodiscard]] Result<DualStore<From, To>> write_to_both(From& from, To& to) {
     KVILT_TRY(detail::BackendAccess::check(from));

@@ -1,5 +1,4 @@
-// A store on etcd: the calls of kvilt::Store, answered by a cluster of servers. <kvilt/kvilt.hpp> does not include
-// this.
+// A store backed by an etcd cluster, with the same API as kvilt::Store. <kvilt/kvilt.hpp> does not include this header.
 //
 //     using Config = kvilt::assemble<kvilt::remote::Etcd>;
 //     auto config = Config::open({.endpoints = {"10.0.0.1:2379", "10.0.0.2:2379"}, .prefix = "shop/"}).value();
@@ -16,11 +15,16 @@
 
 namespace kvilt::remote {
 
-// Reads and writes are linearizable; with level::one, one server answers a read alone, which may return an older value.
-// An acknowledged write is on the disks of most servers.
+/// Selects etcd as a remote engine: `kvilt::assemble<kvilt::remote::Etcd>`.
+///
+/// Reads and writes are linearizable, and an acknowledged write is on disk on a majority of the servers. A read at
+/// level::one is served by a single server and may return a stale value.
 struct Etcd {
+    /// The connection settings, such as the endpoints and the key prefix.
     using Options = etcd::Options;
+    /// The implementation that talks to the servers.
     using Backend = etcd::Backend;
+    /// The engine's name in messages.
     static constexpr std::string_view name = "remote::Etcd";
 };
 
@@ -39,13 +43,20 @@ struct CanSubscribe<RemoteStore<remote::Etcd>> {
 
 } // namespace detail
 
-// These two are the calls of <kvilt/changes.hpp>, which has more for a commit. docs/guides/change_feed.md
+// etcd's overloads of the functions in <kvilt/changes.hpp>. See docs/guides/change_feed.md.
 
-// Subscribes to the changes of a store from `position` on, or from now on if it is empty. Each put, erase, batch and
-// transaction is one commit, in the order of the cluster. A value that expires is erased some seconds later.
-// Reads the whole store once, to check that its content at the position is what the subscriber has seen.
-// Errc::gap, also from next(): etcd has compacted changes since the position, or was restored from a backup, or the
-// position belongs to another cluster. Then call copy_and_subscribe().
+/// Opens a feed that delivers the commits made to an etcd store after `position`, or from now on if it is empty.
+///
+/// Each put, erase, batch and transaction is one Commit, and commits arrive in revision order. An expired value is
+/// reported as an erase a few seconds after it expires. Subscribing reads the whole store once, to verify that its
+/// contents at `position` match what the subscriber has seen.
+///
+/// @retval Errc::gap etcd has compacted the changes after `position` or was restored from a backup, or `position` came
+///     from a different cluster. The feed's `next()` can fail this way too. Use copy_and_subscribe() to start over.
+/// @retval Errc::invalid_argument `position` is malformed.
+/// @retval Errc::unavailable No server could be reached in time.
+/// @retval Errc::io The server rejected the request.
+/// @retval Errc::closed The store is closed.
 [[nodiscard]] inline Result<remote::etcd::ChangeFeed> subscribe(RemoteStore<remote::Etcd>& store, Bytes position = {}) {
     KVILT_TRY(detail::BackendAccess::check(store));
     using remote::etcd::ChangeFeed;
@@ -54,9 +65,15 @@ struct CanSubscribe<RemoteStore<remote::Etcd>> {
     return remote::etcd::ChangeFeed::open(detail::BackendAccess::ref(store), seen);
 }
 
-// Copies the present content of a store, and returns the feed of what comes after it. Calls use(const Commit&) with
-// parts of the content, each as a commit of many puts; only the last one has a position. `use` may return a
-// Result<void>, whose error ends the copy.
+/// Delivers the current contents of an etcd store, then returns a feed for the commits that follow.
+///
+/// The contents are passed to `use(const Commit&)` in chunks, each a commit made up of puts. Only the last chunk has a
+/// position. `use` can return `void`, or a `Result<void>` whose error aborts the copy and is returned.
+///
+/// @retval Errc::gap etcd compacted the revision while it was being copied. Start over.
+/// @retval Errc::unavailable No server could be reached in time.
+/// @retval Errc::io The server rejected the request.
+/// @retval Errc::closed The store is closed.
 template <class Use>
 [[nodiscard]] Result<remote::etcd::ChangeFeed> copy_and_subscribe(RemoteStore<remote::Etcd>& store, Use&& use) {
     constexpr std::size_t part_bytes = 256_KiB;

@@ -1,5 +1,5 @@
-// Time to live (TTL). Choose the policy conflict::Expiring, or on a ring conflict::ExpiringLastWriteWins; writes then
-// have the options .expires_in and .expires_at. <kvilt/kvilt.hpp> includes this header.
+// Time to live (TTL) support. With the policy conflict::Expiring, or conflict::ExpiringLastWriteWins on a ring, writes
+// accept the options .expires_in and .expires_at. <kvilt/kvilt.hpp> includes this header.
 // docs/guides/maps.md, docs/policies/conflict.md
 #pragma once
 
@@ -9,6 +9,7 @@
 #include <kvilt/detail/table/expiring_retention.hpp>
 #include <kvilt/store.hpp>
 
+/// @cond
 namespace kvilt::engine {
 
 template <class P>
@@ -18,3 +19,4 @@ struct TablesOf<P> {
 };
 
 } // namespace kvilt::engine
+/// @endcond

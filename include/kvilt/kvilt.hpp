@@ -1,7 +1,7 @@
-// Everything that a program with an embedded store usually needs: Store and its policies, Database, maps, tables,
-// transactions and TTL. To compile less, include only the headers of the policies and features that you use.
+// Includes everything that a typical embedded store needs: Store and its policies, Database, maps, tables, transactions
+// and TTLs. For shorter compile times, include only the headers of the policies and features that you use.
 //
-// Features that are expensive to compile or need another library have headers of their own, such as <kvilt/ring.hpp>
+// Features that are expensive to compile or depend on another library have their own headers, such as <kvilt/ring.hpp>
 // for replication, <kvilt/monitoring.hpp>, <kvilt/backup.hpp> and <kvilt/table/compression_lz4.hpp>.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Maps: named collections in a store, each with types of its own.
+// Maps: named, typed collections of key-value pairs within a store.
 // docs/guides/maps.md
 #pragma once
 
@@ -11,7 +11,11 @@
 
 namespace kvilt {
 
-// The names of all maps of a store, sorted.
+/// Returns the names of all maps in `store`, in sorted order.
+///
+/// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
+/// @retval Errc::closed The store is closed.
+/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
 template <class S>
 [[nodiscard]] OwningResult<std::vector<std::string>> map_names(S& store) {
     static_cast<void>(collections::CanHoldCollections<S>());
@@ -19,16 +23,31 @@ template <class S>
     return catalogue.names("map");
 }
 
-// Gives a map another name. Open maps stay valid. Errc: not_found, exists; incompatible on Redis and
-// through a DualStore, which cannot change both names atomically.
+/// Atomically renames a map. Open handles to the map remain valid.
+///
+/// @retval Errc::not_found The store has no map called `from`.
+/// @retval Errc::exists The store already has a collection called `to`.
+/// @retval Errc::incompatible The store is Redis or a DualStore, which cannot change two keys atomically.
+/// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
+/// @retval Errc::closed The store is closed.
+/// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
+///     Errc::corruption, Errc::unavailable, Errc::unknown.
 template <class S>
 [[nodiscard]] Result<void> rename_map(S& store, std::string_view from, std::string_view to) {
     return collections::rename(store, "map", from, to);
 }
 
-// Erases a map with all its pairs. Returns whether there was one with this name. Errc::locked: first destroy all
-// objects of the map, and their batches. If the process dies meanwhile the name is gone, and the next call that drops a
-// map or table erases the remaining pairs. It erases one after the other, so clear() a large map first.
+/// Deletes a map and all of its entries.
+///
+/// The entries are erased one at a time, so call Map::clear() first on a large map. If the process crashes partway
+/// through, the map stays dropped, and the next call to drop_map() or drop_table() erases the remaining entries.
+///
+/// @return true if the map was dropped; false if there was no map with this name.
+/// @retval Errc::locked The map is still in use. Destroy all handles to it, and any batches that write to it, first.
+/// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
+/// @retval Errc::closed The store is closed.
+/// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
+///     Errc::corruption, Errc::unavailable, Errc::unknown.
 template <class S>
 [[nodiscard]] Answer<bool> drop_map(S& store, std::string_view name) {
     static_assert(S::template has<Capability::ordered_keys>,

@@ -1,6 +1,7 @@
-// Monitoring: include this header in addition to <kvilt/kvilt.hpp> or <kvilt/store.hpp>. If Plain is a type of store:
-//   using Ledger = kvilt::Monitored<Plain>;          has latencies, waits and errors: kvilt::metrics_of(ledger)
-//   using Ledger = kvilt::Monitored<Plain, Hook>;    also reports events, such as flushes and stalls
+// Metrics and events. Include this header in addition to <kvilt/kvilt.hpp> or <kvilt/store.hpp>. Given a store type
+// Plain:
+//   using Ledger = kvilt::Monitored<Plain>;        // records latencies, stalls and errors for metrics_of()
+//   using Ledger = kvilt::Monitored<Plain, Hook>;  // also reports events, such as flushes and stalls
 // docs/guides/monitoring.md
 #pragma once
 
@@ -13,7 +14,7 @@ namespace kvilt {
 
 namespace detail {
 
-// A memtable policy that lets the engines of its store have a monitor. All else is as with `MemTable`, also on disk.
+// A memtable policy that enables monitoring. It is otherwise identical to `MemTable`, including on disk.
 template <MemTablePolicy MemTable, class Hook>
 struct MonitoredMemTable : MemTable {
     using EventHook = Hook;
@@ -36,21 +37,31 @@ struct MonitoredBackendOf<P, Backend> {
 
 } // namespace detail
 
-// The same store, which measures its calls and calls `hook(const Event&)` for each event. It opens the same files.
-//
-// Give the hook as an option, {.on_event = hook}, unless its type has a default. It may be a std::function. The store
-// calls it from the thread in which something happened, at the end of a call or of background work. It never calls it
-// twice at a time, and holds no lock meanwhile. So the hook may use the store, except for events that come
-// before open() has returned, such as `opened`. While it runs, that thread does nothing else; a slow hook loses events
-// (Metrics::lost_events). It must not close or destroy the store. For the events that close() delivers,
-// its calls of the store fail with Errc::closed. What it throws is ignored.
-//
-// During a transaction of any monitored store, the thread's events wait until the attempt ends. They are dropped if
-// their store is closed before. Until then, do not hand a store with threads::One to another thread.
+/// The store type `S` with monitoring enabled. It records Metrics and can pass each Event to a hook.
+///
+/// A monitored store uses the same files as `S`, so you can turn monitoring on or off at any time. Pass the hook as the
+/// option `{.on_event = hook}`, unless a default-constructed `Hook` is what you need.
+///
+/// **How the hook is called.** The hook runs on the thread where the event occurred, at the end of an operation or a
+/// piece of background work. It is never called concurrently or with a lock held. It blocks that thread while it runs,
+/// and a slow hook causes events to be dropped (see Metrics::lost_events). Exceptions that it throws are ignored.
+///
+/// **Using the store from the hook.** The hook may call the store, except for events such as EventKind::opened that are
+/// delivered before `open()` returns. It must not close or destroy the store. For events delivered during `close()`,
+/// its calls fail with Errc::closed.
+///
+/// **Transactions.** While a thread is in a transaction on any monitored store, its events are deferred until the
+/// attempt ends, and are dropped if their store is closed first. Do not hand a threads::One store to another thread
+/// during that time.
+///
+/// @tparam S A Store without replication.
+/// @tparam Hook A function object that takes a `const Event&`, such as a `std::function`. By default there is no hook.
 template <class S, class Hook = detail::NoHook>
 using Monitored = typename detail::MonitoredStore<S, Hook>::type;
 
-// Returns what the monitor has measured since the store was opened. Throws kvilt::Exception after close().
+/// Returns the metrics that a Monitored store has collected since it was opened.
+///
+/// @throws Exception With Errc::closed if the store is closed.
 template <class S>
 [[nodiscard]] Metrics metrics_of(const S& store) {
     static_assert(
@@ -61,8 +72,9 @@ template <class S>
     return detail::BackendAccess::backend(store).metrics();
 }
 
-// The monitor measures each attempt of a transaction as a whole, from its beginning to the end of its commit. The hook
-// runs after the attempt: inside it, its writes would be refused or wait for the locks of the transaction.
+/// @cond
+// Times each transaction attempt from its start to the end of its commit. The hook is deferred until the attempt ends,
+// because inside it the hook's writes would be rejected or would block on the transaction's locks.
 template <class Local>
 struct detail::TransactionMonitor<cluster::MonitoredBackend<Local>> {
     using Backend = cluster::MonitoredBackend<Local>;
@@ -73,9 +85,10 @@ struct detail::TransactionMonitor<cluster::MonitoredBackend<Local>> {
     Result<bool> reported(Result<bool> committed) const { return backend_.reported(std::move(committed)); }
 
 private:
-    detail::HookDeferral deferral_{}; // ends last
+    detail::HookDeferral deferral_{}; // destroyed last
     Backend& backend_;
     typename Backend::Span span_;
 };
+/// @endcond
 
 } // namespace kvilt

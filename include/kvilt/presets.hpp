@@ -1,4 +1,5 @@
-// Well-known designs as names of stores. docs/guides/choosing_policies.md
+// Aliases that reproduce the designs of well-known stores.
+// docs/guides/choosing_policies.md
 #pragma once
 
 #include <kvilt/log/mapped.hpp>
@@ -11,29 +12,37 @@
 
 namespace kvilt::presets {
 
-// `MemTable`, but full at `entries` keys, unless its options say otherwise.
+/// Adapts the `MemTable` policy so that, by default, a memtable is frozen and flushed when it holds `entries` keys.
 template <MemTablePolicy MemTable, std::size_t entries>
 struct FrozenAt : MemTable {
+    /// The memtable's size limits. It is full when it reaches either one.
     struct Options {
+        /// The size limit in bytes. Raising it means fewer flushes, but more memory and a longer recovery.
         std::size_t bytes_max = 64_MiB;
+        /// The maximum number of keys. Raising it has the same trade-off as raising `bytes_max`.
         std::size_t entries_max = entries;
 
+        /// Converts to the options of the underlying policy.
         operator memtable::Options() const noexcept { return {.bytes_max = bytes_max, .entries_max = entries_max}; }
     };
+    /// Checks `options` with the underlying policy.
+    ///
+    /// @retval Errc::invalid_option A limit is out of range.
     static Result<void> validate(const Options& options) { return MemTable::validate(options); }
 };
 
-// The store that a course on storage engines builds: a log, a memtable of 1,000 entries, and sorted tables with Bloom
-// filters. The number of entries is an option: SimpleKv::open("course", {.memtable = {.entries_max = 3}}).
+/// The textbook LSM store: a write-ahead log, a memtable of 1,000 entries, and SSTables with Bloom filters.
+///
+/// The memtable size is an option: `SimpleKv::open("course", {.memtable = {.entries_max = 3}})`.
 using SimpleKv = Store<FrozenAt<memtable::Art<>, 1000>, log::Mapped, table::Lsm<filter::Bloom<10>>>;
 
-// A hash table in memory of limited size, which evicts entries that were not used recently.
+/// An in-memory hash table with a size limit that evicts entries that have not been used recently, like Memcached.
 using Memcached = Store<memtable::Cache<>>;
 
-// An index in memory over a log on disk. The log is cleaned of old records.
+/// An in-memory hash index over an append-only log, like Bitcask. Log cleaning reclaims the space of old records.
 using Bitcask = Store<memtable::Hash<>, log::Mapped>;
 
-// A log and a memtable in front of sorted tables in levels.
+/// A thread-safe LSM store with a write-ahead log, leveled compaction and Bloom filters, like LevelDB.
 using LevelDb = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Leveled, filter::Bloom<10>>>;
 
 } // namespace kvilt::presets

@@ -1,5 +1,5 @@
-// A store whose data is in a Redis Cluster, or in a single Redis server. Link hiredis and OpenSSL: in CMake, the
-// component `redis`.
+// A store backed by a Redis Cluster or a single Redis server. Link with hiredis and OpenSSL (the CMake component
+// `redis`).
 // docs/guides/etcd_and_redis.md
 #pragma once
 
@@ -8,20 +8,26 @@
 
 namespace kvilt::remote {
 
-// A cluster of many machines, which keeps all data in their memory: for sessions, caches and feeds. It stores keys and
-// values as they are, behind a prefix, so that other programs find them. Text in braces is the hash tag of a key: Redis
-// keeps "{ann}.cart" and "{ann}.orders" together. Rows of a table are together if they have the same partition key.
-//
-//     using Sessions = kvilt::assemble<kvilt::remote::Redis>;
-//     auto sessions = Sessions::open({.endpoints = {"10.0.0.1:6379"}, .prefix = "shop/"}).value();
-//
-// Redis copies writes to its replicas in the background: a failover may lose the last acknowledged ones. It then
-// returns older values, which compare_and_set() compares with. See Options::replicas_min.
-// There is no order of keys, no snapshot and no batch; values may expire, at a millisecond.
-// Servers: Redis 6.2 or later. Source: Redis Cluster Specification, redis.io.
+/// Selects Redis as a remote engine. Redis keeps all data in memory, which suits sessions, caches and feeds.
+///
+///     using Sessions = kvilt::assemble<kvilt::remote::Redis>;
+///     auto sessions = Sessions::open({.endpoints = {"10.0.0.1:6379"}, .prefix = "shop/"}).value();
+///
+/// Keys and values are stored unchanged apart from a key prefix, so other Redis clients can read them. Text in braces
+/// is a hash tag: "{ann}.cart" and "{ann}.orders" are placed in the same hash slot. Table rows with the same partition
+/// key also share a slot.
+///
+/// Redis replicates asynchronously, so a failover can lose recently acknowledged writes. Reads and `compare_and_set()`
+/// then see the older values. The option `replicas_min` reduces this risk.
+///
+/// Ordered scans, snapshots and general batches are not available. TTLs have millisecond resolution. Requires Redis 6.2
+/// or later; see the Redis Cluster Specification at redis.io for the underlying guarantees.
 struct Redis {
+    /// The implementation that talks to the servers.
     using Backend = redis::Backend;
+    /// The connection settings, such as the endpoints and the key prefix.
     using Options = redis::Options;
+    /// The engine's name in messages.
     static constexpr std::string_view name = "remote::Redis";
 };
 

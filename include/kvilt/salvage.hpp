@@ -1,4 +1,4 @@
-// Copies everything readable of a damaged store into a new directory. <kvilt/kvilt.hpp> does not include this.
+// Recovers the readable data of a damaged store into a new directory. <kvilt/kvilt.hpp> does not include this header.
 //
 //     const auto report = kvilt::salvage<Shop>("shop", "shop.salvaged").value();
 //     std::cerr << report.to_string();
@@ -14,6 +14,7 @@
 
 namespace kvilt {
 
+/// @cond
 namespace salvaging {
 
 // Instantiated first, so that these messages are the first compiler errors.
@@ -44,31 +45,37 @@ Result<Layout> layout_of(const typename S::Options& options) {
 }
 
 } // namespace salvaging
+/// @endcond
 
-/// Copies everything readable of the damaged store in `from` to a new store in `to`, and reports what is lost.
+/// Copies all readable data from the damaged store in `from` to a new store in `to`, and reports what was lost.
 ///
-/// Copies only records whose checksums are valid, and never writes to `from`. Works without a manifest, and skips
-/// sectors that the device cannot read. Maps, tables and TTLs remain usable; indexes that may disagree with their rows
-/// are built again by the next Table::open(). Where the newest version of a key is lost, the new store has the newest
-/// readable one, so read SalvageReport::losses before you use it.
+/// Only records with valid checksums are copied, and `from` is never modified. Salvage works without a manifest and
+/// skips unreadable disk sectors. Maps, tables and TTLs are preserved, and any index that may no longer match its rows
+/// is rebuilt by the next Table::open(). If the latest version of a key is lost, the new store gets the latest readable
+/// version, so check SalvageReport::losses before using it.
 ///
-/// The new store opens as an `S` and is durable on return. It has a new identity, so it needs a new directory for its
-/// backups, and subscribers of its change feed must start again. All its shards are below `to`.
+/// The new store can be opened as an `S`, and is durable when the call returns. All of its shards are placed under
+/// `to`. It has a new identity, so it needs a new backup directory, and change feed subscribers must start over.
 ///
-/// Reads all files once, and holds the WAL of one shard in memory. For a store without SSTables that is all its data.
-/// This is not a ring's repair(), which restores a damaged node from its replicas without loss.
+/// The call reads every file once and holds one shard's write-ahead log in memory at a time. For a store without
+/// SSTables, that is all of the shard's data. For a ring, use `cluster().repair()` instead, which restores a damaged
+/// node from the other replicas without loss.
 ///
 /// @tparam S The type of the store.
 /// @param from The directory of the damaged store.
-/// @param to Must be empty or absent. After an error it does not open as a store: remove it before you try again.
-/// @param store_options The options that the store is opened with. Only `.partition` matters.
-/// @param options The environment, and where to find a lost catalogue.
+/// @param to The directory for the new store, which must be empty or not yet exist. If the call fails, delete it before
+///     trying again.
+/// @param store_options The options that the store is normally opened with. Only `partition` affects the result.
+/// @param options The environment, and where to look for the catalogue if it is lost.
 /// @retval Errc::locked The store is open for writing. Close it first.
-/// @retval Errc::not_found `from` holds no files of a store.
+/// @retval Errc::not_found `from` contains no store files, or `options.older_copy` has no maps or tables.
 /// @retval Errc::exists `to` is not empty.
 /// @retval Errc::invalid_argument `to` is inside `from`.
-/// @retval Errc::incompatible Another composition or a later version wrote `from`, it has TTLs and `S` has none, or it
-///         is a backup.
+/// @retval Errc::invalid_option `store_options` is invalid.
+/// @retval Errc::incompatible `from` was written with different policies or by a newer version of kvilt, has TTLs that
+///     `S` does not support, or is a backup directory.
+/// @retval Errc::full There is not enough disk space for the new store.
+/// @retval Errc::io The new store could not be written.
 template <class S>
 [[nodiscard]] Result<SalvageReport> salvage(const std::string& from, const std::string& to,
                                             const typename S::Options& store_options = {},

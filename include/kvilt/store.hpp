@@ -1,4 +1,4 @@
-// The public interface: Store, a key-value store that is made of six policies. Read this first.
+// Store, the key-value store that is composed of six policies. Start reading here.
 #pragma once
 
 #include <kvilt/compose/assemble.hpp>
@@ -32,20 +32,27 @@ class RingClient;
 template <class Ring>
 class ClusterAdmin;
 
-/// A key-value store made of six policies. It contains the code of these policies and nothing else. Move-only.
+/// A key-value store composed of six policies. Only the code of the chosen policies is compiled in.
 ///
-/// It inherits its operations from Reads, Writes and Maintenance. Its own keys are bytes, at most 64 KiB; values have
-/// at most 1 GiB, and may have any type with a ValueCodec. For typed keys see <kvilt/map.hpp>, and for transactions
-/// <kvilt/transaction.hpp>.
+/// Most operations are inherited: see Reads, Writes and Maintenance. Keys are byte strings of up to 64 KiB. Values can
+/// have any type with a ValueCodec, and can be up to 1 GiB when encoded. For typed keys and secondary indexes, see Map
+/// and Table; for transactions, see transact().
 ///
-/// Lifetime: maps, tables, scans, snapshots and other handles stay valid when the store is moved. They may outlive it:
-/// their calls then fail with Errc::closed.
+/// **Lifetime.** A store can be moved but not copied. Maps, tables, scans, snapshots and other handles remain valid
+/// when the store is moved. They may also outlive it, in which case their operations fail with Errc::closed.
 ///
-/// Threads: with threads::Many any thread may call any member, except close(), moves and the destructor. With
-/// threads::One, the store and its handles are for one thread at a time.
+/// **Thread safety.** With threads::Many, all members can be called concurrently except close(), the move operations
+/// and the destructor. With threads::One, only one thread at a time may use the store and its handles.
 ///
-/// Errors: see docs/reference/errors.md. After a failed write to the log the store is read-only until resume()
-/// succeeds.
+/// **Errors.** Operations return their errors in a Result. If a write to the write-ahead log (WAL) fails, the store
+/// becomes read-only until resume() succeeds. See docs/reference/errors.md.
+///
+/// @tparam MemTable The in-memory index, such as memtable::Art. It also selects the threading model.
+/// @tparam Log The WAL, such as log::Mapped, or log::None for no WAL.
+/// @tparam Table The on-disk structure: table::Lsm for an LSM tree, or table::None to keep all data in memory.
+/// @tparam Partition How keys are distributed over shards or nodes.
+/// @tparam Replication How data is replicated between nodes. Replication requires `<kvilt/ring.hpp>`.
+/// @tparam Conflict How a write is reconciled with other writes to the same key, and whether values can have a TTL.
 template <MemTablePolicy MemTable = memtable::Art<>, LogPolicy Log = log::None, TablePolicy Table = table::None,
           PartitionPolicy Partition = partition::Single, ReplicationPolicy Replication = replication::None,
           ConflictPolicy Conflict = conflict::Overwrite>
@@ -61,25 +68,38 @@ class Store : compose::Rules<compose::Composition<MemTable, Log, Table, Partitio
     static constexpr bool on_disk = EnginePolicies::on_disk;
 
 public:
+    /// The six policies, bundled with their combined options and capabilities.
     using Composition = compose::Composition<MemTable, Log, Table, Partition, Replication, Conflict>;
+    /// The options of open(): store-wide settings, plus one field for the options of each policy.
     using Options = typename Composition::Options;
-    using PutOptions = typename Chosen::Options; // WriteOptions, or what replication or the conflict policy offers
-    using EraseOptions = std::conditional_t<replicated, RingWriteOptions, WriteOptions>; // without a deadline
-    using PutResult = typename Chosen::Put; // Result<void>, or Result<WriteSummary> with replication
+    /// The options of put(): WriteOptions, extended with a TTL, consistency level or context if the policies use them.
+    using PutOptions = typename Chosen::Options;
+    /// The options of erase(). Unlike PutOptions, they never include a TTL.
+    using EraseOptions = std::conditional_t<replicated, RingWriteOptions, WriteOptions>;
+    /// The result of put() and erase(): `Result<WriteSummary>` with replication, otherwise `Result<void>`.
+    using PutResult = typename Chosen::Put;
+    /// The combined capabilities of the policies.
     static constexpr Capabilities provides = Composition::provides;
+    /// The names of the policies.
     static constexpr decltype(Composition::policies) policies{}; // with `auto`, clang would instantiate it eagerly
-    /// Whether the store has a capability of its policies, or an operation of its backend: see docs/design/backend.md.
+    /// True if the store has the given capability, for example `MyStore::has<Capability::snapshots>`.
     template <Capability one>
     static constexpr bool has =
         std::conditional_t<(one < Capability::conditional_writes), Composition, Backend>::provides.has(one);
 
     // ---- opening
 
-    // Creates a store in memory. Throws kvilt::Exception if an option is invalid; open() returns that error instead.
+    /// Creates an empty in-memory store.
+    ///
+    /// @throws Exception With Errc::invalid_option if an option is out of range. Use open() to get a Result instead.
     explicit Store(const Options& options = {})
         requires(!on_disk)
         : backend_(make(options).value()) {}
 
+    /// Creates an empty in-memory store without throwing on invalid options.
+    ///
+    /// @retval Errc::invalid_option An option is out of range.
+    /// @retval Errc::full The initial memory could not be allocated.
     [[nodiscard]] static Result<Store> open(const Options& options = {})
         requires(!on_disk)
     {
@@ -87,8 +107,23 @@ public:
         return Store(Owner(std::move(backend)));
     }
 
-    // Opens the store in `directory`, or creates one if there is none. `environment` must outlive the store. Errc:
-    // not_found, locked, incompatible (another composition or format wrote it), corruption, invalid_option, full, io.
+    /// Opens the store in `directory`, creating it if necessary, and recovers its contents from disk.
+    ///
+    /// The directory stays locked until the store is closed. After a crash, recovery replays the WAL and discards any
+    /// torn write at its end.
+    ///
+    /// @param directory The directory that holds the store's files.
+    /// @param options Store-wide and per-policy settings.
+    /// @param environment The file system, clock and executor to use. These must outlive the store.
+    /// @retval Errc::not_found No store exists in `directory`, and `options.create` is false or `options.read_only` is
+    ///     true.
+    /// @retval Errc::locked Another store, in this process or another, still had the directory open after
+    ///     `options.lock_timeout`.
+    /// @retval Errc::incompatible The files were written with different policies or an unsupported format version.
+    /// @retval Errc::corruption The manifest, the WAL or an SSTable is damaged or missing. See salvage().
+    /// @retval Errc::invalid_option An option is out of range.
+    /// @retval Errc::full There is not enough disk space or memory.
+    /// @retval Errc::io A file operation failed.
     [[nodiscard]] static Result<Store> open(const std::string& directory, const Options& options = {},
                                             const Environment& environment = Environment::system())
         requires on_disk
@@ -99,7 +134,17 @@ public:
 
     // ---- replication
 
-    /// Returns all concurrent values of `key`, and the context to pass to the write that replaces them.
+    /// Returns all concurrent values (siblings) of `key` in a replicated store, together with their causal context.
+    ///
+    /// Pass the context to a later put() or erase() to replace exactly the values that were read. If the key is absent,
+    /// the result has no values.
+    ///
+    /// @retval Errc::incompatible A value was stored as a type other than `Value`.
+    /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the store does not support the
+    ///     requested consistency level.
+    /// @retval Errc::unavailable Too few replicas responded.
+    /// @retval Errc::corruption A stored value could not be decoded.
+    /// @retval Errc::closed The store is closed.
     template <class Value = std::string>
     [[nodiscard]] OwningResult<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const
         requires replicated
@@ -109,7 +154,11 @@ public:
             .template fetch<Value>(key, options);
     }
 
-    /// Returns a client whose requests `node` coordinates. They reach only the nodes that `node` can reach.
+    /// Returns a RingClient that uses `node` as the coordinator of its requests.
+    ///
+    /// The client can reach only the replicas that `node` can reach, which is useful for testing network partitions.
+    ///
+    /// @throws Exception With Errc::closed if the store is closed.
     [[nodiscard]] auto via(NodeId node) const
         requires replicated
     {
@@ -117,7 +166,9 @@ public:
         return RingClient<typename Chosen::Ring>(backend_.ref(), node);
     }
 
-    /// Returns the operator's interface: see which nodes own a key, stop and start nodes, repair replicas.
+    /// Returns a ClusterAdmin for inspecting key placement, stopping and starting nodes, and repairing replicas.
+    ///
+    /// @throws Exception With Errc::closed if the store is closed.
     [[nodiscard]] auto cluster()
         requires replicated
     {
@@ -127,7 +178,7 @@ public:
 
     // ---- statistics
 
-    /// Returns counters and sizes. Those of a closed store are zero.
+    /// Returns the store's current counters and sizes. For a closed store they are all zero, and `writable` is false.
     [[nodiscard]] Stats stats() const { return backend_.get() ? backend_->stats() : Stats{.writable = false}; }
 
 private:
@@ -147,7 +198,7 @@ private:
         return check_usable();
     }
 
-    // `where` is the directory and the environment if the composition has files, else empty.
+    // `where` is the directory and the environment for a store on disk, and empty for a store in memory.
     template <class... Where>
     static Result<std::unique_ptr<Backend>> make(const Options& options, const Where&... where) {
         KVILT_TRY(Composition::validate(options));
@@ -163,6 +214,7 @@ private:
     Owner backend_;
 };
 
+/// @cond
 namespace compose {
 template <class Chosen>
 using StoreOf = Store<typename Chosen::MemTable, typename Chosen::Log, typename Chosen::Table,
@@ -175,6 +227,7 @@ struct Assembled<Ps...> {
         Ps...>>;
 };
 } // namespace compose
+/// @endcond
 
 using compose::explain;
 

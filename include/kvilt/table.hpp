@@ -1,5 +1,5 @@
-// Tables: named collections of structs in a store, with a key of several members, and queries for ranges of it.
-// The folder table/ has something else: the table slot of a store.
+// Tables: named collections of structs with composite primary keys, secondary indexes and range queries.
+// The table/ directory is unrelated: it holds the SSTable policies.
 // docs/guides/maps.md
 #pragma once
 
@@ -11,12 +11,16 @@
 
 namespace kvilt {
 
-// The names of all tables of a store, sorted.
+/// Returns the names of all tables in `store`, in sorted order.
+///
+/// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
+/// @retval Errc::closed The store is closed.
+/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
 template <class S>
 [[nodiscard]] OwningResult<std::vector<std::string>> table_names(S& store) {
     static_cast<void>(collections::CanHoldCollections<S>());
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-    // The tables of a ring of kvilt 0.6.0, or of its copy, are in no directory.
+    // Tables that kvilt 0.6.0 created on a ring, or copied from one, are not listed in the catalogue's directory.
     std::vector<std::string> unlisted;
     if constexpr (S::template has<Capability::ordered_keys>) {
         auto& backend = detail::BackendAccess::backend(store);
@@ -30,16 +34,31 @@ template <class S>
     return catalogue.names("table", std::move(unlisted));
 }
 
-// Gives a table another name. Open tables stay valid. Errc: not_found, exists; incompatible on Redis and
-// through a DualStore, which cannot change both names atomically.
+/// Atomically renames a table. Open handles to the table remain valid.
+///
+/// @retval Errc::not_found The store has no table called `from`.
+/// @retval Errc::exists The store already has a collection called `to`.
+/// @retval Errc::incompatible The store is Redis or a DualStore, which cannot change two keys atomically.
+/// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
+/// @retval Errc::closed The store is closed.
+/// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
+///     Errc::corruption, Errc::unavailable, Errc::unknown.
 template <class S>
 [[nodiscard]] Result<void> rename_table(S& store, std::string_view from, std::string_view to) {
     return collections::rename(store, "table", from, to);
 }
 
-// Erases a table with all its rows. Returns whether there was one with this name. Errc::locked: first destroy all
-// objects of the table, and their batches. If the process dies meanwhile the name is gone, and the next call that drops
-// a table or map erases the remaining rows. It erases one after the other, so clear() a large table first.
+/// Deletes a table with all of its rows and indexes.
+///
+/// The rows are erased one at a time, so call Table::clear() first on a large table. If the process crashes partway
+/// through, the table stays dropped, and the next call to drop_table() or drop_map() erases the remaining rows.
+///
+/// @return true if the table was dropped; false if there was no table with this name.
+/// @retval Errc::locked The table is still in use. Destroy all handles to it, and any batches that write to it, first.
+/// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
+/// @retval Errc::closed The store is closed.
+/// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
+///     Errc::corruption, Errc::unavailable, Errc::unknown.
 template <class S>
 [[nodiscard]] Answer<bool> drop_table(S& store, std::string_view name) {
     static_assert(S::template has<Capability::ordered_keys>,

@@ -1,4 +1,4 @@
-// Transactions: several reads and writes that take effect at one moment, or not at all.
+// Serializable transactions with optimistic concurrency control.
 // docs/decisions/0029-the-log-tells-of-conflicts.md
 #pragma once
 
@@ -21,16 +21,19 @@
 
 namespace kvilt {
 
-/// Options of transact().
+/// Options for transact().
 struct TransactionOptions {
-    /// How often the function may run before transact() returns Errc::conflict; at least once. With 1, the transaction
-    /// never makes other writers wait while its function runs.
+    /// The maximum number of times to run the function before transact() gives up with Errc::conflict.
+    ///
+    /// The function always runs at least once. A higher limit makes failure under contention less likely, but allows a
+    /// longer wait. With a limit of 1, the transaction never blocks other writers while its function runs.
     std::size_t attempts_max = 10'000;
-    /// Whether the writes survive power loss when transact() returns. Costs a sync of the write-ahead log.
+    /// If true, the commit is durable against power loss when transact() returns. Costs one write-ahead log sync.
     bool sync = false;
 };
 
-// Checked before all else, so that the compiler begins with the sentence.
+/// @cond
+// Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 struct CanHoldTransactions {
     static_assert(!S::template has<Capability::replicated>,
@@ -43,37 +46,47 @@ struct CanHoldTransactions {
                   "kvilt: this engine has no transactions, because it keeps no older versions of its values. Put what "
                   "belongs together into one value, and change it with compare_and_set(), or use remote::Etcd.");
 };
+/// @endcond
 
-/// The argument of the function of transact(). For one thread.
+/// One attempt of a transaction. transact() creates it and passes it to your function.
 ///
-/// It inherits its operations from Reads and Writes. Reads show the store as of the first of them, changed by the
-/// function's own writes. Its scans, snapshots and collections fail with Errc::closed once the attempt has ended.
+/// The operations are inherited from Reads and Writes. Reads see a snapshot taken at the first read, plus the
+/// transaction's own writes. Writes are buffered until the commit. Scans, snapshots, maps and tables obtained from the
+/// transaction fail with Errc::closed once the attempt ends. A transaction must be used by only one thread.
 ///
-/// To call `t.get<long>("count")`, let the function take a `kvilt::Transaction<Bank>& t`: with `auto& t`, C++ wants
-/// the word `template` before `get`.
+/// To call a member template such as `t.get<long>("count")`, declare the parameter as `kvilt::Transaction<Bank>& t`.
+/// With `auto& t`, C++ requires you to write `t.template get<long>("count")`.
 template <class S>
 class Transaction : CanHoldTransactions<S>, public Reads<Transaction<S>>, public Writes<Transaction<S>> {
     using Backend = typename collections::BackendOf<S>::Transaction;
 
 public:
-    // As the store has, so that a transaction can stand for it in a collection.
+    /// True if the underlying store has the given capability.
     template <Capability one>
     static constexpr bool has = S::template has<one>;
+    /// The store's options for put().
     using PutOptions = typename S::PutOptions;
+    /// The store's options for erase().
     using EraseOptions = typename S::EraseOptions;
+    /// The result of put() and erase().
     using PutResult = Result<void>;
 
+    /// Begins an attempt on `store`. Applications call transact() instead.
     explicit Transaction(S& store) : kept_(detail::BackendAccess::backend(store)) {}
+    /// Transactions cannot be copied or moved.
     Transaction(const Transaction&) = delete;
+    /// Transactions cannot be assigned.
     Transaction& operator=(const Transaction&) = delete;
 
     // ---- collections of this store
 
-    /// Returns the map or table within this transaction, with all its operations: `t.in(links).put("k3x", link)`.
+    /// Returns a view of a map or table that reads and writes within this transaction: `t.in(links).put("k3x", link)`.
     ///
-    /// After a failed write through it, nothing is committed and transact() returns that error, unless the function
-    /// returns an error of its own. The exception is Errc::exists from put_if_absent() or update() of a table, which
-    /// the function may handle. Throws kvilt::Exception if the collection belongs to another store.
+    /// If a write through the view fails, nothing is committed, and transact() returns that error unless your function
+    /// returns an error of its own. The one exception is Errc::exists from Table::put_if_absent() or Table::update(),
+    /// which the function can handle and still commit.
+    ///
+    /// @throws Exception With Errc::invalid_argument if the collection belongs to a different store.
     template <class Collection>
     [[nodiscard]] auto in(const Collection& collection) {
         return detail::CollectionAccess::in_transaction(collection, *this, kept_.store(), error_);
@@ -81,27 +94,39 @@ public:
 
     // ---- the store's own keys
 
-    /// As Writes::put(), but the result may be ignored: after an error, transact() commits nothing and returns it.
+    /// Buffers a write of `value` under `key`. See Writes::put().
+    ///
+    /// It is safe to ignore the result: if the call fails, transact() commits nothing and returns the error.
+    ///
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, the value exceeds 1
+    ///     GiB, or the transaction's writes exceed 2 GiB.
+    /// @retval other The first use of a TTL updates the manifest, which can fail with Errc::read_only, Errc::full or
+    ///     Errc::io.
     template <class Value>
     Result<void> put(KeyView key, const Value& value, const PutOptions& options = {}) {
         return Writes<Transaction>::put(key, value, options);
     }
-    /// As Writes::erase(), but the result may be ignored, as that of put().
+    /// Buffers the removal of `key`. As with put(), it is safe to ignore the result.
+    ///
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the transaction's
+    ///     writes exceed 2 GiB.
     Result<void> erase(KeyView key, const EraseOptions& options = {}) {
         return Writes<Transaction>::erase(key, options);
     }
 
-    // For transact(): whether everything was written. If not, another commit has changed what was read here.
+    /// @cond
+    // Called by transact(). Returns false if another commit has changed something that this attempt read.
     Result<bool> commit(const TransactionOptions& options) {
         if (error_) return detail::take_error(*error_);
         return kept_.try_commit({.sync = options.sync});
     }
+    /// @endcond
 
 private:
     friend struct detail::BackendAccess;
     friend class Writes<Transaction>;
 
-    // The store cannot be closed while its transaction runs, and transact() has checked the process.
+    // The store cannot be closed during a transaction, and transact() has already checked for a fork.
     static Result<void> check_usable() { return {}; }
     static Result<void> check_not_forked() { return {}; }
 
@@ -118,8 +143,8 @@ private:
 
 namespace detail {
 
-// Whether this attempt, counted from 1, runs while other writers wait. One such attempt normally succeeds. If it does
-// not, the function waits for another writer or conflicts with itself, so further ones become exponentially rarer.
+// Whether this attempt (counted from 1) blocks other writers. One such attempt normally succeeds. If it fails, the
+// function is waiting for another writer or conflicts with itself, so later ones are spaced out exponentially.
 constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions& options) noexcept {
     constexpr std::size_t optimistic_attempts = 3;
     if (attempt == options.attempts_max) return attempt > 1;
@@ -128,50 +153,57 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 
 } // namespace detail
 
-/// Runs `function(t)` with a Transaction `t`, then commits its writes atomically. Transactions are serializable.
+/// Runs `function` in a serializable transaction and commits its writes atomically.
 ///
-///     const auto left = kvilt::transact(bank, [&](auto& t) { ... return sum; });
+///     const auto total = kvilt::transact(bank, [&](auto& t) { ... return sum; });
 ///
-/// If another write has changed something that the function has read, the function runs again, so it should have no
-/// other effects. If it returns an error or throws, nothing is written.
+/// The function receives a Transaction. If a concurrent write changes something that the function has read, the
+/// function is run again, so it should have no side effects outside the transaction. If it returns an error or throws,
+/// nothing is written.
 ///
-/// | the function returns                  | transact() returns                         | it commits              |
-/// | ------------------------------------- | ------------------------------------------ | ----------------------- |
-/// | nothing                               | `Result<void>`                             | always                  |
-/// | a `T`                                 | `Result<T>`                                | always                  |
-/// | a `bool` or `std::optional`           | `Answer<T>`                                | always, even on `false` |
-/// | `Result<T>` or `Answer<T>`            | `Result<T>` or `Answer<T>`, as above       | unless it is an error   |
-/// | `std::expected<T, E>` with your own E | `std::expected<T, std::variant<E, Error>>` | unless it is an error   |
+/// | The function returns                 | transact() returns                         | Commits                 |
+/// | ------------------------------------ | ------------------------------------------ | ----------------------- |
+/// | `void`                               | `Result<void>`                             | always                  |
+/// | a `T`                                | `Result<T>`                                | always                  |
+/// | a `bool` or `std::optional`          | `Answer<T>`                                | always, even on `false` |
+/// | `Result<T>` or `Answer<T>`           | `Result<T>` or `Answer<T>`, as above       | unless it is an error   |
+/// | `std::expected<T, E>` for your own E | `std::expected<T, std::variant<E, Error>>` | unless it is an error   |
 ///
-/// So the result has a value exactly if the transaction has committed. A function that reports both kinds of error
-/// returns the type in the last row itself. Types that may or may not be meant as an error, such as `std::error_code`
-/// or `std::optional<kvilt::Error>`, do not compile.
+/// The result therefore has a value if and only if the transaction committed. A function that needs to report both its
+/// own errors and kvilt's can return `std::expected<T, std::variant<E, Error>>` directly. Ambiguous return types, such
+/// as `std::error_code` and `std::optional<kvilt::Error>`, are rejected at compile time.
 ///
-/// Progress: the first three attempts are optimistic and block nobody. The fourth, or the last if there are fewer, runs
-/// while the writes of other threads wait, so neither they nor an expiring TTL can make it fail. Reads never wait. Each
-/// such attempt holds the writers back for at most 100 ms plus four times the function's longest earlier run. So a
-/// function that waits for another writer, or for a mutex that a writer holds, causes that delay but no deadlock. Bulk
-/// loads do not wait. On etcd every attempt is optimistic.
+/// **Progress.** The first three attempts are optimistic and do not block anyone. The fourth attempt (or the last
+/// retry, if the limit is lower) blocks writes from other threads, so neither they nor an expiring TTL can make it
+/// fail. Reads and bulk loads are never blocked. Writers are blocked for at most 100 ms plus four times the longest
+/// earlier run of the function, so a function that waits for another writer causes a delay but not a deadlock. On etcd,
+/// every attempt is optimistic.
 ///
-/// Calls that bypass `t` are not part of the transaction. The store's own put() and its like take effect at
-/// once. These fail with Errc::invalid_argument while it runs: writes by a map or table of the store itself, opening
-/// one, closing the store, and another transact() on it.
+/// **Calls that bypass the transaction.** Key-value writes made directly on the store, such as `store.put()`, take
+/// effect immediately and are not rolled back. Inside the function, the following fail with Errc::invalid_argument:
+/// writing to a map or table without `t.in()`, opening a map or table, closing the store, and calling transact() on the
+/// same store.
 ///
-/// As with put(), an error of the device can come after the write: then the store is read-only, and others may have
-/// seen the changes.
+/// **I/O errors.** As with `put()`, a sync can fail after the commit has become visible. The store then becomes
+/// read-only, and other threads may already have seen the changes.
 ///
-/// @retval Errc::conflict The function has run `options.attempts_max` times in vain. Nothing is written.
-/// @retval Errc::invalid_argument A key or value exceeds the size limits, or all writes together exceed 2 GiB. Nothing
-///         is written.
+/// In addition to the codes below, transact() returns any error from the function or from one of its writes.
+///
+/// @retval Errc::conflict All `options.attempts_max` attempts conflicted with other writes. Nothing is written.
+/// @retval Errc::invalid_argument A key or value is too large, the writes exceed 2 GiB in total, or this thread is
+///     already running a transaction on `store`. Nothing is written.
+/// @retval Errc::closed The store is closed.
+/// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
 template <class S, class Function>
 [[nodiscard]] auto transact(S& store, Function&& function, const TransactionOptions& options = {})
     -> detail::TransactResult<std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>> {
     using Returned = std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>;
     using Outcome = typename detail::OutcomeOf<Returned>::type;
     static_cast<void>(detail::HasClearOutcome<Returned>());
-    detail::LeaseClock::duration longest{}; // of the function, in the optimistic attempts
+    detail::LeaseClock::duration longest{}; // the function's longest run in an optimistic attempt
     for (std::size_t attempt = 1;; ++attempt) {
-        KVILT_TRY(detail::BackendAccess::check(store)); // each time: the function may have moved it
+        KVILT_TRY(detail::BackendAccess::check(store)); // on every attempt: the function may have moved the store
         const void* const backend = detail::identity_of(detail::BackendAccess::backend(store));
         KVILT_TRY(
             detail::RunningTransaction::check_none(backend, "transact", "use the argument of the function that runs"));
@@ -192,14 +224,14 @@ template <class S, class Function>
         };
         Outcome outcome = run();
         if (!outcome) return outcome;
-        if (!alone) longest = std::max(longest, timer.elapsed()); // without the commit, which may wait for others
+        if (!alone) longest = std::max(longest, timer.elapsed()); // excludes the commit, which may wait for others
         KVILT_TRY_ASSIGN(committed, transaction.commit(options));
         if (committed) return outcome;
         if (attempt >= options.attempts_max) return detail::too_many_conflicts(attempt);
     }
 }
 
-/// Does not compile. It explains why a function matches no other overload.
+/// A fallback overload that produces a readable compile-time error when `function` cannot take a Transaction.
 template <class S, class Function>
     requires(!std::invocable<Function&, Transaction<S>&>)
 auto transact(S&, Function&&, const TransactionOptions& = {}) {

@@ -1,5 +1,5 @@
-// The contract between the typed front end and whatever stores the bytes: an engine, shards, a ring, a transaction or a
-// server. It includes no engine, so maps, tables and transactions compile without one.
+// The interface between the typed front end and the layer that stores bytes: an engine, a set of shards, a ring, a
+// transaction or a remote server. It does not include the engine, so maps, tables and transactions compile without it.
 // docs/design/backend.md
 #pragma once
 
@@ -26,25 +26,30 @@ namespace kvilt {
 
 // ---- conditions
 
-/// The condition of a write or commit that takes place whatever the store holds.
+/// The condition of an unconditional write or commit.
 struct Always {};
 
-/// The condition of a compare-and-set: the key has this value, or is absent if `value` is empty. If the options of the
-/// write set no TTL, the new value keeps the TTL of the old one.
+/// The condition of a compare-and-set on one key.
+///
+/// Unless the write's options set a TTL, the new value inherits the TTL of the old one.
 struct Equals {
+    /// The value that the key must have, or an empty optional if the key must be absent.
     std::optional<Bytes> value{};
 };
 
-/// A key with the value that it must have. An empty optional stands for an absent key.
+/// One of the comparisons in an AllEqual condition.
 struct ExpectedValue {
+    /// The key to check.
     Bytes key{};
+    /// The value that the key must have, or an empty optional if the key must be absent.
     std::optional<Bytes> value{};
 };
 
-/// The condition of a read-modify-write over several keys: each has its expected value. With Capability::deadlines,
-/// the first key must also have `first_deadline`. `values` is not empty.
+/// The condition of a multi-key read-modify-write: every key must have its expected value.
 struct AllEqual {
+    /// The keys and their expected values. Must not be empty.
     std::span<const ExpectedValue> values{};
+    /// The expiry time that the first key must have. Checked only with Capability::deadlines.
     Deadline first_deadline = no_deadline;
 };
 
@@ -53,34 +58,36 @@ struct AllEqual {
 /// Selects the state that a read sees. `{}` selects the newest state at the backend's default consistency level.
 template <class ReadPoint>
 struct ReadAt {
-    /// A result of take_snapshot(), or null. It must be valid during the call; a cursor keeps its own copy.
+    /// The result of `take_snapshot()`, or null for the latest state. It need only outlive the call; cursors copy it.
     const ReadPoint* snapshot = nullptr;
-    /// Ignored by backends without Capability::consistency_levels.
+    /// The consistency level. Backends without Capability::consistency_levels ignore it.
     ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
 /// The `ReadPoint` of a backend without Capability::snapshots.
 struct NoReadPoint {};
 
+/// The ReadAt type that backend `B` accepts.
 template <class B>
 using ReadAtOf = ReadAt<typename B::ReadPoint>;
 
-/// The remaining TTL of a value, which is `forever` if it has none; an empty optional if the key is absent.
+/// The remaining TTL of a value: `forever` if it never expires, or an empty optional if the key is absent.
 using RemainingTtl = std::optional<std::chrono::microseconds>;
 
 // ---- capabilities
 
-/// Whether the backend or store `B` declares all of these capabilities.
+/// Satisfied if the backend or store `B` declares all of the `wanted` capabilities.
 template <class B, Capability... wanted>
 concept Provides = B::provides.has(Capabilities{wanted...});
 
-/// Whether write options can set a TTL. A backend with TTLs also accepts its `EraseOptions`, which cannot.
+/// Satisfied by write options that can set a TTL.
 template <class Options>
 concept TtlOptions = requires(const Options& options) { options.has_deadline(); };
 
 namespace detail {
 
-// Each concept lists the members that some capabilities promise, and holds if `B` does not declare them.
+// Each concept below checks the members that certain capabilities require. It holds trivially if `B` does not declare
+// those capabilities.
 
 template <class T, class Value>
 concept ResultOf = std::same_as<T, Result<Value>>;
@@ -191,11 +198,12 @@ concept KeepsSpecialPromises = requires(B& b, Bytes key, const Batch& batch, con
 
 } // namespace detail
 
-/// A store of byte keys and byte values, as the typed front end, maps, tables and transactions see it.
+/// A store of byte-string keys and values, on which the typed front end, maps, tables and transactions are built.
 ///
-/// Every backend has write() and read(). All other operations belong to a capability in `provides`, and this concept
-/// checks that the backend has what it declares. Callers ask Provides; they never test whether a member exists, because
-/// a misspelt or hidden member would then silently select a fallback. docs/design/backend.md describes each operation.
+/// Every backend has `write()` and `read()`. Each other operation belongs to a capability in `provides`, and this
+/// concept checks that the backend implements the capabilities it declares. Callers test for an operation with Provides
+/// rather than by detecting the member, so that a misspelled or hidden member cannot silently select a fallback.
+/// docs/design/backend.md describes each operation.
 template <class B>
 concept Backend = requires(B& backend, const B& reader, Bytes key, ReadAtOf<B> at) {
     { B::provides } -> std::convertible_to<Capabilities>;
@@ -211,13 +219,13 @@ concept Backend = requires(B& backend, const B& reader, Bytes key, ReadAtOf<B> a
     };
 };
 
-// The `Transaction` of engines, routers and etcd. The header of such a store includes its definition.
+// The `Transaction` type of engines, routers and etcd. Each of those stores includes the definition in its own header.
 namespace detail {
 template <class Store>
 class TransactionBackend;
 } // namespace detail
 
-/// The backend of one attempt of a transaction on `Store`. It buffers its writes until try_commit().
+/// The backend for one attempt of a transaction on `Store`. It buffers writes until `try_commit()`.
 template <class T, class Store>
 concept TransactionOf = Backend<T> && Provides<T, Capability::in_transaction> && std::constructible_from<T, Store&> &&
                         requires(T& transaction, std::chrono::steady_clock::duration expected) {

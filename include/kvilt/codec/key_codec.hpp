@@ -1,5 +1,5 @@
-// Codecs for typed keys, which sort as the values of their types do: integers, floats, enums, times, bool and strings,
-// and optional, pair, tuple, array, vector and structs of these. Specialise KeyCodec for other types.
+// Order-preserving key codecs for integers, floats, enums, times, bool and strings, and for optionals, pairs, tuples,
+// arrays, vectors and structs of those types. Specialize KeyCodec for other types.
 #pragma once
 
 #include <kvilt/detail/codec/decode_errors.hpp>
@@ -7,24 +7,35 @@
 
 namespace kvilt {
 
-// A string that is the whole key is stored as it is; inside a composite key it is escaped. So prefix("ab") finds
-// strings, and prefix(std::tuple("ab", 7)) composite keys. The types in such a tuple must be those of the key: 7 is an
-// int of four bytes.
+/// Stores a string key as its raw bytes, so `prefix("ab")` matches the keys that start with "ab".
+///
+/// A string inside a composite key is escaped instead. To match composite keys by their leading fields, encode a tuple
+/// of exactly those field types with kvilt::key().
 template <>
 struct KeyCodec<std::string> {
+    /// Marks this codec as built in rather than user-defined.
     using BuiltIn = void;
+    /// Appends the bytes of `key` to `to`.
     static void append(std::string& to, const std::string& key) { to.append(key); }
+    /// Returns a copy of `bytes`. Never fails.
     static Result<std::string> decode(Bytes bytes) { return std::string(bytes); }
 };
 
-// For floats, -0 and 0 are the same key, and all NaNs are the same key, after infinity. char sorts as an unsigned byte.
-// decode returns Errc::incompatible if the bytes are not a key of this type.
+/// The order-preserving codec for numbers, enums, times, and composite keys made of supported types.
+///
+/// For floating-point keys, -0 and 0 are the same key, and all NaNs are one key that sorts after infinity. A `char`
+/// sorts as an unsigned byte.
 template <typed::BuiltInKey T>
     requires(!BytesLike<T>)
 struct KeyCodec<T> {
+    /// Marks this codec as built in rather than user-defined.
     using BuiltIn = void;
+    /// Appends the encoding of `key` to `to`.
     static void append(std::string& to, const T& key) { typed::KeyPart<T>::append(to, key); }
 
+    /// Decodes a key.
+    ///
+    /// @retval Errc::incompatible `bytes` is not a valid encoding of a `T`.
     static Result<T> decode(Bytes bytes)
         requires typed::ReadableKeyPart<T>
     {
@@ -35,7 +46,8 @@ struct KeyCodec<T> {
     }
 };
 
-// A struct with a member that cannot be part of a key.
+/// @cond
+// Produces a diagnostic for a struct with a field that cannot be part of a key.
 template <typed::StructWithMembers T>
     requires(!typed::BuiltInKey<T> && !BytesLike<T>)
 struct KeyCodec<T> {
@@ -52,5 +64,6 @@ struct KeyCodec<T> {
                       "struct a kvilt::KeyCodec.");
     };
 };
+/// @endcond
 
 } // namespace kvilt

@@ -1,5 +1,5 @@
-// Codecs for typed values: numbers, enums, times, bool, strings, optional, variant, pair, tuple, array, containers and
-// structs, nested to any depth. Specialise ValueCodec for other types.
+// Value codecs for numbers, enums, times, bool and strings, and for optionals, variants, pairs, tuples, arrays,
+// containers and structs of those types, which can be nested. Specialize ValueCodec for other types.
 #pragma once
 
 #include <kvilt/detail/codec/containers.hpp>
@@ -8,14 +8,18 @@
 
 namespace kvilt {
 
-// A string is stored as it is, without a schema, so that programs without this codec can read it too.
+/// Stores a string value as its raw bytes, with no schema hash, so that programs without kvilt's codecs can read it.
 template <>
 struct ValueCodec<std::string> {
+    /// Marks this codec as built in rather than user-defined.
     using BuiltIn = void;
+    /// Appends the bytes of `value` to `to`.
     static void append(std::string& to, const std::string& value) { to.append(value); }
+    /// Returns a copy of `bytes`. Never fails.
     static Result<std::string> decode(Bytes bytes) { return std::string(bytes); }
 };
 
+/// @cond
 namespace typed {
 
 template <BuiltInValue T>
@@ -27,7 +31,7 @@ consteval std::uint32_t unnamed_schema_of() noexcept {
     return hash_shape<T>().unnamed_value();
 }
 
-// Returns a text such as "{owner:string,cents:i64,}".
+// Returns the schema of T as text, such as "{owner:string,cents:i64,}".
 template <BuiltInValue T>
 std::string shape_of() {
     ShapeText shape;
@@ -36,20 +40,20 @@ std::string shape_of() {
 }
 
 } // namespace typed
+/// @endcond
 
-// Stores the schema hash (u32), then the value. If a member of a struct is added, renamed or gets another type, the
-// schema changes.
-// decode returns Errc::incompatible if the bytes have another schema or none, and Errc::corruption if they have this
-// schema but are not a valid value. Damaged bytes are safe: decode reads nothing else, and allocates in proportion to
-// their size.
+/// The codec for numbers, enums, times, containers and structs. It stores a 32-bit schema hash followed by the value.
 template <typed::BuiltInValue T>
     requires std::default_initializable<T>
 struct ValueCodec<T> {
+    /// Marks this codec as built in rather than user-defined.
     using BuiltIn = void;
+    /// The hash of the schema of `T`. It changes when a field is added, renamed or given a different type.
     static constexpr std::uint32_t schema = typed::schema_of<T>();
-    // The hash that kvilt 0.6 stored in front of the same bytes. It differs if a variant has named alternatives.
+    /// The hash that kvilt 0.6 used for the same encoding. It differs only if a variant has named alternatives.
     static constexpr std::uint32_t unnamed_schema = typed::unnamed_schema_of<T>();
 
+    /// Appends the schema hash and the encoding of `value` to `to`.
     static void append(std::string& to, const T& value) {
         constexpr std::size_t least = sizeof schema + typed::ValuePart<T>::bytes_min;
         if (least > 15 && to.empty()) to.reserve(3 * least); // most values then allocate once
@@ -57,6 +61,13 @@ struct ValueCodec<T> {
         typed::ValuePart<T>::append(to, value);
     }
 
+    /// Decodes a value.
+    ///
+    /// It is safe to pass corrupt input: the decoder never reads outside `bytes`, and its allocations are proportional
+    /// to the input size.
+    ///
+    /// @retval Errc::incompatible `bytes` has a different schema hash, or none.
+    /// @retval Errc::corruption The schema hash matches, but the value is malformed.
     static Result<T> decode(Bytes bytes) {
         typed::ValueReader from(bytes);
         const auto stored = from.fixed<std::uint32_t>();
@@ -69,12 +80,14 @@ struct ValueCodec<T> {
     }
 };
 
-// A struct with a member that cannot be stored.
+/// @cond
+// Produces a diagnostic for a struct with a field that cannot be stored.
 template <typed::StructWithMembers T>
     requires(!typed::BuiltInValue<T>)
 struct ValueCodec<T> {
     using Refusal = typename decltype(typed::with_members<T>(
         [](auto... members) { return typed::refuse_member<T>(typed::is_part_of_value, members...); }))::type;
 };
+/// @endcond
 
 } // namespace kvilt

@@ -1,4 +1,4 @@
-// Migrations and unnumbered conversion functions, and the call that opens a collection with them.
+// Schema migrations, unnumbered conversion functions, and opening a collection with them.
 // docs/guides/schema_migrations.md
 #pragma once
 
@@ -13,40 +13,47 @@
 
 namespace kvilt {
 
-/// A numbered step in the history of a map or table. Make one with migration().
+/// A numbered schema migration for a map or table. Create one with migration().
 template <std::uint32_t number, class Function>
 struct Migration {
     static_assert(number != 0, "kvilt: migrations are numbered from 1.");
+    /// Converts one row from the previous schema to the new one.
     Function function;
 };
 
-/// Returns a migration, to be passed to the open() of a map or table.
+/// Creates a schema migration to pass to Map::open() or Table::open().
 ///
-/// `function` takes the type that rows had before the migration, and returns their new type or a Result of it. Both
-/// types may be the same. Fields that the argument lacks are dropped. Pass migrations with consecutive numbers, in
-/// order, and never change what a released number does. A new collection starts at the highest number.
+/// `function` takes a row of the previous type and returns a row of the new type, or a Result that holds one. The two
+/// types may be the same. Stored fields that the parameter type lacks are dropped. Number your migrations
+/// consecutively, pass them in order, and never change a migration after releasing it. A newly created collection
+/// starts at the highest number.
 ///
-/// open() passes each row through the migrations that it has not had. The results replace the rows only after all calls
-/// have succeeded and all unique indexes hold. From then on, programs that lack the migration are refused. Rings,
-/// Redis, a DualStore and stores without key order cannot do this in open(); there, `function` runs whenever an older
-/// row is read, so it must be deterministic and thread-safe.
+/// `open()` runs every row through the migrations that it has not yet been through. The new rows replace the old ones
+/// only after every call has succeeded and all unique indexes have been checked. From then on, programs that lack the
+/// migration cannot open the collection.
 ///
-/// The collection keeps a copy of `function`, so whatever it refers to must outlive the collection's objects.
+/// Rings, Redis, DualStore and stores with unordered keys cannot migrate during `open()`. There, `function` runs each
+/// time an old row is read, so it must be deterministic and thread-safe.
+///
+/// The collection keeps a copy of `function`, so anything that it captures by reference must outlive all handles to the
+/// collection.
 template <std::uint32_t number, class Function>
 Migration<number, Function> migration(Function function) {
     return {std::move(function)};
 }
 
-/// Stands for all migrations up to `number`, whose code the program no longer has. open() returns Errc::incompatible
-/// for a collection whose rows still need one of them.
+/// Creates a placeholder for all migrations up to `number`, so that their code can be deleted from the program.
+///
+/// `open()` fails with Errc::incompatible if the collection still has rows that need one of them.
 template <std::uint32_t number>
 Migration<number, std::nullptr_t> migration() {
     return {};
 }
 
+/// @cond
 namespace collections {
 
-// The type of the one argument of a function, without const and references.
+// The parameter type of a unary function, without const or reference qualifiers.
 template <class Function>
 struct ArgumentOf {};
 template <class Returned, class Argument>
@@ -125,7 +132,7 @@ consteval bool are_in_order() {
 
 struct NoIndexes {};
 
-// `program` has its name, kind, key and indexes. `Indexes` is an IndexSet, or NoIndexes.
+// The caller has filled in the name, kind, key and indexes of `program`. `Indexes` is an IndexSet or NoIndexes.
 template <class Value, class Indexes, class S, class... Functions>
 Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&& program, bool creates,
                                                           const Functions&... functions) {
@@ -152,5 +159,6 @@ Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&
 }
 
 } // namespace collections
+/// @endcond
 
 } // namespace kvilt

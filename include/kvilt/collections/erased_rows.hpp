@@ -12,17 +12,18 @@
 
 namespace kvilt {
 
-/// Rows of a collection that one commit erased as a range, for example by `clear()`.
+/// A range of rows that one commit erased from a map or table, for example with `clear()`.
 ///
-/// The change feed records the range and not the keys in it, so a subscriber tests the keys that it knows. Valid only
-/// during the call that receives it.
+/// The change feed records only the bounds of the range, so a subscriber must test the keys that it knows about with
+/// contains(). The object is valid only during the callback that receives it.
 template <class Key>
 class ErasedRows {
 public:
+    /// Wraps a range tombstone. Applications receive these objects from `visit_changes()` instead of creating them.
     ErasedRows(const LogRecord& range, Bytes prefix, std::size_t placed_bytes)
         : from_(range.key()), to_(range.value()), prefix_(prefix), placed_bytes_(placed_bytes) {}
 
-    /// Whether `key` is in the erased range. It need not have had a row.
+    /// Returns true if `key` lies in the erased range, whether or not a row with that key existed.
     bool contains(const Key& key) const {
         std::string row(prefix_);
         typed::append_key_as<Key>(row, key);
@@ -37,7 +38,7 @@ public:
 
 private:
     Bytes from_;
-    Bytes to_; // empty: there is no end
+    Bytes to_; // empty if the range is unbounded
     Bytes prefix_;
     std::size_t placed_bytes_; // see append_placed_bytes()
 };

@@ -1,4 +1,4 @@
-// A map: a named collection of key-value pairs in a store, with types of its own.
+// Map, a named collection of typed key-value pairs within a store.
 // docs/formats/maps.md
 #pragma once
 
@@ -22,21 +22,43 @@
 
 namespace kvilt {
 
-/// A named collection of key-value pairs in a store. It does not see the store's own keys, nor they the map.
+/// A named collection of typed key-value pairs within a store.
 ///
 ///     auto links = kvilt::Map<std::string, Link>::open(store, "links").value();
 ///
-/// `S` is the type of the store, which open() deduces. A `Map<Key, Value>` belongs to a Database; a
-/// `Map<Key, Value, MyStore>` calls that store directly. `t.in(links)`, `snapshot.in(links)` and `batch.in(links)` bind
-/// a map to a transaction, a snapshot and a batch.
+/// Each map has its own key space, separate from other collections and from the store's own keys. Every write is
+/// atomic. To use a map in a transaction, a snapshot or a batch, call `t.in(links)`, `snapshot.in(links)` or
+/// `batch.in(links)`.
 ///
-/// Keys: an argument stands for the key with the same value, whatever its type: 7 for `std::uint64_t{7}`, a tuple with
-/// a string literal for one with a std::string. No key equals an integer that is out of the range of the key's type; as
-/// a bound, such an integer is less or greater than all keys.
+/// **Keys.** Key arguments are matched by value, not by type: you can pass `7` for a `std::uint64_t` key, or a string
+/// literal for a `std::string` field of a tuple. An integer outside the range of the key type matches no key, and as a
+/// query bound it sorts before or after all keys. The store's size limits apply, except that the map's prefix takes up
+/// to 17 bytes of each key.
 ///
-/// The store's limits apply, but a key is at most 17 bytes shorter. Threads and errors are as in the store. Every
-/// change is atomic. Copies of a map are cheap and share all entries. The store may be moved; once it is closed or
-/// destroyed, maps and their scans fail with Errc::closed.
+/// **Lifetime and thread safety.** A Map is a handle: copies are cheap and refer to the same data. It has the same
+/// thread safety as its store and remains valid if the store is moved. Once the store is closed or destroyed,
+/// operations on the map and its scans fail with Errc::closed.
+///
+/// **Common read errors.** Reads of a map or table can fail with the errors described in Reads, and also with:
+///
+/// - Errc::incompatible: a row cannot be read as `Value`, usually because a newer program has changed the schema.
+/// - Errc::not_found: another process has dropped the collection.
+///
+/// **Common write errors.** Writes to a map or table can fail with the errors described in Writes, and also with:
+///
+/// - Errc::invalid_argument: the key or value is too large, the handle came from at(), or the write bypasses a
+///   transaction that this thread is running on the store.
+/// - Errc::incompatible: a newer program has migrated the collection, or the write would lose fields or index entries
+///   that this program does not know about.
+/// - Errc::locked: a migration of the collection is in progress or was interrupted.
+/// - Errc::not_found: another process has dropped the collection.
+///
+/// If a migration function runs when a row is read (see migration()), its errors are returned as well.
+///
+/// @tparam Key The key type, which needs a KeyCodec.
+/// @tparam Value The value type, which needs a ValueCodec.
+/// @tparam S The store type, which open() deduces. The default is the type-erased Database; naming a concrete store
+///     type avoids the virtual calls.
 template <class Key, class Value, class S = Database>
 class Map : NeedsKeyCodec<Key>, NeedsValueCodec<Value>, public collections::Rows<Value, S> {
     using Rows = collections::Rows<Value, S>;
@@ -46,68 +68,109 @@ class Map : NeedsKeyCodec<Key>, NeedsValueCodec<Value>, public collections::Rows
     using Rows::at_, Rows::backend_, Rows::collection_;
 
 public:
+    /// The key type.
     using KeyType = Key;
-    /// Bytes for strings, so that a literal or a string_view is not copied.
+    /// The parameter type for values: Bytes for string values, which avoids a copy, and otherwise `const Value&`.
     using ValueArgument = std::conditional_t<std::same_as<Value, std::string>, Bytes, const Value&>;
-    /// As in the store: `sync`; `expires_in` and `expires_at` with TTLs; `level` and `context` on a ring.
+    /// The store's options for puts: `sync`, plus `expires_in` and `expires_at` with TTLs, and `level` and `context` on
+    /// a ring.
     using PutOptions = typename collections::StoreTraits<S>::PutOptions;
-    /// The options of a put, without a TTL.
+    /// The store's options for erases. Unlike PutOptions, they never include a TTL.
     using EraseOptions = typename collections::StoreTraits<S>::EraseOptions;
-    /// `Result<void>`, or `Result<WriteSummary>` on a ring.
+    /// The result of put() and erase(): `Result<WriteSummary>` on a ring, otherwise `Result<void>`.
     using WriteResult = typename collections::StoreTraits<S>::WriteResult;
 
     // ---- opening
 
-    /// Opens the map `name` of the store, or creates it. Never removes anything.
+    /// Opens the map called `name` in `store`, creating it if necessary.
     ///
-    /// The stored values may have other types, such as other versions of a struct. Compatible changes, such as a new
-    /// field or a wider integer, need no code and take constant time. Fields that `Value` lacks are kept when a row is
-    /// written. For any other change, pass migrations: open(store, "links", kvilt::migration<1>(rename_url)).
-    /// docs/guides/schema_migrations.md has the rules, also for `functions` without a number, which kvilt 0.6.0
-    /// introduced.
+    /// The stored values may have been written with a different version of `Value`. Compatible changes, such as adding
+    /// a field or widening an integer, need no code and take constant time. Stored fields that `Value` lacks are
+    /// preserved when a row is rewritten. For any other change, pass migrations in `functions`:
     ///
-    /// @retval Errc::incompatible The keys have another type; some rows cannot be read as `Value`; or a newer program
-    ///         has migrated the map. Nothing has changed.
-    /// @retval Errc::locked A migration is due, and this process has the map open with another type.
-    /// Also returns the error of a migration, after which nothing has changed.
+    ///     Links::open(store, "links", kvilt::migration<1>(rename_url));
+    ///
+    /// If a migration fails, open() returns its error and leaves the map unchanged. See
+    /// docs/guides/schema_migrations.md for the full rules, including those for the unnumbered conversion functions of
+    /// kvilt 0.6.0.
+    ///
+    /// @retval Errc::incompatible The name belongs to a table or to a map with a different key type, some rows cannot
+    ///     be read as `Value`, or a newer program has migrated the map. Nothing is changed.
+    /// @retval Errc::locked A migration is needed but this process has the map open with a different type, or other
+    ///     processes keep changing the map's definition.
+    /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
+    ///     Errc::corruption, Errc::unavailable, Errc::unknown.
     template <class Store, class... Functions>
     [[nodiscard]] static Result<Map<Key, Value, Store>> open(Store& store, std::string_view name,
                                                              const Functions&... functions) {
         return open_or_create(store, name, true, functions...);
     }
 
-    /// Like open(), but does not create the map.
+    /// Opens the map called `name` like open(), but does not create it.
     ///
     /// @retval Errc::not_found The store has no map with this name.
+    /// @retval Errc::incompatible The stored map does not match this type. See open().
+    /// @retval Errc::locked The map needs a migration but is in use. See open().
+    /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
+    ///     Errc::corruption, Errc::unavailable, Errc::unknown.
     template <class Store, class... Functions>
     [[nodiscard]] static Result<Map<Key, Value, Store>> open_existing(Store& store, std::string_view name,
                                                                       const Functions&... functions) {
         return open_or_create(store, name, false, functions...);
     }
 
-    /// Does not compile: the type of a map names the type of its store.
+    /// Produces a readable compile-time error when a map is converted to a map with a different store type.
     template <class Other>
     Map(const Map<Key, Value, Other>& other) : Rows(Rows::from_same_store(other)) {} // NOLINT
 
     // ---- writing
 
-    /// Writes `value` under `key`. On a ring with vector clocks, it replaces only the values that `options.context`
-    /// covers, and becomes a sibling of all others. With conflict::Version, it needs the context of the current value.
+    /// Stores `value` under `key`, replacing any existing value and its TTL.
     ///
-    /// @retval Errc::invalid_argument The key is out of the range of the key's type, or the entry is too large.
+    /// On a ring with vector clocks, the write replaces only the values covered by `options.context` and becomes a
+    /// sibling of any others. With conflict::Version, overwriting a value requires its current context. See fetch().
+    ///
+    /// @retval Errc::invalid_argument The key is outside the range of `Key`, or `options.context` was not read from
+    ///     this key.
+    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::siblings On a ring with vector clocks, the key already has the maximum number of siblings.
+    /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class K = BracedKey>
         requires(!collections::is_transaction<S>)
     [[nodiscard]] WriteResult put(const K& key, ValueArgument value, const PutOptions& options = {}) {
         return put_row(key, value, options);
     }
-    /// In a transaction the result may be ignored: after any failed write, transact() returns that error.
+    /// Stores `value` under `key` within a transaction.
+    ///
+    /// It is safe to ignore the result: if the call fails, transact() commits nothing and returns the error.
+    ///
+    /// @retval Errc::invalid_argument The key is outside the range of `Key`.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class K = BracedKey>
         requires collections::is_transaction<S>
     WriteResult put(const K& key, ValueArgument value, const PutOptions& options = {}) {
         return put_row(key, value, options);
     }
 
-    /// Writes `value` if `key` is absent. Returns whether it wrote.
+    /// Atomically stores `value` under `key` unless the key already exists. Not available on a ring.
+    ///
+    /// @return true if the value was stored; false if the key already exists.
+    /// @retval Errc::invalid_argument The key is outside the range of `Key`.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class K = BracedKey>
     [[nodiscard]] Answer<bool> put_if_absent(const K& key, ValueArgument value, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
@@ -120,13 +183,23 @@ public:
         });
     }
 
-    /// Changes the value of `key` in place: `links.update("k3x", [](Link& link) { ++link.hits; })`.
+    /// Atomically reads, modifies and writes back the value of `key`. Not available on a ring.
     ///
-    /// `change` must take a non-const reference. If it takes a `std::optional<Value>&`, it is called for an absent key
-    /// too, and may create or erase the value. If another thread writes the value meanwhile, `change` runs again on the
-    /// new one. The TTL stays as it is, unless `options` sets one.
+    ///     links.update("k3x", [](Link& link) { ++link.hits; });
     ///
-    /// @return Whether it wrote: not if the key is absent, nor if `change` returns false.
+    /// If another thread writes the key in the meantime, `change` is called again with the new value, so it should have
+    /// no side effects.
+    ///
+    /// @param key The key to update.
+    /// @param change A function that takes a `Value&` and is called only if the key exists, or one that takes a
+    ///     `std::optional<Value>&` and can also create or erase the entry. It returns `void`, or a `bool` that says
+    ///     whether to write.
+    /// @param options The write options. The entry keeps its TTL unless they set a new one.
+    /// @return true if the entry was written or erased; false if the key stayed absent or `change` returned false.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class K = BracedKey, class Change>
     [[nodiscard]] Answer<bool> update(const K& key, Change&& change, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
@@ -138,25 +211,43 @@ public:
         });
     }
 
-    /// Erases `key` and its value. Erasing an absent key succeeds.
+    /// Removes `key` and its value. Erasing a key that does not exist is not an error.
+    ///
+    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class K = BracedKey>
         requires(!collections::is_transaction<S>)
     [[nodiscard]] WriteResult erase(const K& key, const EraseOptions& options = {}) {
         return erase_row(key, options);
     }
-    /// In a transaction the result may be ignored, as that of put().
+    /// Removes `key` within a transaction. As with put(), it is safe to ignore the result.
+    ///
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class K = BracedKey>
         requires collections::is_transaction<S>
     WriteResult erase(const K& key, const EraseOptions& options = {}) {
         return erase_row(key, options);
     }
 
-    /// Erases the entries of a query of this map: `links.erase(links.query().prefix("k3"))`.
+    /// Removes the entries that a query selects: `links.erase(links.query().prefix("k3"))`. Not available on a ring.
     ///
-    /// Without a limit, they vanish at one moment, the cost does not depend on their number, and their space returns in
-    /// the background. With a limit, and in a transaction, they are erased one by one.
+    /// A query without a limit is erased atomically with a range tombstone. The cost does not depend on the number of
+    /// entries, and the space is reclaimed in the background. With a limit, or inside a transaction, the entries are
+    /// erased one at a time.
     ///
-    /// @retval Errc::invalid_argument The query belongs to another map or scope.
+    /// @retval Errc::invalid_argument The query belongs to a different map, to a snapshot or to a different
+    ///     transaction; it has an invalid page token; or it has a limit and the store's shards are unordered.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class Source, class Entry, class Keys, std::size_t named>
     [[nodiscard]] Result<void> erase(const Query<Source, Entry, Keys, named>& entries,
                                      const EraseOptions& options = {}) {
@@ -165,7 +256,12 @@ public:
         return this->abort_on_error(collections::QueryEraser<S>(*backend_, *collection_).erase(entries, options));
     }
 
-    /// Erases all entries, as erase() does for a query.
+    /// Atomically removes all entries, like erase() with a query that selects everything. Not available on a ring.
+    ///
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
@@ -174,77 +270,128 @@ public:
         });
     }
 
-    /// Erases `key` and returns its value, or an empty optional. Of several threads that take a key, one gets it.
+    /// Atomically removes `key` and returns its value. Not available on a ring.
+    ///
+    /// If several threads take the same key at once, only one of them receives the value.
+    ///
+    /// @return The removed value, or an empty optional if the key was absent.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class K = BracedKey>
     [[nodiscard]] Answer<std::optional<Value>> take(const K& key, const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         return take_row(row_of(key), options);
     }
 
-    /// Takes the entry with the least key, so that a map can be a queue. Returns an empty optional if the map is empty.
-    /// If another thread puts a smaller key meanwhile, that key may stay.
+    /// Removes and returns the entry with the smallest key, so that the map can serve as a queue.
+    ///
+    /// Each entry is returned to only one caller. A smaller key that another thread inserts during the call may be left
+    /// for the next call. Not available on a ring.
+    ///
+    /// @return The removed entry, or an empty optional if the map is empty.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Answer<std::optional<std::pair<Key, Value>>> pop_first(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         return this->abort_on_error(take_first(options));
     }
 
-    /// Rewrites the rows of older types, so that later programs need no unnumbered function for them.
+    /// Rewrites rows that were stored with an older schema, so that later programs can drop their conversion functions.
     ///
-    /// Rows with fields that `Value` lacks stay as they are. Scans the whole map; other threads may use it meanwhile.
-    /// Other processes that use an older type must open the map again before they can write.
+    /// The call scans the whole map, and other threads can keep using the map while it runs. Rows with fields that
+    /// `Value` lacks are left unchanged. Afterwards, other processes that use an older type must reopen the map before
+    /// they can write to it.
     ///
-    /// @return The number of rows written.
-    /// @retval Errc::locked This process also has the map open with another type.
+    /// @return The number of rows rewritten.
+    /// @retval Errc::locked This process also has the map open with a different type.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<std::uint64_t> migrate() { return this->migrate_rows(); }
 
     // ---- reading
 
-    /// Returns the value, or an empty optional if the key is absent.
+    /// Returns the value of `key`, or an empty optional if the key is absent. Costs one point lookup.
     ///
-    /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent values: call fetch().
+    /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent values. Use fetch().
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     template <class K = BracedKey>
     [[nodiscard]] Answer<std::optional<Value>> get(const K& key) const {
         KVILT_TRY(this->check());
         return this->read_value(row_of(key));
     }
 
-    /// Returns what get() returns for each element of the range `keys`, in order: `links.get_many({"k3x", "a7b"})`. An
-    /// engine overlaps the lookups, and a remote store needs fewer requests. For one moment, use a snapshot.
+    /// Looks up every key in the range `keys`: `links.get_many({"k3x", "a7b"})`.
+    ///
+    /// This is faster than separate calls to get(), because a local store overlaps the lookups and a remote store needs
+    /// fewer round trips. The lookups are not atomic as a group; use a snapshot if you need a consistent view.
+    ///
+    /// @return One element per key, in the same order. The element is empty if the key is absent.
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     template <class Keys = std::initializer_list<BracedKey>>
     [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(const Keys& keys) const {
         KVILT_TRY(this->check());
         return this->read_values(keys, [this](const auto& key) { return this->row_of(key); });
     }
 
-    /// On a ring: returns all concurrent values of `key` (its siblings), and the context for the write that replaces
-    /// them: `carts.put("ann", merged, {.context = fetched.context})`. If the conflict policy has a merge function,
-    /// there is at most one value.
+    /// Returns all concurrent values (siblings) of `key` on a ring, together with their causal context.
+    ///
+    /// To replace the siblings, pass the context to the next write: `carts.put("ann", merged, {.context =
+    /// fetched.context})`. If the conflict policy has a merge function, the result has at most one value.
+    ///
+    /// @return A Result that holds a `Fetched<Value>`.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     template <class K = BracedKey>
     [[nodiscard]] auto fetch(const K& key) const {
         return this->fetch_values([&] { return row_of(key); });
     }
 
-    /// Returns whether the key is present.
+    /// Returns true if `key` exists. Costs one point lookup and does not decode the value.
+    ///
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class K = BracedKey>
     [[nodiscard]] Answer<bool> contains(const K& key) const {
         KVILT_TRY(this->check());
         return this->has_row(row_of(key));
     }
 
-    /// Returns the remaining TTL: `forever` if the entry has none, an empty optional if the key is absent.
+    /// Returns the remaining time to live (TTL) of `key`.
+    ///
+    /// @return The time until the entry expires, `forever` if it has no TTL, or an empty optional if the key is absent.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class K = BracedKey>
     [[nodiscard]] Answer<RemainingTtl> ttl(const K& key) const {
         KVILT_TRY(this->check());
         return this->ttl_of(row_of(key));
     }
 
-    /// Returns all entries in key order, as of now: `for (const auto& [name, link] : links.scan()) ...`
+    /// Returns a ScanRange over all entries in key order: `for (const auto& [name, link] : links.scan()) ...`
+    ///
+    /// The scan sees the map as it was at the time of this call, except on a ring, where each page is read separately.
+    /// Errors are reported when the range is read; see ScanRange::for_each().
     [[nodiscard]] auto scan() const {
         static_cast<void>(sizeof(this->check()));
         return detail::make_scan_range<Key, Value>(backend_.lifetime(), [this] { return cursor(); });
     }
 
-    /// Returns a Query of the entries whose keys have these first members, or of all: `links.query().prefix("k3")`.
+    /// Returns a Query over the entries whose keys start with the fields in `named`, or over all entries if none are
+    /// given.
+    ///
+    /// For example, `links.query().prefix("k3")` selects by string prefix. Nothing is read until the query is run.
     template <class... Named>
     [[nodiscard]] auto query(const Named&... named) const {
         static_cast<void>(sizeof(this->check()));
@@ -252,15 +399,25 @@ public:
             collections::MapSource<S>{backend_, at_, collection_}, this->row_prefix(), named...);
     }
 
-    /// On a ring: returns this map, whose reads ask as many replicas as the level says: `links.at(level::one).get(k)`.
-    /// Writes through it fail with Errc::invalid_argument, because a write takes its level from its options.
+    /// Returns a handle to this map that reads at the given consistency level: `links.at(level::one).get(key)`.
+    ///
+    /// Available only on a ring. Writes through the returned handle fail with Errc::invalid_argument, because a write
+    /// takes its consistency level from its options.
     template <ConsistencyLevel L>
     [[nodiscard]] Map at(LevelTag<L>) const {
         return rebind(this->template at_level<L>());
     }
 
-    /// Calls `visit(const Key&, std::optional<Value>)` for each change that a commit of a change feed has made to this
-    /// map. Without a value, the entry was erased. See <kvilt/changes.hpp>.
+    /// Decodes the changes that one commit from a change feed made to this map. See `<kvilt/changes.hpp>`.
+    ///
+    /// Calls `visit(const Key&, std::optional<Value>)` for each change; an empty optional means that the entry was
+    /// erased. If the commit erased a range of entries, `visit` is called with an ErasedRows instead.
+    ///
+    /// @retval Errc::invalid_argument The commit erased a range, but `visit` does not accept an ErasedRows.
+    /// @retval Errc::gap A row has an old schema that this program can no longer convert. Copy the store again.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     template <class Commit, class Visitor>
     [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
         KVILT_TRY(this->check());
@@ -291,7 +448,7 @@ private:
         return rebind<Store>({detail::BackendAccess::ref(store), std::move(opened)});
     }
 
-    // The key of a row, or nothing if no Key is equal to `key`.
+    // Returns the row's key in the store, or nothing if `key` cannot be represented as a Key.
     template <class K>
     std::optional<RowKey> row_of(const K& key) const {
         std::string encoded;
@@ -362,21 +519,27 @@ private:
     auto cursor() const { return collections::scan_map<S>(*backend_, at_, collection_, all_rows()); }
 };
 
-/// The result of `batch.in(map)`: adds writes of a map to a batch, which the map's store applies.
+/// Adds writes to a map to a batch. Obtain one from `batch.in(map)`, and apply the batch to the map's store.
 ///
-/// So writes to several collections and to the store's own keys happen together or not at all. If a call fails,
-/// applying the batch fails with the same error, so the results may be ignored. If the map's definition changes before
-/// that, apply() returns Errc::conflict. The batch and the map must outlive this object.
+/// One batch can atomically update several collections as well as the store's own keys. If a call fails, applying the
+/// batch fails with the same error, so it is safe to ignore the individual results. If the map's schema changes before
+/// the batch is applied, `apply()` returns Errc::conflict. The batch and the map must outlive the writer.
 template <class Key, class Value, class S>
 class BatchWriter<Map<Key, Value, S>> {
     using Target = Map<Key, Value, S>;
 
 public:
+    /// Creates a writer that adds to `batch` on behalf of `map`.
     BatchWriter(Batch& batch, const Target& map) noexcept : batch_(batch), map_(map) {}
 
-    /// Adds a put. A TTL in `options` counts from this call, not from apply().
+    /// Adds a put to the batch. A TTL in `options` starts at this call, not when the batch is applied.
     ///
-    /// @retval Errc::incompatible Rows may have fields that `Value` lacks, which a batch cannot keep.
+    /// @retval Errc::incompatible Stored rows may have fields that `Value` lacks, which a batch cannot preserve.
+    /// @retval Errc::invalid_argument The key is outside the range of `Key`, or `options.sync` is set.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class K = typed::BracedKey<Key>>
     Result<void> put(const K& key, typename Target::ValueArgument value,
                      const typename Target::PutOptions& options = {}) {
@@ -387,7 +550,12 @@ public:
         });
     }
 
-    /// Adds an erase.
+    /// Adds an erase to the batch.
+    ///
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class K = typed::BracedKey<Key>>
     Result<void> erase(const K& key) {
         return map_.erase_in_batch(batch_, [&] { return map_.row_of(key); });

@@ -1,4 +1,4 @@
-// Declares which fields of a row are its key.
+// Declares the fields that make up a table's primary key.
 // docs/formats/maps.md
 #pragma once
 
@@ -9,11 +9,16 @@
 
 namespace kvilt {
 
-// The members of a row that are its key: PrimaryKey<&Order::user, &Order::id>. The first one is the partition key. Rows
-// with the same partition key lie in the same shard, sorted by the other members. To have several members in the
-// partition key, make them one: a tuple or a struct.
+/// Declares the primary key of a Table: `PrimaryKey<&Order::user, &Order::id>`.
+///
+/// Rows with the same partition key are stored in the same shard, ordered by the sort key. To partition by several
+/// values, combine them into one field of tuple or struct type.
+///
+/// @tparam partition A pointer to the field that serves as the partition key.
+/// @tparam sort Pointers to the remaining key fields, in sort order.
 template <auto partition, auto... sort>
 struct PrimaryKey {
+    /// @cond
     template <class Row>
     struct Of {
         static_assert(collections::members_of<Row, partition, sort...>,
@@ -24,11 +29,12 @@ struct PrimaryKey {
                       "times, and optional, vector, array, pair, tuple and plain structs of them can.");
     };
 
-    // Appends the names and types of the members. Returns false if one is not stored with the row.
+    // Appends the names and types of the key fields. Returns false if one of them is not a stored field.
     template <class Row>
     static bool append_shape(std::string& to) {
         return collections::append_members_shape<Row, partition, sort...>(to);
     }
+    /// @endcond
 };
 
 } // namespace kvilt

@@ -1,4 +1,4 @@
-// A query: a range of the entries of a map or of the rows of a table.
+// Query, a range query over a map or table.
 #pragma once
 
 #include <kvilt/detail/codec/key_argument.hpp>
@@ -18,12 +18,13 @@
 
 namespace kvilt {
 
+/// @cond
 namespace collections {
 
 template <class S>
 class QueryEraser;
 
-// A detail::Cursor that ends for good after `pairs_max` steps in either direction. It is empty without a cursor.
+// A detail::Cursor that stops permanently after `pairs_max` steps in either direction. Empty if given no cursor.
 template <class Cursor>
 class LimitedCursor {
 public:
@@ -46,8 +47,8 @@ private:
     std::size_t left_;
 };
 
-// Encodes the members of the keys of a query. `Keys` is a std::tuple of the members, or the key of a map. Members end
-// by themselves, so the bytes of some first members are a prefix of exactly the keys that have them.
+// Encodes the key fields of a query. `Keys` is a std::tuple of the fields, or a map's key type. Each field's encoding
+// is self-delimiting, so the encoding of some leading fields is a prefix of exactly the keys that have those fields.
 template <class Keys, bool is_map>
 struct KeyLayout {
     using Members = typename typed::MembersOf<Keys>::type;
@@ -57,15 +58,15 @@ struct KeyLayout {
         return typed::fit_part<std::tuple_element_t<position, Members>>(to, argument);
     }
     static void append_beginning(std::string& to, std::string_view text) {
-        constexpr std::size_t end_bytes = 2; // what append_escaped() adds to show where the string ends
+        constexpr std::size_t end_bytes = 2; // the terminator that append_escaped() adds
         typed::append_escaped(to, text);
         to.resize(to.size() - end_bytes);
     }
     static Range keys_with(const std::string& members) { return prefix(members); }
 };
 
-// The key of a map that is not composite is its only member. A string is then stored as it is, so it may be a prefix of
-// other keys.
+// A non-composite map key counts as a single field. A string key is stored without a terminator, so it can be a prefix
+// of other keys.
 template <class Key>
     requires(!typed::CompositeKey<Key>)
 struct KeyLayout<Key, true> {
@@ -79,7 +80,7 @@ struct KeyLayout<Key, true> {
     static Range keys_with(const std::string& key) { return {key, key + '\0'}; }
 };
 
-// The member that the conditions of a query concern.
+// The field that a query's conditions apply to.
 template <class Members, std::size_t named>
 struct NextMember {
     static_assert(named < std::tuple_size_v<Members>,
@@ -87,7 +88,7 @@ struct NextMember {
     using type = std::tuple_element_t<named, Members>;
 };
 
-// The type of a bound in braces: all members after the first `named` ones.
+// The type of a braced bound: all fields after the first `named`.
 template <class Members, std::size_t named, class = std::make_index_sequence<std::tuple_size_v<Members> - named>>
 struct BracedBound;
 template <class Members, std::size_t named, std::size_t... n>
@@ -110,29 +111,33 @@ struct QueryRange<Cursor, std::pair<Key, Value>, true> {
 };
 
 } // namespace collections
+/// @endcond
 
-/// A range of the entries of a map or of the rows of a table, as query() and Table::by() return it.
+/// A range query over a map or table. Obtain one from Map::query(), Table::query() or Table::by().
 ///
 ///     for (const Order& order : orders.query("ann").between(20240101, 20240131).reverse()) ...
 ///     for (const auto& [name, link] : links.query().prefix("k3").limit(10)) ...
 ///
-/// It returns them in key order, as of the moment when begin(), page(), first(), count() or for_each() is called. An
-/// `Entry` is a std::pair of key and value for a map, and a row for a table. A query of a table that names the
-/// partition key asks one shard.
+/// A query is only a description. It runs each time you call begin(), for_each(), first(), count() or page(), and
+/// returns the entries that exist at that time, in key order. A table query that specifies the partition key reads from
+/// a single shard.
 ///
-/// The conditions have the names and bounds of the ranges of a store: from(), below(), range(), between() and prefix().
-/// They concern the first member of the key that query() did not name; a key that is not composite is its own only
-/// member. A bound may also be a tuple of that member and following ones, which compares as in `(a, b) >= (1, 2)`. An
-/// integer that is out of the range of its member is less or greater than all keys. Conditions narrow each other, and
-/// can be added to a variable one by one: `if (newest) query.reverse();`
+/// **Conditions.** from(), below(), range(), between() and prefix() apply to the *next field*: the first key field that
+/// was not passed to `query()`. A non-composite key counts as a single field. A bound can also be a tuple of the next
+/// field and the ones after it, which compares like `(a, b) >= (1, 2)` in SQL. An integer outside the range of its
+/// field sorts before or after all keys. Multiple conditions are combined with AND. They modify the query in place, so
+/// you can add them step by step: `if (newest) query.reverse();`
 ///
-/// A query holds no cursor, so it can be copied, and may outlive its store: reading then fails with Errc::closed.
+/// **Lifetime.** A query holds no cursor, so it can be copied freely. It may outlive its store, in which case running
+/// it fails with Errc::closed.
+///
+/// @tparam Entry The element type: a `std::pair` of key and value for a map, or the row type for a table.
 template <class Source, class Entry, class Keys, std::size_t named>
 class Query {
     using Layout = collections::KeyLayout<Keys, Source::is_map>;
     using Members = typename Layout::Members;
     using Bound = typename collections::BracedBound<Members, named>::type;
-    // Templates, because a store that cannot scan a map can still erase a range of it.
+    // These aliases are templates because a store that cannot scan a map can still erase a range of it.
     template <class From = Source>
     using Limited = collections::LimitedCursor<decltype(std::declval<const From&>().scan({}, {}))>;
     template <class From = Source>
@@ -141,45 +146,50 @@ class Query {
     using Entries = typename collections::QueryRange<Cursor<From>, Entry, Source::is_map>::type;
 
 public:
-    /// Some entries of a query, and where the next ones are.
+    /// One page of results, with a token for requesting the next page.
     template <class Element>
     struct PageOf {
+        /// The entries on this page, in query order.
         std::vector<Element> rows{};
-        std::string next{}; ///< A token for after(), or empty if there are no more entries.
+        /// The token to pass to after() to get the next page. Empty if this is the last page.
+        std::string next{};
     };
+    /// The result of page().
     using Page = PageOf<Entry>;
 
-    // For Map and Table: the keys that begin with `first`, of which `placed` bytes decide about the shard. None if
-    // `first` is empty.
+    /// @cond
+    // Used by Map and Table. Selects the keys that start with `first`, whose first `placed` bytes determine the shard.
+    // Selects nothing if `first` has no value.
     Query(Source source, const std::optional<std::string>& first, std::size_t placed)
         : source_(std::move(source)), first_(first.value_or(std::string())), placed_(placed),
           rows_(!first       ? Range{{}, std::string()}
                 : named == 0 ? kvilt::prefix(first_)
                              : Layout::keys_with(first_)) {}
+    /// @endcond
 
     // ---- conditions
 
-    /// Keeps the entries whose next member is `first` or greater.
+    /// Restricts the query to entries whose next field is greater than or equal to `first`.
     template <class First = Bound>
     Query& from(const First& first) & {
         return narrow({keys_with(first).from, std::nullopt});
     }
-    /// Keeps the entries whose next member is less than `end`.
+    /// Restricts the query to entries whose next field is less than `end`.
     template <class End = Bound>
     Query& below(const End& end) & {
         return narrow({{}, keys_with(end).from});
     }
-    /// Keeps the entries whose next member is `first` or greater, and less than `end`.
+    /// Restricts the query to entries whose next field is in the half-open range [`first`, `end`).
     template <class First = Bound, class End = Bound>
     Query& range(const First& first, const End& end) & {
         return from(first).below(end);
     }
-    /// Keeps the entries whose next member is `first`, `last`, or between them.
+    /// Restricts the query to entries whose next field is between `first` and `last`, inclusive.
     template <class First = Bound, class Last = Bound>
     Query& between(const First& first, const Last& last) & {
         return from(first).narrow({{}, keys_with(last).to});
     }
-    /// Keeps the entries whose next member, a string, begins with `text`.
+    /// Restricts the query to entries whose next field, which must be a string, starts with `text`.
     Query& prefix(std::string_view text) & {
         static_assert(std::same_as<typename collections::NextMember<Members, named>::type, std::string>,
                       "kvilt: prefix() needs a string as the next member of the key: to select the keys with some "
@@ -189,72 +199,101 @@ public:
         return narrow(kvilt::prefix(key));
     }
 
-    // ---- which rows, and in which order
+    // ---- order and pagination
 
-    /// Returns greater keys first.
+    /// Reverses the order of the results. Calling it again restores the original order.
     Query& reverse() & {
         reverse_ = !reverse_;
         return *this;
     }
-    /// Returns at most `rows_max` entries, and none if it is negative.
+    /// Returns at most `rows_max` entries. A negative limit counts as 0, and the smallest of several limits applies.
     template <std::integral Count = std::size_t>
     Query& limit(Count rows_max) & {
         rows_max_ = std::min(rows_max_, static_cast<std::size_t>(std::max(rows_max, Count{0})));
         return *this;
     }
-    /// Keeps the entries after a page, which another process may have read. `token` is the page's `next`; an empty
-    /// token keeps all entries. The conditions and the order must match the page's query; the limit may differ.
+    /// Continues after an earlier page, which may have been read by another process.
+    ///
+    /// `token` is that page's `next` field; an empty token starts from the beginning. The conditions and order must
+    /// match the query that produced the token, but the limit may differ.
     Query& after(std::string_view token) & {
         token_ = token;
         return *this;
     }
 
-    // The same for a query without a name. By value: a range-for loop of C++20 keeps only what its range returns.
+    // The overloads for temporaries return by value, because a range-based for loop in C++20 keeps only the final
+    // result of its range expression alive.
+
+    /// Applies from() to a temporary query and returns the query by value.
     template <class First = Bound>
     Query from(const First& first) && {
         return std::move(from(first));
     }
+    /// Applies below() to a temporary query and returns the query by value.
     template <class End = Bound>
     Query below(const End& end) && {
         return std::move(below(end));
     }
+    /// Applies range() to a temporary query and returns the query by value.
     template <class First = Bound, class End = Bound>
     Query range(const First& first, const End& end) && {
         return std::move(range(first, end));
     }
+    /// Applies between() to a temporary query and returns the query by value.
     template <class First = Bound, class Last = Bound>
     Query between(const First& first, const Last& last) && {
         return std::move(between(first, last));
     }
+    /// Applies prefix() to a temporary query and returns the query by value.
     Query prefix(std::string_view text) && { return std::move(prefix(text)); }
+    /// Applies reverse() to a temporary query and returns the query by value.
     Query reverse() && { return std::move(reverse()); }
+    /// Applies limit() to a temporary query and returns the query by value.
     template <std::integral Count = std::size_t>
     Query limit(Count rows_max) && {
         return std::move(limit(rows_max));
     }
+    /// Applies after() to a temporary query and returns the query by value.
     Query after(std::string_view token) && { return std::move(after(token)); }
 
     // ---- reading
 
-    /// Runs the query, for range-for loops. Each call has a cursor of its own, so loops over one query may be nested.
-    /// The iterator and its copies own that cursor. Throws kvilt::Exception where for_each() would return an error.
+    /// Runs the query and returns an input iterator over the results.
+    ///
+    /// Each call opens a new cursor, which the iterator and its copies own, so loops over the same query can be nested.
+    ///
+    /// @throws Exception In the cases where for_each() returns an error. Advancing or dereferencing the iterator can
+    ///     throw too.
     auto begin() const {
         using Iterator = typename Entries<>::template BasicIterator<std::shared_ptr<Entries<>>>;
         return Iterator(std::make_shared<Entries<>>(cursor(rows_max_).value(), direction()));
     }
+    /// Returns the sentinel that marks the end of the results.
     std::default_sentinel_t end() const noexcept { return {}; }
 
-    /// Calls `visit(key, value)` for each entry of a map, or `visit(row)` for each row of a table, until it returns
-    /// Visit::stop. It may also return nothing.
+    /// Runs the query and calls `visit(key, value)` for each map entry, or `visit(row)` for each table row.
     ///
-    /// @retval Errc::invalid_argument The token of after() is from another query.
+    /// The visitor can return Visit::stop to end the query early, or return `void` to visit every entry.
+    ///
+    /// @retval Errc::invalid_argument The token passed to after() came from a different query.
+    /// @retval Errc::incompatible The index has been dropped, or is newer than the snapshot being read.
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     template <class Visitor>
     [[nodiscard]] Result<void> for_each(Visitor&& visit) const {
         KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
         return Entries<>(std::move(rows), direction()).for_each(std::forward<Visitor>(visit));
     }
 
-    /// Returns the first entry, or an empty optional if there is none. With reverse() this is the last one.
+    /// Returns the first result, or an empty optional if there is none. Combine it with reverse() to get the last.
+    ///
+    /// @retval Errc::invalid_argument The token passed to after() came from a different query.
+    /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent values. Use fetch().
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     [[nodiscard]] Answer<std::optional<Entry>> first() const {
         std::optional<Entry> found;
         KVILT_TRY(for_each([&](auto... parts) {
@@ -264,7 +303,13 @@ public:
         return found;
     }
 
-    /// Returns the number of entries, which it reads to count them.
+    /// Counts the results. This reads every matching entry, so it takes linear time.
+    ///
+    /// @retval Errc::invalid_argument The token passed to after() came from a different query.
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     [[nodiscard]] Answer<std::uint64_t> count() const {
         KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
         std::uint64_t count = 0;
@@ -273,22 +318,31 @@ public:
         return count;
     }
 
-    /// Returns the first rows, at most limit() of them, and a token with which a later query continues.
+    /// Returns up to limit() results, and a token that lets a later query continue where this page ends.
     ///
-    /// Loop over `page().value().rows`, or give the page a name. Before g++ 15 and clang 19, a range-for loop over
-    /// `page()->rows` reads a destroyed vector, because `->` cannot extend the lifetime of the result.
+    /// Iterate over `page().value().rows`, or store the page in a variable. Before g++ 15 and clang 19, a range-based
+    /// for loop over `page()->rows` reads a destroyed vector, because `->` does not extend the lifetime of the result.
     ///
-    /// @retval Errc::invalid_argument The limit is 0, or the token of after() is from another query.
-    /// @retval Errc::closed The store was closed.
+    /// @retval Errc::invalid_argument The limit is 0, or the token passed to after() came from a different query.
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     [[nodiscard]] OwningResult<Page> page() const {
         KVILT_TRY_ASSIGN(rows, cursor(no_limit));
         return read_page<Entry>(
             rows, [&] { return decode(rows.key(), rows.value()); }, [&](Bytes key) { return source_.stored_key(key); });
     }
 
-    /// On a ring: like page(), but with all concurrent values of each key and their context, as Map::fetch() returns
-    /// them. An element is a `std::pair<Key, Fetched<Value>>` for a map, and a `Fetched<Row>` for a table; the counts
-    /// of replicas in it are 0. All other ways to read a query fail with Errc::siblings at a key with several values.
+    /// Returns a page like page(), but with the concurrent values (siblings) and causal context of each key.
+    ///
+    /// Available only on a ring. This is the only way to run a query over keys that have siblings. Each element is a
+    /// `std::pair<Key, Fetched<Value>>` for a map or a `Fetched<Row>` for a table, with the replica counts set to 0.
+    ///
+    /// @retval Errc::invalid_argument The limit is 0, or the token passed to after() came from a different query.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     [[nodiscard]] auto fetch() const {
         static_cast<void>(collections::HasSiblings<typename Source::Store>());
         if constexpr (Source::Store::template has<Capability::replicated>) {
@@ -341,13 +395,13 @@ private:
         }
     }
 
-    // current() returns the element that `rows` is on, and stored_key(key) the key in the store for one of `rows`.
+    // current() decodes the element under the cursor. stored_key(key) maps a cursor key to its key in the store.
     template <class Element, class Rows, class Current, class StoredKey>
     Result<PageOf<Element>> read_page(Rows& rows, Current current, StoredKey stored_key) const {
         if (rows_max_ == 0) return failure(Errc::invalid_argument, "read page", "limit(0) allows no row: allow one");
         PageOf<Element> page;
         for (std::string last; detail::step(rows, direction());) {
-            if (page.rows.size() == rows_max_) { // this entry shows that there are more
+            if (page.rows.size() == rows_max_) { // this extra entry proves that there is another page
                 page.next = collections::make_page_token(stored_key(last), identity());
                 return page;
             }
@@ -365,7 +419,7 @@ private:
         return *this;
     }
 
-    // A tuple stands for several members, unless the next member itself is made of several.
+    // A tuple bound covers several fields, unless the next field is itself composite.
     template <class Argument>
     typed::Fit append_bound(std::string& key, const Argument& bound) const {
         using Next = typename collections::NextMember<Members, named>::type;
@@ -386,7 +440,8 @@ private:
         }
     }
 
-    // Returns all keys that equal `bound` in its members; an empty range at their place if no key can.
+    // Returns the range of keys whose fields equal `bound`. If no key can match, the range is empty but still
+    // positioned where such keys would sort.
     template <class Argument>
     Range keys_with(const Argument& bound) const {
         std::string key = first_;
@@ -396,10 +451,10 @@ private:
         return {key, key};
     }
 
-    // A hash of the rows that the query selects and of their order.
+    // A hash of the query's range and direction, which ties a page token to its query.
     std::uint64_t identity() const { return collections::hash_query(rows_.from, *rows_.to, reverse_); }
 
-    // The keys of all rows that the query selects, whatever its limit.
+    // The key range that the query selects, ignoring its limit.
     Result<Range> selected() const {
         KVILT_TRY(source_.check());
         Range rows = rows_;
@@ -417,7 +472,7 @@ private:
         return rows;
     }
 
-    // What decides about the shard of the rows.
+    // The part of the key that determines the shard.
     std::string placed_key() const {
         std::string placed = first_.substr(0, placed_);
         append_placed_bytes(placed, placed_);
@@ -440,15 +495,16 @@ private:
     Source source_;
     std::string first_;
     std::size_t placed_;
-    Range rows_; // always with an end
+    Range rows_; // always has an upper bound
     std::size_t rows_max_ = no_limit;
     bool reverse_ = false;
     std::string token_{};
 };
 
+/// @cond
 namespace collections {
 
-// A query of the keys that begin with `prefix` and these first members.
+// Builds a query over the keys that start with `prefix` followed by the fields in `named`.
 template <class Entry, class Keys, class Source, class... Named>
 auto make_query(Source source, Bytes prefix, const Named&... named) {
     using Layout = KeyLayout<Keys, Source::is_map>;
@@ -471,5 +527,6 @@ auto make_query(Source source, Bytes prefix, const Named&... named) {
 }
 
 } // namespace collections
+/// @endcond
 
 } // namespace kvilt

@@ -7,12 +7,16 @@
 
 namespace kvilt {
 
-// Sorts the rows of a table by other members than its key: Index<&Order::status, &Order::day>.
+/// Declares a secondary index on one or more fields of a Table: `Index<&Order::status, &Order::day>`.
+///
+/// Query it with Table::by(). The index is updated atomically with each row.
 template <auto... members>
 struct Index : collections::IndexOn<false, members...> {};
 
-// The same, and no two rows may have the same members. As in SQL, this does not concern rows of which such a member is
-// an empty optional.
+/// Declares a secondary index in which no two rows may have the same values for the indexed fields.
+///
+/// A write that would violate the index fails with Errc::exists. As with NULL in SQL, the constraint does not apply to
+/// rows in which an indexed field is an empty optional.
 template <auto... members>
 struct UniqueIndex : collections::IndexOn<true, members...> {};
 

@@ -1,4 +1,4 @@
-// A table: a named collection of structs in a store, with a key that is made of members of the struct.
+// Table, a named collection of structs with a primary key and optional secondary indexes.
 // docs/formats/maps.md
 #pragma once
 
@@ -22,27 +22,32 @@
 
 namespace kvilt {
 
+/// The primary template, which is a compile-time error: the second argument of a table must be a PrimaryKey.
 template <class Row, class Key, class... Rest>
 class Table {
     static_assert(sizeof(Row) == 0, "kvilt: the second argument of a table is its key, as in "
                                     "kvilt::Table<Order, kvilt::PrimaryKey<&Order::id>>.");
 };
 
-/// A named collection of structs, its rows, in a store.
+/// A named collection of structs (rows) with a primary key and optional secondary indexes.
 ///
 ///     using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>, kvilt::Index<&Order::status>>;
 ///     auto orders = Orders::open(store, "orders").value();
 ///
-/// After the key come any number of Index and UniqueIndex, and then the type of the store, which open() deduces.
-/// Without a store type, the table belongs to a Database. `t.in(orders)`, `snapshot.in(orders)` and `batch.in(orders)`
-/// bind a table to a transaction, a snapshot and a batch. This is not the table slot of a Store, which keeps SSTables.
+/// The PrimaryKey can be followed by any number of Index and UniqueIndex arguments, and finally by the store type,
+/// which open() deduces and which defaults to Database. Each write updates the row and its index entries atomically. To
+/// use a table in a transaction, a snapshot or a batch, call `t.in(orders)`, `snapshot.in(orders)` or
+/// `batch.in(orders)`. This class is unrelated to the `Table` policy of Store, which manages SSTables.
 ///
-/// Keys: calls take the members of the key in their order. An argument stands for the member with the same value,
-/// whatever its type. No row has an integer that is out of the range of its member.
+/// **Keys.** Operations take the fields of the primary key as separate arguments, in order. Arguments are matched by
+/// value, not by type, and an integer outside the range of its field matches no row. The store's size limits apply,
+/// except that the table uses up to 20 bytes of each key.
 ///
-/// The store's limits apply, but a key is at most 20 bytes shorter. Threads and errors are as in the store. Every
-/// change is atomic, together with its index entries. Copies of a table are cheap and share all rows. The store may be
-/// moved; once it is closed or destroyed, tables and their queries fail with Errc::closed.
+/// **Lifetime and thread safety.** A Table is a handle: copies are cheap and refer to the same data. It has the same
+/// thread safety as its store and remains valid if the store is moved. Once the store is closed or destroyed,
+/// operations on the table and its queries fail with Errc::closed.
+///
+/// **Errors.** Tables share the common read and write errors that are described in Map.
 template <class Row, auto partition, auto... sort, class... Rest>
 class Table<Row, PrimaryKey<partition, sort...>, Rest...>
     : PrimaryKey<partition, sort...>::template Of<Row>,
@@ -64,46 +69,58 @@ class Table<Row, PrimaryKey<partition, sort...>, Rest...>
     using Rows::at_, Rows::backend_, Rows::collection_;
 
 public:
+    /// The row type.
     using RowType = Row;
-    /// As in the store: `sync`; `expires_in` and `expires_at` with TTLs; `level` and `context` on a ring.
+    /// The store's options for puts: `sync`, plus `expires_in` and `expires_at` with TTLs, and `level` and `context` on
+    /// a ring.
     using PutOptions = typename collections::StoreTraits<S>::PutOptions;
-    /// The options of a put, without a TTL.
+    /// The store's options for erases. Unlike PutOptions, they never include a TTL.
     using EraseOptions = typename collections::StoreTraits<S>::EraseOptions;
-    /// `Result<void>`, or `Result<WriteSummary>` on a ring.
+    /// The result of put() and erase(): `Result<WriteSummary>` on a ring, otherwise `Result<void>`.
     using WriteResult = typename collections::StoreTraits<S>::WriteResult;
 
     // ---- opening
 
-    /// Opens the table `name` of the store, or creates it. Never removes anything, except through a migration.
+    /// Opens the table called `name` in `store`, creating it if necessary.
     ///
-    /// Map::open() describes how rows of other types are read, and `functions`. A new index is built before the call
-    /// returns, without changing a row; other processes may write meanwhile. An index that this type lacks stays, and
-    /// is maintained by every write until drop_index(). A migration rebuilds the declared indexes and drops all others.
+    /// Schema changes and the migrations in `functions` work as in Map::open(). A newly declared index is built before
+    /// the call returns, and other processes can keep writing while it is built. An existing index that this type does
+    /// not declare is still maintained by every write until you call drop_index(). A migration rebuilds the declared
+    /// indexes and drops all others.
     ///
-    /// @retval Errc::incompatible The table has another key; some rows cannot be read as `Row`; or a newer program has
-    ///         migrated the table.
-    /// @retval Errc::exists Two rows have the same fields in a new unique index.
-    /// @retval Errc::locked An index or migration is due, and this process has the table open in another version.
-    /// @retval Errc::invalid_argument A function has changed the primary key of a row.
-    /// @retval Errc::read_only An index is due, and the store is read-only or a replica.
-    /// After any of these, and after the error of a migration, the table is as it was.
+    /// If a migration fails, or the call returns one of the first five codes below, the table is left unchanged.
+    ///
+    /// @retval Errc::incompatible The name belongs to a map or to a table with a different primary key, some rows
+    ///     cannot be read as `Row`, or a newer program has migrated the table.
+    /// @retval Errc::exists Existing rows violate a new unique index.
+    /// @retval Errc::locked An index must be built or a migration run, but this process has the table open with a
+    ///     different type or different indexes.
+    /// @retval Errc::invalid_argument A migration changed a row's primary key, a key or index field is not one of the
+    ///     row's stored fields, or the call was made inside a transaction on `store`.
+    /// @retval Errc::read_only An index must be built, but the store is read-only or is a replica.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
+    ///     Errc::corruption, Errc::unavailable, Errc::unknown.
     template <class Store, class... Functions>
     [[nodiscard]] static Result<TableOf<Store>> open(Store& store, std::string_view name,
                                                      const Functions&... functions) {
         return open_or_create(store, name, true, functions...);
     }
 
-    /// Like open(), but does not create the table.
+    /// Opens the table called `name` like open(), but does not create it.
     ///
     /// @retval Errc::not_found The store has no table with this name.
+    /// @retval other The errors of open(): Errc::incompatible, Errc::exists, Errc::locked, Errc::invalid_argument,
+    ///     Errc::read_only, Errc::closed, Errc::full, Errc::io, Errc::corruption, Errc::unavailable, Errc::unknown.
     template <class Store, class... Functions>
     [[nodiscard]] static Result<TableOf<Store>> open_existing(Store& store, std::string_view name,
                                                               const Functions&... functions) {
         return open_or_create(store, name, false, functions...);
     }
 
-    /// Converts a table that leaves out its store type to one that names Database, and back. Does not compile for
-    /// other indexes or another type of store.
+    /// Converts between a table type that omits its store type and one that names Database explicitly.
+    ///
+    /// Converting from a table with different indexes or a different store type is a compile-time error.
     template <class... Other>
     Table(const Table<Row, Key, Other...>& other) // NOLINT: both types mean the same
         : Table(std::in_place, Rows::from_same_store(other)) {
@@ -113,25 +130,47 @@ public:
 
     // ---- writing
 
-    /// Writes a row, in place of any row with the same key.
+    /// Inserts `row`, replacing any row with the same primary key, and updates the indexes.
     ///
-    /// @retval Errc::exists Another row has the same members of a unique index.
+    /// If the table has indexes, the old row is read first so that its index entries can be removed.
+    ///
+    /// @retval Errc::exists The row would violate a unique index.
+    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::siblings On a ring with vector clocks, the key already has the maximum number of siblings.
+    /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] WriteResult put(const Row& row, const PutOptions& options = {})
         requires(!collections::is_transaction<S>)
     {
         return put_row(row, options);
     }
-    /// In a transaction the result may be ignored: after any failed write, transact() returns that error. To go on
-    /// after a clash in a unique index, call put_if_absent() or update().
+    /// Inserts or replaces `row` within a transaction.
+    ///
+    /// It is safe to ignore the result: if the call fails, transact() commits nothing and returns the error. To recover
+    /// from a unique index violation and still commit, use put_if_absent() or update() instead.
+    ///
+    /// @retval Errc::exists The row would violate a unique index.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     WriteResult put(const Row& row, const PutOptions& options = {})
         requires collections::is_transaction<S>
     {
         return put_row(row, options);
     }
 
-    /// Writes a row if there is none with its key. Returns whether it wrote.
+    /// Atomically inserts `row` unless a row with the same primary key exists. Not available on a ring.
     ///
-    /// @retval Errc::exists Another row has the same members of a unique index. A transaction can still commit.
+    /// @return true if the row was inserted; false if the key already exists.
+    /// @retval Errc::exists The row would violate a unique index. An enclosing transaction can still commit.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Answer<bool> put_if_absent(const Row& row, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
@@ -149,11 +188,19 @@ public:
         });
     }
 
-    /// Changes a row in place: `orders.update("ann", 7, [](Order& order) { order.cents += 5; })`. See Map::update().
+    /// Atomically reads, modifies and writes back a row, and updates the indexes. Not available on a ring.
     ///
-    /// @return Whether it wrote: not if there is no such row, nor if `change` returns false.
-    /// @retval Errc::invalid_argument `change` has changed the key of the row.
-    /// @retval Errc::exists Another row has the same members of a unique index. A transaction can still commit.
+    ///     orders.update("ann", 7, [](Order& order) { order.cents += 5; });
+    ///
+    /// `change` follows the same rules as in Map::update(), and may be called more than once.
+    ///
+    /// @return true if the row was written or erased; false if it stayed absent or `change` returned false.
+    /// @retval Errc::invalid_argument `change` modified the primary key. Erase the row and insert a new one instead.
+    /// @retval Errc::exists The modified row would violate a unique index. An enclosing transaction can still commit.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class Change>
     [[nodiscard]] Answer<bool> update(Argument<partition> first, Argument<sort>... rest, Change&& change,
                                       const PutOptions& options = {}) {
@@ -161,14 +208,26 @@ public:
         return update_row(find_key(first, rest...), options, change);
     }
 
-    /// Erases a row. Erasing an absent row succeeds.
+    /// Removes a row and its index entries. Erasing a row that does not exist is not an error.
+    ///
+    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] WriteResult erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {})
         requires(!collections::is_transaction<S>)
     {
         KVILT_TRY(this->check_write());
         return erase_row(find_key(first, rest...), options);
     }
-    /// In a transaction the result may be ignored, as that of put().
+    /// Removes a row within a transaction. As with put(), it is safe to ignore the result.
+    ///
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     WriteResult erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {})
         requires collections::is_transaction<S>
     {
@@ -176,12 +235,18 @@ public:
         return erase_row(find_key(first, rest...), options);
     }
 
-    /// Erases the rows of a query of this table: `readings.erase(readings.query("attic").below(day))`.
+    /// Removes the rows that a query selects: `readings.erase(readings.query("attic").below(day))`.
     ///
-    /// Without indexes and a limit, the cost does not depend on their number. Otherwise, and in a transaction, they are
-    /// erased one by one, except those that another thread has changed so that the query no longer finds them.
+    /// If the table has no indexes and the query has no limit, this writes a range tombstone, and the cost does not
+    /// depend on the number of rows. Otherwise, and inside a transaction, the rows are erased one at a time; a row that
+    /// another thread changes so that it no longer matches the query is kept. Not available on a ring.
     ///
-    /// @retval Errc::invalid_argument The query belongs to another table or scope.
+    /// @retval Errc::invalid_argument The query belongs to a different table, to a snapshot or to a different
+    ///     transaction, or it has an invalid page token.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     template <class Source, class Entry, class Keys, std::size_t named>
     [[nodiscard]] Result<void> erase(const Query<Source, Entry, Keys, named>& rows, const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
@@ -191,7 +256,14 @@ public:
                 .erase(rows, options, indexes(), [this](const Row& row) { return key_of(row); }));
     }
 
-    /// Erases all rows, at a cost that does not depend on their number, except in a transaction.
+    /// Atomically removes all rows and index entries. Not available on a ring.
+    ///
+    /// Outside a transaction, the cost does not depend on the number of rows.
+    ///
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
@@ -199,7 +271,15 @@ public:
             [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, options); });
     }
 
-    /// Erases a row and returns it, or an empty optional. Of several threads that take a row, one gets it.
+    /// Atomically removes a row and returns it. Not available on a ring.
+    ///
+    /// If several threads take the same row at once, only one of them receives it.
+    ///
+    /// @return The removed row, or an empty optional if it was absent.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Answer<std::optional<Row>> take(Argument<partition> first, Argument<sort>... rest,
                                                   const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
@@ -209,17 +289,31 @@ public:
         return taken;
     }
 
-    /// Rewrites the rows of older types: see Map::migrate().
+    /// Rewrites rows that were stored with an older schema. See Map::migrate().
+    ///
+    /// @return The number of rows rewritten.
+    /// @retval Errc::locked This process also has the table open with a different type.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<std::uint64_t> migrate() { return this->migrate_rows(); }
 
-    /// Drops an index that this program no longer declares, and erases its entries: orders.drop_index({"status"}).
+    /// Drops an index that this program no longer declares, and erases its entries: `orders.drop_index({"status"})`.
     ///
-    /// `fields` are the names of the indexed fields, in order. Declared indexes are never dropped. Other processes that
-    /// use the index get Errc::incompatible until they open the table again, which rebuilds it. Takes time in
-    /// proportion to the number of rows; after a crash, the next open() with indexes erases the rest.
+    /// An index that this table type declares is never dropped. Other processes that use the index get
+    /// Errc::incompatible until they reopen the table, which rebuilds the index. The call takes time proportional to
+    /// the number of rows. If it is interrupted by a crash, the next open() of a table type with indexes erases the
+    /// remaining entries.
     ///
-    /// @return Whether there was such an index.
-    /// @retval Errc::locked This process also has the table open in another version, or an upgrade is in progress.
+    /// @param fields The names of the indexed fields, in order.
+    /// @return true if the index was dropped; false if there was no such index.
+    /// @retval Errc::locked This process also has the table open with a different type or different indexes, or a
+    ///     migration or index build is in progress.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Answer<bool> drop_index(std::initializer_list<std::string_view> fields) {
         KVILT_TRY(this->check_write());
         static_assert(collections::CommitsRows<Backend> && !collections::is_transaction<S> &&
@@ -232,16 +326,26 @@ public:
 
     // ---- reading
 
-    /// Returns the row, or an empty optional if it is absent.
+    /// Returns the row with the given primary key, or an empty optional if there is none. Costs one point lookup.
     ///
-    /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent rows: call fetch().
+    /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent rows. Use fetch().
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     [[nodiscard]] Answer<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->read_value(find_key(first, rest...));
     }
 
-    /// Returns what get() returns for each element of the range `keys`, in order. A key of several members is a tuple:
-    /// `orders.get_many({{"ann", 7}, {"bob", 2}})`. See Map::get_many().
+    /// Looks up every primary key in the range `keys`, like Map::get_many().
+    ///
+    /// Pass composite keys as tuples: `orders.get_many({{"ann", 7}, {"bob", 2}})`.
+    ///
+    /// @return One element per key, in the same order. The element is empty if the row is absent.
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent rows. Use fetch().
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     template <class Keys = std::initializer_list<typename collections::BracedBound<Members, 0>::type>>
     [[nodiscard]] OwningResult<std::vector<std::optional<Row>>> get_many(const Keys& keys) const {
         KVILT_TRY(this->check());
@@ -253,24 +357,39 @@ public:
         });
     }
 
-    /// On a ring: returns all concurrent rows with this key, and the context that replaces them. See Map::fetch().
+    /// Returns all concurrent rows with the given key on a ring, together with their causal context. See Map::fetch().
+    ///
+    /// @return A Result that holds a `Fetched<Row>`.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     [[nodiscard]] auto fetch(Argument<partition> first, Argument<sort>... rest) const {
         return this->fetch_values([&] { return find_key(first, rest...); });
     }
 
-    /// Returns whether the row is present.
+    /// Returns true if a row with the given primary key exists. Costs one point lookup and does not decode the row.
+    ///
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     [[nodiscard]] Answer<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->has_row(find_key(first, rest...));
     }
 
-    /// Returns the remaining TTL: `forever` if the row has none, an empty optional if it is absent.
+    /// Returns the remaining time to live (TTL) of a row.
+    ///
+    /// @return The time until the row expires, `forever` if it has no TTL, or an empty optional if it is absent.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     [[nodiscard]] Answer<RemainingTtl> ttl(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->ttl_of(find_key(first, rest...));
     }
 
-    /// Returns all rows in key order, as of now: `for (const Order& order : orders.scan()) ...`
+    /// Returns a ScanRange over all rows in primary key order: `for (const Order& order : orders.scan()) ...`
+    ///
+    /// The scan sees the table as it was at the time of this call, except on a ring, where each page is read
+    /// separately. Errors are reported when the range is read; see ScanRange::for_each().
     [[nodiscard]] auto scan() const {
         static_cast<void>(sizeof(this->check()));
         static_assert(collections::ordered<S>,
@@ -283,8 +402,10 @@ public:
         });
     }
 
-    /// Returns a Query of the rows whose keys have these first members. If the store keeps its partitions in no order,
-    /// name at least the partition key.
+    /// Returns a Query over the rows whose primary keys start with the fields in `named`: `orders.query("ann")`.
+    ///
+    /// If the store's partitions are unordered, you must give at least the partition key. Nothing is read until the
+    /// query is run.
     template <class... Named>
     [[nodiscard]] auto query(const Named&... named) const {
         static_cast<void>(sizeof(this->check()));
@@ -296,11 +417,13 @@ public:
                                                      this->row_prefix(), named...);
     }
 
-    /// Returns a Query by an index: `orders.by<&Order::status>("open")`.
+    /// Returns a Query that uses a secondary index: `orders.by<&Order::status>("open")`.
     ///
-    /// `members` are the first members of the index, and `named` the values of some of them, as for query(). The
-    /// conditions of the query concern the next member of the index, or of the key behind it. So `by<&Order::status>()`
-    /// has all rows, sorted by status. The query asks one shard for entries, and then the shards with the rows.
+    /// The template arguments select the index by its leading fields, and `named` gives values for some or all of them,
+    /// as in query(). Conditions added to the query apply to the next field of the index or, after the last one, to the
+    /// primary key. With no values, `by<&Order::status>()` returns all rows sorted by status.
+    ///
+    /// The query reads the index entries from one shard, and then fetches each row from the shard that owns it.
     template <auto... members, class... Named>
         requires(sizeof...(members) != 0)
     [[nodiscard]] auto by(const Named&... named) const {
@@ -318,33 +441,49 @@ public:
                 collection_ ? Bytes(indexes().prefix(position)) : this->row_prefix(), named...);
         }
     }
-    /// A query by an index in generic code, where C++ would want the word `template` before `by<...>`:
-    /// `t.in(orders).by(kvilt::Index<&Order::status>(), "open")`.
+    /// Returns a Query that uses a secondary index, without needing the `template` keyword in generic code.
+    ///
+    ///     t.in(orders).by(kvilt::Index<&Order::status>(), "open")
     template <class Index, class... Named>
         requires collections::is_index<Index>
     [[nodiscard]] auto by(Index, const Named&... named) const {
         return Index::ask(*this, named...);
     }
 
-    /// On a ring: returns this table, whose reads ask as many replicas as the level says. See Map::at().
+    /// Returns a handle to this table that reads at the given consistency level on a ring. See Map::at().
     template <ConsistencyLevel L>
     [[nodiscard]] Table at(LevelTag<L>) const {
         return rebind(this->template at_level<L>());
     }
 
-    /// Calls `visit(std::tuple of the key, std::optional<Row>)` for each change that a commit of a change feed has made
-    /// to this table. See <kvilt/changes.hpp>.
+    /// Decodes the changes that one commit from a change feed made to this table. See `<kvilt/changes.hpp>`.
+    ///
+    /// Calls `visit(key, std::optional<Row>)` for each change, where `key` is a `std::tuple` of the primary key fields
+    /// and an empty optional means that the row was erased. If the commit erased a range of rows, `visit` is called
+    /// with an ErasedRows instead.
+    ///
+    /// @retval Errc::invalid_argument The commit erased a range, but `visit` does not accept an ErasedRows.
+    /// @retval Errc::gap A row has an old schema that this program can no longer convert. Copy the store again.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     template <class Commit, class Visitor>
     [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
         KVILT_TRY(this->check());
         return collections::visit_rows<Members, Row>(commit, {indexes().rows(), 2, collection_.get()}, visit);
     }
 
-    /// Reads the whole table, and checks that each row lies under its own key and has its entries in all indexes, and
-    /// that there are no other entries.
+    /// Reads the whole table and checks that the rows and indexes are consistent. Not available on a ring.
+    ///
+    /// Every row must be stored under its own primary key and have an entry in each index, and no index may have extra
+    /// entries.
     ///
     /// @return The number of rows.
-    /// @retval Errc::corruption Rows and entries disagree.
+    /// @retval Errc::corruption The rows and the indexes disagree.
+    /// @retval Errc::incompatible An index has been dropped, or is newer than the snapshot being read.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
     [[nodiscard]] Result<std::uint64_t> verify() const {
         KVILT_TRY(this->check());
         collections::NeedsOneStore<S>();
@@ -391,7 +530,7 @@ private:
         return rebind<Store>({detail::BackendAccess::ref(store), std::move(opened)});
     }
 
-    // The key of a row in the store, or nothing if no row can have these members.
+    // Returns the row's key in the store, or nothing if an argument is outside the range of its field.
     std::optional<std::string> find_key(const Argument<partition>& first, const Argument<sort>&... rest) const {
         std::optional<std::string> key(std::in_place);
         key->reserve(63); // most keys then allocate once
@@ -401,8 +540,8 @@ private:
     }
     std::string key_of(const Row& row) const { return *find_key(row.*partition, row.*sort...); }
 
-    // In the functions below, a backend that is not CommitsRows has no index entries to maintain: open() has refused
-    // indexes, or the definition refuses all writes.
+    // In the functions below, a backend that does not satisfy CommitsRows never has index entries to maintain: either
+    // open() rejected the indexes, or the definition rejects all writes.
     WriteResult put_row(const Row& row, const PutOptions& options) {
         KVILT_TRY(this->check_write());
         const std::string key = key_of(row);
@@ -462,7 +601,7 @@ private:
         });
     }
 
-    // Adds a row with its index entries. With indexes, the table must not have a row with this key.
+    // Adds a row and its index entries. If the table has indexes, it must not already contain this key.
     Result<void> add_row(Batch& batch, const Row& row, const PutOptions& options) const {
         return this->add_to_batch(batch, Kind::put, [&](const Definition& current) -> Result<void> {
             const std::string key = key_of(row);
@@ -474,7 +613,10 @@ private:
     }
 };
 
-/// The result of `batch.in(table)`: adds writes of a table without indexes to a batch, as for a map.
+/// Adds writes to a table to a batch. Obtain one from `batch.in(table)`.
+///
+/// The table must not have indexes; use transact() for tables that do. Errors and lifetimes work as they do for a map's
+/// BatchWriter.
 template <class Row, auto partition, auto... sort, class... Rest>
 class BatchWriter<Table<Row, PrimaryKey<partition, sort...>, Rest...>> {
     using Target = Table<Row, PrimaryKey<partition, sort...>, Rest...>;
@@ -485,16 +627,28 @@ class BatchWriter<Table<Row, PrimaryKey<partition, sort...>, Rest...>> {
                   "had. Use kvilt::transact().");
 
 public:
+    /// Creates a writer that adds to `batch` on behalf of `table`.
     BatchWriter(Batch& batch, const Target& table) noexcept : batch_(batch), table_(table) {}
 
-    /// Adds a put. A TTL in `options` counts from this call, not from apply().
+    /// Adds a put to the batch. A TTL in `options` starts at this call, not when the batch is applied.
     ///
-    /// @retval Errc::incompatible The table has fields or indexes that this program lacks.
+    /// @retval Errc::incompatible The stored table has fields or indexes that this program does not know about.
+    /// @retval Errc::invalid_argument `options.sync` is set. Pass `sync` to `apply()` instead.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     Result<void> put(const Row& row, const typename Target::PutOptions& options = {}) {
         return table_.add_row(batch_, row, options);
     }
 
-    /// Adds an erase.
+    /// Adds an erase to the batch.
+    ///
+    /// @retval Errc::incompatible The stored table has indexes that this program does not know about.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
     Result<void> erase(Argument<partition> first, Argument<sort>... rest) {
         return table_.erase_in_batch(batch_, [&] { return table_.find_key(first, rest...); });
     }

@@ -42,23 +42,32 @@ struct Slots;
 ///     // Chosen::Log is log::Mapped; Chosen::Table is the default.
 template <Policy... Ds, Policy... Ps>
 struct Slots<Defaults<Ds...>, Ps...> {
+    /// True if no two policies in `Ps` belong to the same slot.
     static constexpr bool one_policy_for_each_slot = ((detail::policies_in_slot<Ps::slot, Ps...> == 1) && ...);
     static_assert(one_policy_for_each_slot,
                   "kvilt: two policies were given for one slot. Each policy names its slot (P::slot); leave one out.");
 
+    /// The policy chosen for `slot`.
     template <Slot slot>
     using at = pick<slot, pick<slot, void, Ds...>, Ps...>;
 
+    /// The chosen memtable policy.
     using MemTable = at<Slot::memtable>;
+    /// The chosen log policy.
     using Log = at<Slot::log>;
+    /// The chosen SSTable policy.
     using Table = at<Slot::table>;
+    /// The chosen partition policy.
     using Partition = at<Slot::partition>;
+    /// The chosen replication policy.
     using Replication = at<Slot::replication>;
+    /// The chosen conflict policy.
     using Conflict = at<Slot::conflict>;
 };
 
-/// Computes the type behind kvilt::assemble. <kvilt/store.hpp> specializes it for policies, and
-/// <kvilt/remote/store.hpp> for remote engines.
+/// Computes the type that kvilt::assemble names.
+///
+/// `<kvilt/store.hpp>` specializes it for policies, and `<kvilt/remote/store.hpp>` for remote engines.
 template <class... Ps>
 struct Assembled;
 
@@ -66,9 +75,9 @@ struct Assembled;
 
 namespace kvilt {
 
-/// The Store made of `Policies`, which may be listed in any order. Omitted slots get the defaults of Store.
+/// The Store composed of `Policies`, which can be listed in any order. Omitted slots get Store's defaults.
 ///
-/// A single remote engine in place of the policies selects a remote store: `assemble<remote::Etcd>`.
+/// To get a remote store, pass a single remote engine instead: `assemble<remote::Etcd>`.
 template <class... Policies>
 using assemble = typename compose::Assembled<Policies...>::type;
 

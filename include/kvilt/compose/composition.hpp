@@ -17,26 +17,34 @@
 
 namespace kvilt::compose {
 
-/// An element of Composition::policies: the policy `P` and its member of the store's options.
+/// An element of Composition::policies. It pairs the policy `P` with the field that holds its options.
 template <class P, auto member>
 struct ChosenPolicy {
+    /// The policy.
     using type = P;
-    /// Selects the options of `P`: `store_options.*chosen.options`.
+    /// A pointer to the policy's field in the store's options, for use as `store_options.*chosen.options`.
     static constexpr auto options = member;
 };
 
-/// One policy for each slot. A Store exposes its composition as `Store::Composition`.
+/// A set of six policies, one for each slot. A Store exposes its own as `Store::Composition`.
 ///
 /// Each policy must satisfy the concept of its slot. Whether the policies are compatible with each other is checked
 /// separately, by `compose::Rules`.
 template <MemTablePolicy M, LogPolicy L, TablePolicy T, PartitionPolicy P, ReplicationPolicy R, ConflictPolicy C>
 struct Composition {
+    /// The memtable policy.
     using MemTable = M;
+    /// The write-ahead log (WAL) policy.
     using Log = L;
+    /// The SSTable policy.
     using Table = T;
+    /// The partition policy.
     using Partition = P;
+    /// The replication policy.
     using Replication = R;
+    /// The conflict policy.
     using Conflict = C;
+    /// The threading model, which the memtable policy selects.
     using Threads = typename M::Threads;
 
     /// The combined properties of the six policies, which are the input of the composition rules.
@@ -45,43 +53,53 @@ struct Composition {
     /// Every capability that at least one of the policies provides.
     static constexpr Capabilities provides = facts.provides;
 
-    /// Whether the composition provides the capability `one`.
+    /// True if the composition provides the given capability.
     template <Capability one>
     static constexpr bool has = provides.has(one);
 
-    /// Whether every write must be synced. A linearizable replica must not lose an acknowledged write, even in a power
-    /// failure, unless the user has opted out with `unsafe::volatile_replicas`.
+    /// True if every write must be synced.
+    ///
+    /// A replica in a linearizable store must not lose an acknowledged write, even on power loss, unless the user has
+    /// opted out with `unsafe::volatile_replicas`.
     static constexpr bool must_sync = facts.has(Capability::replicated) && facts.has(Capability::linearizable) &&
                                       facts.has(Capability::syncs) && !facts.has(Capability::volatile_replicas);
 
-    /// Returns the default options of the log, with `sync` set to `Sync::every_write` if `must_sync` is true.
+    /// Returns the log's default options, with `sync` set to `Sync::every_write` if `must_sync` is true.
     static constexpr typename L::Options log_options() {
         typename L::Options options{};
         if constexpr (must_sync) options.sync = Sync::every_write;
         return options;
     }
 
-    /// The options of a store: one member for each slot, followed by the store-wide settings.
+    /// The options of a store: one field for each policy, followed by the store-wide settings.
     ///
-    /// Every member has a default, so designated initializers need to name only the changes:
-    /// `{.log = {.sync = Sync::every_write}, .create = false}`.
+    /// Every field has a default, so you only need to name the ones that you change: `{.log = {.sync =
+    /// Sync::every_write}, .create = false}`.
     struct Options {
+        /// The memtable policy's options, such as its size limit.
         typename M::Options memtable{};
+        /// The log policy's options, such as when to sync.
         typename L::Options log = log_options();
+        /// The SSTable policy's options.
         typename T::Options table{};
+        /// The partition policy's options, such as the list of nodes.
         typename P::Options partition{};
+        /// The replication policy's options.
         typename R::Options replication{};
+        /// The conflict policy's options.
         typename C::Options conflict{};
-        /// The memory budget of the whole store, in bytes. With 0, only the limits of the individual policies apply.
+        /// A memory budget in bytes for the whole store, shared by the memtables, log segments and block cache.
+        ///
+        /// It must be at least 1 MiB per shard, or 0 to apply only the limits of the individual policies. The budget
+        /// can lower those limits but never raises them. A smaller budget means more flushes and cache misses.
         std::size_t memory_bytes_max = 0;
-        /// The event hook. Setting it is a compile-time error unless the store is `Monitored`.
+        /// The function to call for each Event. Setting it is a compile-time error unless the store is Monitored.
         [[no_unique_address]] typename kvilt::detail::EventHookOf<M>::type on_event{};
-        /// Opens the store for reading only. open() fails while a writer has the store open.
+        /// If true, opens the store for reading only. This fails with Errc::locked while a writer has the store open.
         bool read_only = false;
-        /// Creates the store if it does not exist. Ignored if `read_only` is set.
+        /// If true, creates the store if it does not exist. Ignored if `read_only` is set.
         bool create = true;
-        /// How long open() waits for another store to release the directory lock before it fails with
-        /// Errc::locked. By default it does not wait.
+        /// How long to wait for another store to release the directory lock. By default, opening fails immediately.
         Duration lock_timeout{};
     };
 
@@ -96,7 +114,7 @@ struct Composition {
     ///
     /// Every store calls this function when it is opened.
     ///
-    /// @retval Errc::invalid_option The message describes the first invalid option.
+    /// @retval Errc::invalid_option An option is out of range, or conflicts with another. The message names the first.
     static Result<void> validate(const Options& options) {
         KVILT_TRY(boost::hana::unpack(policies, [&]<class... Chosen>(Chosen...) {
             Result<void> valid;

@@ -55,8 +55,8 @@ std::string describe() {
 ///     log.sync_interval = 10ms
 ///     log.segment_bytes_max = 64 MiB
 ///
-/// The options of a custom policy are listed too, if they are a plain struct or a Boost.Hana Struct. A value of a type
-/// that cannot be printed appears as `?`. The event hook is omitted. The text is for people; its format may change.
+/// The options of a custom policy are included if they are a plain struct or a Boost.Hana Struct. Values that cannot be
+/// printed appear as `?`, and the event hook is omitted. The output is meant for humans, and its format may change.
 template <class S>
 std::string describe(const typename S::Options& options) {
     std::string text;

@@ -6,19 +6,32 @@
 
 namespace kvilt {
 
-// Why a call had to wait.
+/// The reason why an operation had to wait.
 enum class StallCause : std::uint8_t {
-    memtables_full,    // too many memtables wait to be flushed
-    compaction_behind, // the store slows writers down, so that the compactions catch up
-    cleaning_behind,   // the writer helped to clean the log of a store without tables
-    device_full,       // the writer made room on a full device
-    log_file,          // the log began a new file
-    maintenance,       // threads::One: the call did a piece of a flush or of a compaction
-    sync,              // the device made writes durable
+    /// Too many memtables were waiting to be flushed.
+    memtables_full,
+    /// Writes were throttled so that compaction could catch up.
+    compaction_behind,
+    /// The writer had to help with log cleaning, in a store without SSTables.
+    cleaning_behind,
+    /// The writer had to reclaim space on a full disk.
+    device_full,
+    /// The write-ahead log had to start a new file.
+    log_file,
+    /// With threads::One, the operation performed part of a flush or compaction.
+    maintenance,
+    /// The operation waited for the disk to make writes durable.
+    sync,
 };
+/// The number of StallCause values.
 inline constexpr std::size_t stall_causes = 7;
 
-// Work that a store does in the background.
-enum class Task : std::uint8_t { flush, compaction, cleaning, load };
+/// A kind of background work.
+enum class Task : std::uint8_t {
+    flush,      ///< Writing a memtable to SSTables.
+    compaction, ///< Merging SSTables.
+    cleaning,   ///< Reclaiming log segments in a store without SSTables.
+    load        ///< Committing a bulk load.
+};
 
 } // namespace kvilt

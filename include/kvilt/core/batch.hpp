@@ -1,4 +1,4 @@
-// Several writes that are committed together.
+// Batch, a group of writes that is committed atomically.
 #pragma once
 
 #include <kvilt/core/codec.hpp>
@@ -15,9 +15,11 @@
 
 namespace kvilt {
 
+/// @cond
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes);
+/// @endcond
 
-/// Checks the size limits of one entry.
+/// Checks the sizes of a key and a value, in bytes, against the store's limits.
 ///
 /// @retval Errc::invalid_argument The key exceeds 64 KiB or the value exceeds 1 GiB.
 [[gnu::always_inline]] inline Result<void> check_sizes(std::size_t key_bytes, std::size_t value_bytes) {
@@ -28,25 +30,29 @@ namespace kvilt {
 template <class Target>
 class BatchWriter;
 
-/// A sequence of writes that a store commits atomically.
+/// A sequence of writes that a store commits atomically. Pass it to Writes::apply().
 ///
-/// Owns copies of its keys and values, in the format of the write-ahead log. If it writes a key several times, the last
-/// write wins. A batch may be applied more than once, and reused after clear(). For one thread at a time.
+/// A batch owns copies of its keys and values. If it writes the same key more than once, the last write wins. It can be
+/// applied several times, and can be reused after clear(). It is not thread-safe.
 ///
-/// A batch never drops an entry. An entry that exceeds the size limits is stored as a put whose key is one byte too
-/// long. Every backend rejects that key, so the commit fails even if the records have meanwhile been copied to another
-/// batch, a transaction or a bulk load by code that never called check().
+/// put() and erase() do not return errors. If an entry is invalid, `apply()` rejects the whole batch.
+// An oversized entry is stored as a put whose key is one byte too long. Every backend rejects that key, so the commit
+// fails even if the records were copied to another batch, a transaction or a bulk load without calling check().
 class Batch {
 public:
+    /// Adds a write of `value` under `key`. To set a TTL, use in().
     template <class V>
     void put(KeyView key, const V& value) {
         add_own({.key = key, .cell = {.kind = Kind::put, .value = ValueBytes<V>(value)}});
     }
 
+    /// Adds the removal of `key`.
     void erase(KeyView key) { add_own({.key = key, .cell = {.kind = Kind::tombstone}}); }
 
-    /// Returns an object that adds writes of a map or table to this batch: `batch.in(links).put("k3x", link)`. For a
-    /// store, it adds puts with a TTL. `target` must outlive the object, and only its store can apply the batch.
+    /// Returns a BatchWriter that adds writes to a map or table to this batch: `batch.in(links).put("k3x", link)`.
+    ///
+    /// If `target` is a store, the writer adds puts with a TTL. `target` must outlive the writer, and the batch can
+    /// then be applied only to the store that `target` belongs to.
     template <class Target>
     [[nodiscard]] auto in(Target&& target) & {
         static_assert(std::is_lvalue_reference_v<Target>,
@@ -54,6 +60,7 @@ public:
         return BatchWriter<std::remove_cvref_t<Target>>(*this, target);
     }
 
+    /// Removes all writes and any recorded error, but keeps the allocated memory for reuse.
     void clear() noexcept {
         clear_records();
         has_row_key_ = mixes_stores_ = false;
@@ -62,23 +69,29 @@ public:
         refusal_.reset();
     }
 
-    // Keeps what it knows of the maps.
+    /// @cond
+    // Like clear(), but keeps the store, fences and error recorded by collections.
     void clear_records() noexcept {
         bytes_.clear();
         count_ = 0;
         rejected_key_bytes_ = rejected_value_bytes_ = 0;
         grows_ = erases_ranges_ = false;
     }
+    /// @endcond
 
+    /// Returns the number of writes in the batch.
     std::size_t count() const noexcept { return count_; }
+    /// Returns true if the batch has no writes.
     bool empty() const noexcept { return count_ == 0; }
-    bool grows() const noexcept { return grows_; } // whether there is a put in it
+    /// Returns true if the batch contains a put, and so can increase the size of the store.
+    bool grows() const noexcept { return grows_; }
+    /// Returns true if the batch contains a range tombstone.
     bool erases_ranges() const noexcept { return erases_ranges_; }
 
-    // The records as LogRecords back to back, in order, without sequences; 8-byte aligned.
+    /// Returns the encoded writes as consecutive, 8-byte-aligned LogRecord objects without sequence numbers.
     Bytes bytes() const noexcept { return {bytes_.data(), bytes_.size()}; }
 
-    /// Checks the size limits, which every store does before it applies the batch. Takes constant time.
+    /// Checks the size limits in constant time. Every store calls this before it applies the batch.
     ///
     /// @retval Errc::invalid_argument A key exceeds 64 KiB, a value exceeds 1 GiB, or the batch exceeds 2 GiB.
     Result<void> check() const {
@@ -89,7 +102,7 @@ public:
                            " bytes, at most 2 GiB are allowed; split it");
     }
 
-    // Visits the records in order.
+    /// Calls `visit(const LogRecord&)` for each write, in the order in which they were added.
     template <class Visitor>
     void for_each(Visitor visit) const {
         for (std::size_t at = 0; at < bytes_.size();) {
@@ -99,32 +112,34 @@ public:
         }
     }
 
-    // For maps: adds a change of a map in `store`.
+    /// @cond
+    // Adds a write to a map or table that belongs to `store`.
     void add_row(const Record& record, const void* store) {
         mixes_stores_ |= maps_of_ != nullptr && maps_of_ != store;
         maps_of_ = store;
         add(record);
     }
 
-    // For maps: the batch may be committed only while the fence holds. Keeps the fence alive until clear().
+    // Allows the batch to commit only while `fence` holds. Keeps the fence alive until clear().
     KVILT_DECL void require(const detail::Fence& fence);
     const std::vector<std::shared_ptr<const detail::Fence>>& fences() const noexcept { return fences_; }
 
-    // For an engine, which holds its writer lock.
+    // Called by the engine with its writer lock held.
     Result<void> check_fences() const {
         for (const auto& fence : fences_) KVILT_TRY(fence->check());
         return {};
     }
 
-    // For BatchWriter: applying the batch fails with the first such error.
+    // Records an error from a BatchWriter. Applying the batch fails with the first such error.
     KVILT_DECL void refuse(const Error& error);
 
-    // For the store that applies the batch. In another store, the number of a map would stand for another map.
+    // Called by the store that applies the batch. Collection numbers are only meaningful within one store.
     KVILT_DECL Result<void> check_entries(const void* store) const;
-    // Also fails if the batch changes maps while this thread runs a transaction of `store`, which would miss them.
+    // Like check_entries(), but also rejects collection writes that would bypass this thread's transaction on `store`.
     KVILT_DECL Result<void> check_rows(const void* store) const;
+    /// @endcond
 
-    /// Adds a record with its stamp. If the record exceeds the size limits, the batch can no longer be committed.
+    /// Adds a raw record, including its stamp. If the record exceeds the size limits, applying the batch will fail.
     void add(const Record& record) {
         if (record.key.size() > key_bytes_max || record.cell.value.size() > value_bytes_max) [[unlikely]]
             return add_oversized(record);
@@ -151,15 +166,15 @@ private:
         erases_ranges_ |= record.cell.kind == Kind::range_tombstone;
     }
 
-    std::string bytes_; // aligned to 16: a record is too long for the string object itself, and operator new aligns
+    std::string bytes_; // 16-byte aligned: no record fits the small-string buffer, and operator new aligns
     std::size_t count_ = 0;
     std::size_t rejected_key_bytes_ = 0; // sizes of the last oversized entry, for the error message
     std::size_t rejected_value_bytes_ = 0;
     bool grows_ = false;
     bool erases_ranges_ = false;
-    bool has_row_key_ = false; // put() or erase() got a key that belongs to a map
+    bool has_row_key_ = false; // put() or erase() was given a key reserved for collections
     bool mixes_stores_ = false;
-    const void* maps_of_ = nullptr; // the store whose maps it changes
+    const void* maps_of_ = nullptr; // the store whose collections the batch writes to
     std::vector<std::shared_ptr<const detail::Fence>> fences_{};
     std::shared_ptr<const Error> refusal_{};
 };

@@ -1,4 +1,4 @@
-// The members of Batch that no put or erase has to inline.
+// The out-of-line members of Batch, which put() and erase() do not need to inline.
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -43,7 +43,8 @@ KVILT_DECL Result<void> Batch::check_rows(const void* store) const {
 KVILT_DECL void Batch::add_oversized(const Record& record) {
     const Cell& cell = record.cell;
     if (cell.kind == Kind::range_tombstone && cell.value.size() <= value_bytes_max) {
-        // A bound may have any length. No key fits between this one and the end of its longest valid prefix.
+        // A range bound can be arbitrarily long. No valid key sorts between it and the successor of its first
+        // key_bytes_max bytes, so that successor is an equivalent bound.
         const auto from = prefix(record.key.substr(0, key_bytes_max)).to;
         if (from && (cell.value.empty() || *from < cell.value)) append({.key = *from, .cell = cell});
         return;

@@ -1,5 +1,4 @@
-// The two customisation points for typed keys and values. The codecs of common types are in codec/; users add their own
-// by specialising these templates.
+// The customization points for typed keys and values. Codecs for common types are in codec/.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -12,19 +11,27 @@
 
 namespace kvilt {
 
-// Encodes a key so that order is kept: a < b exactly if the bytes of a are less than those of b.
-//   static void append(std::string& to, const T& key);
-//   static Result<T> decode(Bytes bytes);
+/// Converts keys of type `T` to and from bytes. Specialize it to use your own type as a key.
+///
+/// The encoding must preserve order: `a < b` if and only if the bytes of `a` sort before the bytes of `b`. A
+/// specialization provides two functions:
+///
+///     static void append(std::string& to, const T& key);
+///     static Result<T> decode(Bytes bytes);
 template <class T>
 struct KeyCodec;
 
-// Encodes a value.
-//   static void append(std::string& to, const T& value);
-//   static Result<T> decode(Bytes bytes);      // Errc::incompatible for bytes of another schema
+/// Converts values of type `T` to and from bytes. Specialize it to store your own type in a custom format.
+///
+/// A specialization provides two functions. `decode()` should return Errc::incompatible for bytes that were written as
+/// a different type.
+///
+///     static void append(std::string& to, const T& value);
+///     static Result<T> decode(Bytes bytes);
 template <class T>
 struct ValueCodec;
 
-// Strings, string views, string literals, and any other type that converts to Bytes.
+/// Satisfied by strings, string views, string literals and any other type that converts to Bytes.
 template <class T>
 concept BytesLike = std::convertible_to<const T&, Bytes>;
 
@@ -38,27 +45,31 @@ concept Encodes = requires(std::string& to, const T& object) { Codec::append(to,
 
 } // namespace detail
 
-/// Whether a key is stored as the bytes that it converts to. A codec comes first, because the conversion may show only
-/// a part of the object.
+/// Satisfied if keys of type `T` are stored by converting them to Bytes, with no encoding.
+///
+/// If a class has both a conversion and a KeyCodec, the codec wins, because the conversion may expose only part of the
+/// object.
 template <class T>
 concept KeyStoredAsBytes = detail::IsString<T> || (BytesLike<T> && !detail::Encodes<KeyCodec<T>, T> &&
                                                    !requires { typename KeyCodec<T>::Refusal; });
 
-/// Whether a value is stored as the bytes that it converts to. A codec comes first, because reads decode with it.
+/// Satisfied if values of type `T` are stored by converting them to Bytes, with no encoding.
+///
+/// If a class has both a conversion and a ValueCodec, the codec wins, because reads decode with it.
 template <class T>
 concept ValueStoredAsBytes = detail::IsString<T> || (BytesLike<T> && !detail::Encodes<ValueCodec<T>, T>);
 
-// What a key may be: bytes, or a type with a KeyCodec.
+/// Satisfied if `T` can be a key: it converts to Bytes or has a KeyCodec.
 template <class T>
 concept CodableKey = KeyStoredAsBytes<T> || detail::Encodes<KeyCodec<T>, T>;
 
-// What a value may be: bytes, or a type with a ValueCodec.
+/// Satisfied if `T` can be a value: it converts to Bytes or has a ValueCodec.
 template <class T>
 concept CodableValue = ValueStoredAsBytes<T> || detail::Encodes<ValueCodec<T>, T>;
 
-// An empty base of what encodes or decodes a T: if T has no codec, it does not compile, and a sentence says why. A
-// codec that knows more, such as which member of a struct has no codec, has a type `Refusal` with a sentence of its
-// own.
+/// @cond
+// Empty base classes that produce a readable diagnostic if T has no codec. A codec that can be more specific, for
+// example by naming the offending field, defines a type `Refusal` with its own diagnostic.
 template <class T>
 struct NeedsKeyCodec {
     static_assert(
@@ -82,13 +93,16 @@ struct NeedsValueCodec {
 template <class T>
     requires requires { typename ValueCodec<T>::Refusal; }
 struct NeedsValueCodec<T> : ValueCodec<T>::Refusal {};
+/// @endcond
 
-/// One of a store's own keys, as an argument: a string, a string literal, or anything else that is stored as its bytes.
+/// A non-owning key argument for a store's own key space. Strings and string literals convert to it implicitly.
 ///
-/// Does not own the bytes. Other types do not compile, because a store does not know the type of its keys: `7` and
-/// `std::size_t{7}` would be two keys. Typed keys belong to a kvilt::Map; kvilt::key() encodes one explicitly.
+/// Types that need encoding are rejected at compile time, because a store does not record the type of its keys: `7` and
+/// `std::size_t{7}` would silently be two different keys. Use a Map for typed keys, or encode them explicitly with
+/// kvilt::key().
 class KeyView {
 public:
+    /// Refers to the bytes of `key`, which must outlive this view.
     template <class T>
     [[gnu::always_inline]] KeyView(const T& key) { // NOLINT: it stands for its argument
         static_assert(KeyStoredAsBytes<T>,
@@ -96,16 +110,18 @@ public:
                       "Value>, or encode each with kvilt::key<Type>(x).");
         if constexpr (KeyStoredAsBytes<T>) bytes_ = key;
     }
+    /// Returns the key's bytes.
     [[gnu::always_inline]] operator Bytes() const noexcept { return bytes_; } // NOLINT
 
 private:
     Bytes bytes_;
 };
 
-/// Encodes `value` as a key of type T, for use as one of a store's own keys: `store.get(kvilt::key<std::int64_t>(7))`.
+/// Encodes `value` for use in a store's own key space: `store.get(kvilt::key<std::int64_t>(7))`.
 ///
-/// T must be named, and be the same wherever the key is used. Encoded keys sort as the values do, and `scan<T>()`
-/// decodes them. kvilt 0.7 and earlier stored a key of type T as these bytes.
+/// You must specify `T` explicitly and use the same type wherever the key appears. Encoded keys sort in the same order
+/// as the original values, and `scan<T>()` decodes them. The encoding matches the way kvilt 0.7 and earlier stored
+/// typed keys.
 template <class T>
 [[nodiscard]] std::string key(const std::type_identity_t<T>& value) {
     static_cast<void>(NeedsKeyCodec<T>());
@@ -117,23 +133,28 @@ template <class T>
     return bytes;
 }
 
-// The bytes of a value during one call: borrowed if the argument consists of bytes already, encoded otherwise.
+/// Holds the encoded bytes of a value for the duration of a call.
 template <class T>
 class ValueBytes : NeedsValueCodec<T> {
 public:
+    /// Encodes `value` with its ValueCodec.
     explicit ValueBytes(const T& value) {
         if constexpr (CodableValue<T>) ValueCodec<T>::append(buffer_, value);
     }
+    /// Returns the encoded bytes, which remain valid as long as this object does.
     operator Bytes() const noexcept { return buffer_; }
 
 private:
     std::string buffer_;
 };
 
+/// The ValueBytes of a value that is already a byte string. It borrows the bytes instead of copying them.
 template <ValueStoredAsBytes T>
 class ValueBytes<T> {
 public:
+    /// Refers to the bytes of `value`, which must outlive this object.
     explicit ValueBytes(const T& value) noexcept(noexcept(Bytes(value))) : bytes_(value) {}
+    /// Returns the borrowed bytes.
     operator Bytes() const noexcept { return bytes_; }
 
 private:

@@ -1,4 +1,4 @@
-// What a change feed returns: all that was written at one moment.
+// Commit and Change, the records that a change feed delivers.
 // docs/guides/change_feed.md
 #pragma once
 
@@ -15,39 +15,57 @@
 
 namespace kvilt {
 
-// A key has a new value, or was erased, or a range of keys was erased. The bytes are valid as long as the commit.
+/// One write within a Commit: a put, an erase or a range deletion. Its bytes are valid as long as the commit is.
 struct Change {
+    /// The key that was written, or the first key of an erased range.
     Bytes key{};
-    std::optional<Bytes> value{}; // without one, the key was erased; look at `erased_up_to`, too
-    // After erase_range(), unless there were few keys: all keys from `key` on were erased, up to but not including this
-    // one. Empty bytes: up to the last key.
+    /// The new value, or empty if the key was erased. If it is empty, also check `erased_up_to`.
+    std::optional<Bytes> value{};
+    /// For a range deletion, the exclusive end of the range that starts at `key`. An empty string means no upper bound.
+    ///
+    /// An `erase_range()` that covers only a few keys may be reported as individual erases instead.
     std::optional<Bytes> erased_up_to{};
-    std::optional<std::chrono::system_clock::time_point> expires_at{}; // time_point::max() if it is later than that
+    /// The time at which the new value expires, if it has a TTL. It saturates at `time_point::max()`.
+    std::optional<std::chrono::system_clock::time_point> expires_at{};
 };
 
-// A put, an erase, a batch or a transaction. Changes of one key are in the order in which they were made. Movable.
+/// The changes that one put, erase, batch or transaction made atomically, as delivered by a change feed.
+///
+///     for (const kvilt::Change& change : commit) ...
+///
+/// Iteration covers the store's own keys, and yields multiple changes to one key in the order they were made. For maps
+/// and tables, use Map::visit_changes() and Table::visit_changes(). A commit can be moved but not copied.
 class Commit {
 public:
+    /// Creates a commit with no changes.
     Commit() = default;
+    /// Creates a commit from raw records. Applications receive commits from a change feed instead.
     explicit Commit(Batch records) : records_(std::move(records)) {
         records_.for_each([this](const LogRecord& record) {
             has_deadlines_ |= !record.stamp().empty();
             if (!is_row_key(record.key())) changes_.push_back(change_of(record));
         });
     }
+    /// Takes over the changes of another commit.
     Commit(Commit&&) noexcept = default;
+    /// Replaces this commit with another.
     Commit& operator=(Commit&&) noexcept = default;
 
-    // The changes of the store's own keys: for (const kvilt::Change& change : commit) ...
+    /// Returns an iterator to the first Change.
     auto begin() const noexcept { return changes_.begin(); }
+    /// Returns an iterator past the last Change.
     auto end() const noexcept { return changes_.end(); }
 
-    // Where to go on after this commit: see subscribe(). Empty while copy_and_subscribe() has not copied everything.
+    /// Returns the position to pass to subscribe() to resume after this commit.
+    ///
+    /// It is empty for all but the last part of the initial copy that copy_and_subscribe() delivers.
     const std::string& position() const noexcept { return position_; }
-    void set_position(std::string position) noexcept { position_ = std::move(position); } // for the feed
+    /// Sets the position. Only change feed implementations need to call this.
+    void set_position(std::string position) noexcept { position_ = std::move(position); }
 
-    // All changes, also those of maps, tables and indexes, as the store keeps them: for apply_to() and collections.
+    /// Returns all changes as raw records, including those to maps, tables and indexes.
     const Batch& records() const noexcept { return records_; }
+    /// Returns true if any of the records has a TTL.
     bool has_deadlines() const noexcept { return has_deadlines_; }
 
 private:
@@ -73,8 +91,8 @@ private:
     bool has_deadlines_ = false;
 };
 
-// Makes a commit of the records, which are empty afterwards, and calls use(const Commit&). That may return a
-// Result<void>.
+/// @cond
+// Moves `records` into a Commit and passes it to use(const Commit&), which returns void or Result<void>.
 template <class Use>
 Result<void> pass_on(Batch& records, std::string position, Use& use) {
     Commit commit(std::exchange(records, Batch()));
@@ -86,5 +104,6 @@ Result<void> pass_on(Batch& records, std::string position, Use& use) {
         return use(std::as_const(commit));
     }
 }
+/// @endcond
 
 } // namespace kvilt

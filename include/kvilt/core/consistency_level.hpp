@@ -1,4 +1,4 @@
-// How many replicas must answer a request: the consistency level, as a value and as a type.
+// Consistency levels, which set how many replicas must respond to a request.
 #pragma once
 
 #include <cstddef>
@@ -7,17 +7,26 @@
 
 namespace kvilt {
 
-// `standard` is what the replication policy sets (R and W). A `linearizable` read writes the value that it returns back
-// to the replicas; a `linearizable` write first reads the newest version.
-enum class ConsistencyLevel : std::uint8_t { standard, one, two, quorum, all, linearizable };
+/// The number of replicas that must respond before a request succeeds. See docs/reference/consistency.md.
+enum class ConsistencyLevel : std::uint8_t {
+    standard, ///< The replication policy's default: R for reads and W for writes.
+    one,      ///< Any one replica.
+    two,      ///< Any two replicas.
+    quorum,   ///< A majority of the replicas.
+    all,      ///< Every replica.
+    /// Like `standard`, but a read also writes back the value it returns, and a write first reads the latest version.
+    linearizable
+};
 
+/// Returns the name of `level`, such as "quorum".
 constexpr std::string_view name_of(ConsistencyLevel level) noexcept {
     constexpr std::string_view names[] = {"standard", "one", "two", "quorum", "all", "linearizable"};
     return names[static_cast<std::size_t>(level)];
 }
 
-// How many of `replication_factor` replicas must answer at a level. `standard` is the number of the replication policy;
-// linearizable requests use it too.
+/// Returns how many of the `replication_factor` replicas must respond at `level`.
+///
+/// `standard` is the replication policy's own quorum size, which the standard and linearizable levels both use.
 constexpr std::size_t required_answers(ConsistencyLevel level, std::size_t replication_factor,
                                        std::size_t standard) noexcept {
     switch (level) {
@@ -36,22 +45,29 @@ constexpr std::size_t required_answers(ConsistencyLevel level, std::size_t repli
     return standard;
 }
 
-/// Options of a read from a store with replicas.
+/// The options of a read from a replicated store.
 struct ReadOptions {
-    ConsistencyLevel level = ConsistencyLevel::standard; ///< How many replicas must answer.
+    /// How many replicas must respond. Higher levels return fresher data, but add latency and tolerate fewer failures.
+    ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
-// The levels as types, so that the compiler checks store.get(key, level::quorum).
+/// A consistency level as a type, so that a call such as `store.get(key, level::quorum)` is checked at compile time.
 template <ConsistencyLevel L>
 struct LevelTag {
+    /// The level that this tag selects.
     static constexpr ConsistencyLevel value = L;
 };
 
 namespace level {
+/// Waits for any one replica.
 inline constexpr LevelTag<ConsistencyLevel::one> one{};
+/// Waits for any two replicas.
 inline constexpr LevelTag<ConsistencyLevel::two> two{};
+/// Waits for a majority of the replicas.
 inline constexpr LevelTag<ConsistencyLevel::quorum> quorum{};
+/// Waits for every replica.
 inline constexpr LevelTag<ConsistencyLevel::all> all{};
+/// Makes the request linearizable. See ConsistencyLevel::linearizable.
 inline constexpr LevelTag<ConsistencyLevel::linearizable> linearizable{};
 } // namespace level
 

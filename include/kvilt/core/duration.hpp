@@ -1,5 +1,5 @@
-// Durations and time points that callers pass in. Unlike those of std::chrono, they saturate instead of overflowing
-// when they are converted from another unit.
+// The duration and time point types of the public API. Unlike std::chrono types, they saturate instead of overflowing
+// when converted from another unit.
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
@@ -13,14 +13,17 @@
 
 namespace kvilt {
 
-/// A `Unit` that any std::chrono::duration converts to implicitly.
+/// A `std::chrono` duration of type `Unit` to which any other duration converts implicitly and without overflow.
 ///
 /// The count is rounded to the nearest unit and clamped to [-count_max, count_max], so `seconds::max()` and
-/// `hours::min()` mean "very long" and "long ago". NaN counts as count_max.
+/// `hours::min()` are safe to pass. NaN is treated as `count_max`.
 template <class Unit, std::int64_t count_max = std::numeric_limits<std::int64_t>::max()>
 struct Saturated : Unit {
+    /// Creates a zero duration.
     constexpr Saturated() noexcept : Unit(0) {}
+    /// Creates a duration of `units` ticks, clamped to the allowed range.
     constexpr explicit Saturated(std::int64_t units) noexcept : Unit(std::clamp(units, -count_max, count_max)) {}
+    /// Converts from any `std::chrono` duration, rounding and clamping as needed.
     template <class Rep, class Period>
     constexpr Saturated(std::chrono::duration<Rep, Period> time) noexcept // NOLINT: as implicit as in std::chrono
         : Saturated(units_of<std::ratio_divide<Period, typename Unit::period>>(time.count())) {}
@@ -43,24 +46,28 @@ private:
     }
 };
 
-/// The type of every option and argument that is a length of time. It accepts any std::chrono::duration, but no bare
-/// number: `{.lock_timeout = 100ms}`.
+/// The type of duration options and arguments, as in `{.lock_timeout = 100ms}`.
 ///
-/// The resolution is one microsecond, and the range is 292,000 years in either direction. Unless the option says
-/// otherwise, a negative value counts as zero.
+/// It accepts any `std::chrono` duration, but not a bare number. The resolution is one microsecond, and the range is
+/// about 292,000 years in either direction. Unless an option says otherwise, a negative value is treated as zero.
 using Duration = Saturated<std::chrono::microseconds>;
 
-/// A time to live (TTL). Anything beyond 292,000 years is `forever`.
+/// A time to live (TTL). Any value beyond about 292,000 years means `forever`.
 using Ttl = Duration;
 
-/// The longest time that a call may take. At most 100 years, so that a clock in nanoseconds can add two of them.
+/// A time limit for a call, in milliseconds. It is capped at 100 years so that adding two in nanoseconds is safe.
 using Timeout = Saturated<std::chrono::milliseconds, std::int64_t{100} * 365 * 24 * 3600 * 1000>;
 
-/// A wall-clock time. Any time point of std::chrono::system_clock converts to it implicitly, also one after the year
-/// 2262, where system_clock::time_point ends.
+/// A wall-clock time with microsecond resolution.
+///
+/// Any `std::chrono::system_clock` time point converts to it implicitly, including times after the year 2262, which
+/// `system_clock::time_point` itself cannot represent.
 struct WallTime : std::chrono::time_point<std::chrono::system_clock, std::chrono::microseconds> {
+    /// Creates the time of the Unix epoch.
     WallTime() = default;
+    /// Creates the time that is `since_epoch` after the Unix epoch.
     constexpr explicit WallTime(Duration since_epoch) noexcept : time_point(duration(since_epoch.count())) {}
+    /// Converts from a system clock time point of any resolution.
     template <class Unit>
     constexpr WallTime(std::chrono::time_point<std::chrono::system_clock, Unit> time) noexcept // NOLINT: as above
         : WallTime(Duration(time.time_since_epoch())) {}
@@ -70,28 +77,31 @@ struct WallTime : std::chrono::time_point<std::chrono::system_clock, std::chrono
 using ExpiryTime = WallTime;
 
 inline namespace literals {
-using namespace std::chrono_literals; // 100ms comes with 64_MiB
+using namespace std::chrono_literals; // so that one using-directive enables both 100ms and 64_MiB
 } // namespace literals
 
-// Inside the library, and on disk, times are unsigned microseconds. These functions convert at the public interface.
-// No result exceeds 2^63 - 1, so the sum of two never wraps; negative times become 0.
+/// Converts a duration to unsigned microseconds, the representation used inside the library and on disk.
+///
+/// Negative durations become 0. The result is at most 2^63 - 1, so the sum of two results cannot overflow.
 constexpr std::uint64_t to_us(std::chrono::microseconds time) noexcept {
     const std::int64_t us = time.count();
     return us < 0 ? 0 : static_cast<std::uint64_t>(us);
 }
+/// Converts a wall-clock time to microseconds since the Unix epoch. Earlier times become 0.
 constexpr std::uint64_t to_us(WallTime time) noexcept { return to_us(time.time_since_epoch()); }
+/// Converts unsigned microseconds to a Duration, saturating at the largest Duration.
 constexpr Duration from_us(std::uint64_t us) noexcept {
     constexpr std::uint64_t us_max = std::numeric_limits<std::int64_t>::max();
     return Duration(static_cast<std::int64_t>(us < us_max ? us : us_max));
 }
 
-// The deadline of a value with this TTL at `now`. Every deadline but no_deadline fits into std::chrono::microseconds.
+/// Returns the expiry time of a value written at `now` with the given TTL, or `no_deadline` if it is out of range.
 constexpr Deadline deadline_after(Ttl ttl, Deadline now) noexcept {
     const Deadline deadline = now + static_cast<Deadline>(std::max<std::int64_t>(ttl.count(), 0));
     return deadline < static_cast<Deadline>(Ttl::max().count()) ? deadline : no_deadline;
 }
 
-// The time of the system's clock.
+/// Returns the system clock's current time in microseconds since the Unix epoch.
 inline Deadline system_time() noexcept {
     const auto now = std::chrono::system_clock::now().time_since_epoch();
     return static_cast<Deadline>(std::chrono::floor<std::chrono::microseconds>(now).count());

@@ -1,4 +1,4 @@
-// Errors as values. Each prints as one sentence that says what was wrong and how to fix it.
+// The error type and its codes.
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>
@@ -9,26 +9,45 @@
 
 namespace kvilt {
 
+/// The kinds of error that kvilt reports. docs/reference/errors.md explains how to recover from each one.
 enum class Errc : std::uint8_t {
-    io = 1,           // the operating system refused; os_code says why
-    full,             // no space (ENOSPC, EDQUOT), or a memory budget is spent
-    corruption,       // stored bytes fail their checksum or contradict each other
-    incompatible,     // the files belong to another composition, format version or schema
-    invalid_option,   // an option is out of its range
-    invalid_argument, // a key, value or batch is over its limit
-    not_found,        // a file or directory that must exist does not
-    exists,           // a file or directory that must not exist does
-    locked,           // another store holds the directory, or other objects use the map or table
-    read_only,        // the store was opened read-only, or became so after a failed log write
-    closed,           // used after close()
-    siblings,         // there are several concurrent values: call fetch()
-    unavailable,      // not enough replicas can be reached
-    unknown,          // a write whose outcome is not known (timed out)
-    conflict,         // the write names a version that is not the current one, or transact() gave up
-    clock_ahead,      // a stamp is further ahead of this node's clock than drift_max allows
-    gap,              // the store no longer has the changes that a follower asks for: see <kvilt/changes.hpp>
+    /// A system call failed, or a server rejected the request. Error::os_code holds the `errno`, if there is one.
+    io = 1,
+    /// The disk is full (`ENOSPC` or `EDQUOT`), or a memory budget is exhausted.
+    full,
+    /// Stored data failed a checksum or is internally inconsistent.
+    corruption,
+    /// The data was written with a different composition, format version, type or schema.
+    incompatible,
+    /// An option is out of range, or the store's policies cannot support it.
+    invalid_option,
+    /// An argument is invalid (for example, an oversized key), or the call is not allowed in this context.
+    invalid_argument,
+    /// A required file, directory, map or table does not exist. A missing key is not an error.
+    not_found,
+    /// The target directory or name is already in use, or a write would violate a unique index.
+    exists,
+    /// Another store has the directory open, or a map or table is in use and cannot be changed now.
+    locked,
+    /// The store was opened read-only, or has stopped accepting writes after a failure. See Maintenance::resume().
+    read_only,
+    /// The store has been closed, destroyed or moved from, or was opened before the process forked.
+    closed,
+    /// The key has several concurrent values. Call `fetch()` to read all of them.
+    siblings,
+    /// Too few replicas, or no server, could be reached. A write that fails this way had no effect.
+    unavailable,
+    /// A write timed out or lost its connection. It may have been applied, or may still be applied later.
+    unknown,
+    /// A write was based on an outdated version or schema, or transact() ran out of attempts.
+    conflict,
+    /// A write's timestamp is more than `drift_max` ahead of a node's clock.
+    clock_ahead,
+    /// The requested history is no longer available, for example to a change feed subscriber that fell behind.
+    gap,
 };
 
+/// Returns a short description of `code`, such as "no space", as it appears in Error::message().
 constexpr const char* name_of(Errc code) noexcept {
     switch (code) {
     case Errc::io:
@@ -69,21 +88,26 @@ constexpr const char* name_of(Errc code) noexcept {
     return "unnamed error";
 }
 
-// `operation` is a string literal that names the failed operation. `subject` names the file, key or option, says what
-// was wrong and, where there is one, the cure. `os_code` is an errno, or 0.
+/// Describes a failed operation. Compare it directly with a code: `result.error() == Errc::full`.
 struct Error {
+    /// The kind of error.
     Errc code = Errc::io;
+    /// The `errno` of the failed system call, or 0 if there was none.
     int os_code = 0;
+    /// The name of the operation that failed. Must point to a string with static storage duration.
     const char* operation = "";
+    /// The file, key or option involved, what was wrong with it and, where possible, how to fix it.
     std::string subject{};
 
-    // For example "open: locked: /data/ledger/LOCK is held by process 4711".
+    /// Returns the complete message, for example "open: locked: /data/ledger/LOCK is held by process 4711".
     KVILT_DECL std::string message() const;
 
-    // The message without operation and code, for a caller that reports the error as one of its own.
+    /// Returns the message without the operation and the code, for embedding in another error.
     KVILT_DECL std::string reason() const;
 
+    /// Returns true if `error` has the code `wanted`.
     friend bool operator==(const Error& error, Errc wanted) noexcept { return error.code == wanted; }
+    /// Writes message() to `stream`.
     template <class Stream>
     friend Stream& operator<<(Stream& stream, const Error& error) {
         stream << error.message();
@@ -91,10 +115,11 @@ struct Error {
     }
 };
 
-/// Ends the message of every error about a damaged file of a store.
+/// The recovery advice that is appended to error messages about damaged store files.
 inline constexpr const char* damage_cure =
     "; restore a backup, or copy what is still readable to a new directory with kvilt::salvage() or `kvilt salvage`";
 
+/// Returns `error.message()`.
 inline std::string to_string(const Error& error) { return error.message(); }
 
 } // namespace kvilt

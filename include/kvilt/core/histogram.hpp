@@ -1,4 +1,4 @@
-// Histograms of durations: their percentiles are at most an eighth too high.
+// Latency histograms with logarithmic buckets. Percentiles overestimate by at most 12.5%.
 #pragma once
 
 #include <kvilt/core/duration.hpp>
@@ -15,8 +15,8 @@ namespace kvilt {
 
 namespace detail {
 
-// The buckets of a histogram. Each power of two is divided into eight buckets of equal width. Bucket n holds durations
-// above end(n - 1), up to and including end(n). The last one also holds all that are longer than half an hour.
+// The bucket layout. Each power of two is split into eight buckets of equal width. Bucket n holds durations in (end(n -
+// 1), end(n)]. The last bucket, at about half an hour, also holds everything longer.
 struct Buckets {
     static constexpr std::size_t parts_bits = 3;
     static constexpr std::size_t parts = std::size_t{1} << parts_bits;
@@ -39,19 +39,23 @@ struct Buckets {
 
 } // namespace detail
 
-// How long many calls have taken. A plain value: later calls do not change it.
+/// A distribution of latencies. It is a plain value, and does not change as more calls are recorded.
 struct Histogram {
+    /// The number of calls in each bucket. There are eight buckets per power of two nanoseconds.
     std::array<std::uint64_t, detail::Buckets::count> buckets{};
-    std::chrono::nanoseconds sum{}; // of all durations
+    /// The total duration of all calls.
+    std::chrono::nanoseconds sum{};
 
+    /// Returns the number of calls recorded.
     std::uint64_t count() const noexcept {
         std::uint64_t calls = 0;
         for (const std::uint64_t one : buckets) calls += one;
         return calls;
     }
 
-    // The duration that a part `share` of all calls did not exceed: percentile(0.99) is the 99th percentile. At most
-    // an eighth too high. 0 if there were no calls.
+    /// Returns the latency at the given quantile, from 0 to 1: `percentile(0.99)` is the 99th percentile.
+    ///
+    /// The result overestimates by at most 12.5%, and is 0 if no calls were recorded.
     std::chrono::nanoseconds percentile(double share) const noexcept {
         const std::uint64_t all = count();
         const auto rank = static_cast<std::uint64_t>(std::ceil(std::clamp(share, 0.0, 1.0) * static_cast<double>(all)));
@@ -62,9 +66,10 @@ struct Histogram {
         }
         return {};
     }
+    /// Returns the highest latency, with the same precision as percentile().
     std::chrono::nanoseconds longest() const noexcept { return percentile(1); }
 
-    // The number of calls that did not take longer than `limit`. Exact if that is a power of two of nanoseconds.
+    /// Returns the number of calls that took at most `limit`. The count is exact if `limit` is 2^n nanoseconds.
     std::uint64_t count_within(Saturated<std::chrono::nanoseconds> limit) const noexcept {
         const auto ns = static_cast<std::uint64_t>(std::max<std::int64_t>(limit.count(), 0));
         std::uint64_t calls = 0;
@@ -73,7 +78,7 @@ struct Histogram {
         return calls;
     }
 
-    // Only the calls after `earlier`, which is a former value of the same histogram.
+    /// Returns the calls recorded since `earlier`, which must be a previous reading of the same histogram.
     Histogram since(const Histogram& earlier) const noexcept {
         Histogram later = *this;
         for (std::size_t bucket = 0; bucket < buckets.size(); ++bucket)
@@ -83,16 +88,17 @@ struct Histogram {
     }
 };
 
-// Collects durations. With threads::Many any thread may call any member.
+/// Records latencies into a Histogram. Thread-safe with threads::Many.
 template <ThreadsTag Threads>
 class HistogramRecorder {
 public:
-    // Counts `times` calls that took as long.
+    /// Records `times` calls that each took `ns` nanoseconds.
     void record(std::uint64_t ns, std::uint64_t times = 1) noexcept {
         buckets_[detail::Buckets::of(ns)].fetch_add(times, std::memory_order_relaxed);
         sum_ns_.fetch_add(ns * times, std::memory_order_relaxed);
     }
 
+    /// Returns a copy of the latencies recorded so far.
     Histogram read() const noexcept {
         Histogram copy;
         for (std::size_t bucket = 0; bucket < buckets_.size(); ++bucket)

@@ -1,5 +1,4 @@
-// A hybrid logical clock (Kulkarni, Demirbas, Madappa, Avva, Leone 2014): it follows the wall clock, never goes back,
-// and is always ahead of the times that it has seen. Nodes stamp their writes with it.
+// The hybrid logical clock (HLC) that nodes use to timestamp writes.
 #pragma once
 
 #include <kvilt/core/duration.hpp>
@@ -13,21 +12,30 @@
 
 namespace kvilt {
 
-// A time is microseconds since 1970 << 12 | counter. A counter that overflows adds to the microseconds. Lasts until
-// 2112.
+/// The number of low bits of a hybrid timestamp that hold the logical counter.
+///
+/// The remaining bits hold microseconds since the Unix epoch, which lasts until the year 2112. If the counter
+/// overflows, it carries into the microseconds.
 inline constexpr unsigned hybrid_counter_bits = 12;
 
 namespace clocks {
 
+/// Options for a hybrid logical clock.
 struct Options {
-    // How far the stamp of a new write may be ahead of this node's clock and of all times that the clock has seen. The
-    // node refuses a stamp beyond that: otherwise one wrong clock would win over all other writes until their clocks
-    // catch up. From zero to drift_limit.
+    /// How far a new write's timestamp may be ahead of a node's clock, from zero to #drift_limit.
+    ///
+    /// A node rejects a write with Errc::clock_ahead if its timestamp is further than this ahead of both the wall clock
+    /// and every timestamp that the node has seen. A higher limit tolerates more clock skew, but lets a node with a
+    /// fast clock override other writes for longer.
     Duration drift_max = 500ms;
 };
 
-inline constexpr std::chrono::microseconds drift_limit = 24h; // no working clock is that wrong
+/// The largest allowed value of Options::drift_max. No working clock is off by more than a day.
+inline constexpr std::chrono::microseconds drift_limit = 24h;
 
+/// Checks the options of a clock.
+///
+/// @retval Errc::invalid_option `drift_max` is negative or exceeds #drift_limit.
 inline Result<void> validate_options(const Options& options) {
     if (options.drift_max.count() < 0) return failure(Errc::invalid_option, "open", "drift_max must not be negative");
     if (options.drift_max.count() <= drift_limit.count()) return {};
@@ -38,17 +46,23 @@ inline Result<void> validate_options(const Options& options) {
 
 } // namespace clocks
 
-// Thread-safe under threads::Many.
+/// A hybrid logical clock (HLC): it tracks the wall clock, never goes backwards, and stays ahead of every timestamp it
+/// has seen.
+///
+/// Thread-safe with threads::Many. See Kulkarni, Demirbas, Madappa, Avva and Leone, "Logical Physical Clocks" (2014).
 template <ThreadsTag Threads>
 class HybridClock {
 public:
-    // All times that the clock gives are greater than `floor`. After a restart `floor` must be at least the greatest
-    // time that was given before it: so the node stores a bound above last() before it uses times up to that bound.
+    /// Creates a clock whose timestamps are all greater than `floor`.
+    ///
+    /// After a restart, `floor` must be at least the highest timestamp issued before. A node ensures this by persisting
+    /// an upper bound before it issues timestamps up to that bound.
     explicit HybridClock(const clocks::Options& options = {}, std::uint64_t floor = 0) noexcept
         : drift_us_max_(to_us(options.drift_max)), last_(floor) {}
 
-    // Returns a time that is greater than all times that the clock has given or seen, and not before `wall_us` (since
-    // 1970).
+    /// Returns a timestamp greater than any that this clock has issued or seen, and no earlier than `wall_us`.
+    ///
+    /// @param wall_us The wall-clock time in microseconds since the Unix epoch.
     std::uint64_t now(std::uint64_t wall_us) noexcept {
         std::uint64_t last = this->last();
         std::uint64_t next = 0;
@@ -57,9 +71,12 @@ public:
         return next;
     }
 
-    // Takes note of `time`, the stamp of a new write: later times of now() are greater. Returns Errc::clock_ahead, and
-    // changes nothing, if `time` is too far ahead both of the wall clock and of all times so far. The wall clock alone
-    // does not decide, because it may have been set back after this clock gave a later time.
+    /// Advances the clock past `time`, the timestamp of a new write, unless it is too far in the future.
+    ///
+    /// The check uses last() as well as `wall_us`, because the wall clock may have been set back after this clock
+    /// issued a later timestamp.
+    ///
+    /// @retval Errc::clock_ahead `time` is more than `drift_max` ahead of both. The clock is unchanged.
     [[gnu::always_inline]] Result<void> observe(std::uint64_t time, std::uint64_t wall_us) {
         const std::uint64_t time_us = time >> hybrid_counter_bits;
         if (time_us > wall_us && time_us - wall_us > drift_us_max_) [[unlikely]] {
@@ -71,15 +88,17 @@ public:
         return {};
     }
 
-    // The same for the stamp of a write that another node has stored already. Such a stamp is never refused: otherwise
-    // the replicas would stay different, and a client that has read the write could not replace it.
+    /// Advances the clock past `time`, the timestamp of a write that another node has already stored.
+    ///
+    /// Unlike observe(), this never fails. Rejecting such a write would leave the replicas permanently different, and a
+    /// client that had read it could not overwrite it.
     [[gnu::always_inline]] void adopt(std::uint64_t time) noexcept {
         for (std::uint64_t last = this->last();
              last < time && !last_.compare_exchange_weak(last, time, std::memory_order_relaxed);) {
         }
     }
 
-    // The greatest time that the clock has given or seen.
+    /// Returns the highest timestamp that the clock has issued or seen.
     std::uint64_t last() const noexcept { return last_.load(std::memory_order_relaxed); }
 
 private:
@@ -95,31 +114,44 @@ private:
     typename Threads::template Atomic<std::uint64_t> last_;
 };
 
-// Which nodes share a clock. The namespace is `clocks`, because `clock` would hide the function of <ctime>.
+// These policies decide which nodes share a clock. The namespace is plural so as not to hide clock() from <ctime>.
 namespace clocks {
 
-// Every process has its own clock, and updates it from the times in messages. Correct for any ring.
+/// A clock policy in which each process has its own clock, advanced by the timestamps in messages. Works for any ring.
 struct Hybrid {
+    /// The clock's options.
     using Options = clocks::Options;
+    /// The policy's name in messages.
     static constexpr std::string_view name = "clocks::Hybrid";
+    /// False, because nodes do not need to share a process.
     static constexpr bool shared = false;
+    /// The clock implementation.
     template <ThreadsTag Threads>
     using Source = HybridClock<Threads>;
 };
 
-// All coordinators share one clock: so a write that begins after another one has ended gets the greater time. Correct
-// only if all nodes are in one process, as those of a Store are.
+/// A clock policy in which all coordinators share one clock.
+///
+/// A write that starts after another has finished always gets the higher timestamp. This is correct only if all nodes
+/// run in the same process, as the nodes of a Store do.
 struct ProcessWide {
+    /// The clock's options.
     using Options = clocks::Options;
+    /// The policy's name in messages.
     static constexpr std::string_view name = "clocks::ProcessWide";
+    /// True, because all nodes must share a process.
     static constexpr bool shared = true;
+    /// The clock implementation.
     template <ThreadsTag Threads>
     using Source = HybridClock<Threads>;
 };
 
 } // namespace clocks
 
-// `shared` means that all nodes of a ring must be in one process.
+/// The requirements for a source of write timestamps, such as clocks::Hybrid.
+///
+/// `Source<Threads>` must have the interface of HybridClock. If `shared` is true, all nodes of the ring must run in the
+/// same process.
 template <class C>
 concept ClockPolicy = requires(typename C::template Source<threads::One>& clock, std::uint64_t us) {
     { C::name } -> std::convertible_to<std::string_view>;

@@ -1,4 +1,4 @@
-// What every policy of every slot declares about itself.
+// The declarations that all policies have in common: slot, capabilities and options.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -10,58 +10,112 @@
 
 namespace kvilt {
 
-enum class Slot : std::uint8_t { memtable, log, table, partition, replication, conflict };
+/// The role that a policy plays in a store. A store has exactly one policy in each slot.
+enum class Slot : std::uint8_t {
+    memtable,    ///< The in-memory index.
+    log,         ///< The write-ahead log (WAL).
+    table,       ///< The SSTables on disk.
+    partition,   ///< The assignment of keys to shards and nodes.
+    replication, ///< The protocol that keeps replicas in sync.
+    conflict     ///< The resolution of concurrent writes, and TTLs.
+};
 
+/// Returns the name of `slot`, such as "memtable".
 constexpr std::string_view name_of(Slot slot) noexcept {
     constexpr std::string_view names[] = {"memtable", "log", "table", "partition", "replication", "conflict"};
     return names[static_cast<std::size_t>(slot)];
 }
 
+/// A feature or guarantee of a policy, store or backend. Test for one with `MyStore::has<Capability::snapshots>`.
 enum class Capability : std::uint8_t {
-    ordered_keys,      // the memtable keeps keys in byte order
-    ordered_placement, // the partition keeps keys in byte order, or a scan merges its shards
-    evicting,          // the memtable may drop records
-    snapshots,         // the memtable chains the versions of a key, so that snapshots can be read
-    durable,           // the log survives the process
-    syncs,             // the log can survive power loss
-    tables,            // sorted runs on disk
-    sharded,           // there are several engines
-    replicated,        // each key has several replicas
-    total_order,       // of two records of a key one always wins
-    siblings,          // concurrent values are kept
-    compression,       // blocks are stored compressed
-    block_cache,       // blocks are read through a cache
-    threads_many,      // any thread may call the store
-    leader,            // one replica orders the writes of a key
-    linearizable,      // reads and writes of a key are linearizable
-    reads_see_writes,  // a read sees every write that was acknowledged before it
-    survives_process,  // acknowledged writes survive when the process dies
-    volatile_replicas, // the user accepts that replicas may lose writes that they acknowledged
-    expires,           // values may have deadlines
-    // Operations of a backend. No policy provides them: see docs/design/backend.md.
-    conditional_writes,  // write() takes the condition Equals
-    fences,              // writes and commits verify fences
-    batches,             // commit() writes a batch atomically
-    conditional_batches, // commit() takes the condition AllEqual
-    range_erase,         // erase_ranges()
-    multi_get,           // read_many() is faster than one read() for each key
-    deadlines,           // the stamp of a record is its deadline, in reads and in batches
-    consistency_levels,  // a read chooses how many replicas it asks
-    transactions,        // the backend has a Transaction type
-    in_transaction,      // the backend is a transaction
-    embedded,            // the engines run in this process: compact(), stats()
-    files,               // they keep files: verify(), resume()
-    checkpoints,         // checkpoint()
-    monitored,           // calls are timed, and events go to a hook
-    type_erased,         // the backend stands for another one, whose address is identity()
-    remote,              // each call is a round trip to servers, which other processes share
-    lists_keys,          // for_each_key() visits all keys, in no order
-    pipelining,          // write_each() and read_each() send many independent requests at once
-    tagged_batches,      // commit() takes a batch whose keys share a hash tag
-    schema_guard,        // put_over_same_tag() replaces a row only if it has the same schema
-    count_               // the number of capabilities, not one of them
+    /// The memtable keeps its keys in byte order.
+    ordered_keys,
+    /// Scans across shards return keys in byte order, because the shards are key ranges or are merged.
+    ordered_placement,
+    /// The memtable may evict entries, as a cache does.
+    evicting,
+    /// The memtable keeps older versions of each key (MVCC), so it can serve snapshots.
+    snapshots,
+    /// The log is stored on disk and outlives the process.
+    durable,
+    /// The log can be synced so that it survives power loss.
+    syncs,
+    /// Data is flushed to SSTables.
+    tables,
+    /// The keys are spread over several engines.
+    sharded,
+    /// Each key is stored on several replicas.
+    replicated,
+    /// The versions of a key are totally ordered, so one of any two always wins.
+    total_order,
+    /// Concurrent writes to a key are all kept, as siblings.
+    siblings,
+    /// SSTable blocks are compressed.
+    compression,
+    /// SSTable blocks are read through a block cache.
+    block_cache,
+    /// Several threads may use the store concurrently.
+    threads_many,
+    /// A leader replica orders the writes to each key.
+    leader,
+    /// Reads and writes of a single key are linearizable.
+    linearizable,
+    /// A read sees every write that was acknowledged before the read began.
+    reads_see_writes,
+    /// Acknowledged writes survive a process crash.
+    survives_process,
+    /// The user has accepted that replicas may lose acknowledged writes.
+    volatile_replicas,
+    /// Values can have a time to live (TTL).
+    expires,
+
+    // The remaining capabilities describe backends, and no policy provides them. See docs/design/backend.md.
+
+    /// `write()` accepts an Equals condition (compare-and-set).
+    conditional_writes,
+    /// Writes and commits can check that the definition of a map or table is still current.
+    fences,
+    /// `commit()` applies a Batch atomically.
+    batches,
+    /// `commit()` accepts an AllEqual condition.
+    conditional_batches,
+    /// `erase_ranges()` deletes whole key ranges.
+    range_erase,
+    /// `read_many()` is faster than one `read()` per key.
+    multi_get,
+    /// A record's stamp holds its expiry time, both in reads and in batches.
+    deadlines,
+    /// Each read can choose its consistency level.
+    consistency_levels,
+    /// The backend defines a `Transaction` type.
+    transactions,
+    /// The backend is itself a transaction.
+    in_transaction,
+    /// The engines run in this process, so `compact()` and `stats()` are available.
+    embedded,
+    /// The engines keep files on disk, so `verify()` and `resume()` are available.
+    files,
+    /// `checkpoint()` copies the store to a new directory.
+    checkpoints,
+    /// Operations are timed, and events are passed to a hook.
+    monitored,
+    /// The backend wraps another backend, whose address `identity()` returns.
+    type_erased,
+    /// Each operation is a round trip to servers that other processes may also use.
+    remote,
+    /// `for_each_key()` visits every key, in no particular order.
+    lists_keys,
+    /// `write_each()` and `read_each()` send many independent requests at once.
+    pipelining,
+    /// `commit()` accepts a batch whose keys share a Redis hash tag.
+    tagged_batches,
+    /// `put_over_same_tag()` replaces a row only if it has the same schema.
+    schema_guard,
+    /// The number of capabilities. This is not itself a capability.
+    count_
 };
 
+/// Returns the name of `capability`, such as "ordered_keys".
 constexpr std::string_view name_of(Capability capability) noexcept {
     constexpr std::string_view names[] = {"ordered_keys",
                                           "ordered_placement",
@@ -106,27 +160,36 @@ constexpr std::string_view name_of(Capability capability) noexcept {
     return names[static_cast<std::size_t>(capability)];
 }
 
-// A set of capabilities, stored as bits.
+/// A set of Capability values, stored as a bit mask.
 class Capabilities {
 public:
+    /// Creates an empty set.
     constexpr Capabilities() noexcept = default;
+    /// Creates a set from a braced list of capabilities.
     constexpr Capabilities(std::initializer_list<Capability> list) noexcept {
         for (const Capability one : list) bits_ |= bit(one);
     }
+    /// Returns true if the set contains `one`.
     constexpr bool has(Capability one) const noexcept { return (bits_ & bit(one)) != 0; }
+    /// Returns true if the set contains every capability in `all`.
     constexpr bool has(Capabilities all) const noexcept { return (bits_ & all.bits_) == all.bits_; }
+    /// Returns true if the set contains no capabilities.
     constexpr bool empty() const noexcept { return bits_ == 0; }
-    /// This set if `condition` is true, else the empty set.
+    /// Returns this set if `condition` is true, and the empty set otherwise.
     constexpr Capabilities when(bool condition) const noexcept { return condition ? *this : Capabilities(); }
+    /// Returns the union of two sets.
     friend constexpr Capabilities operator|(Capabilities a, Capabilities b) noexcept { return a |= b; }
+    /// Returns the capabilities that are in `a` but not in `b`.
     friend constexpr Capabilities operator-(Capabilities a, Capabilities b) noexcept {
         a.bits_ &= ~b.bits_;
         return a;
     }
+    /// Adds the capabilities in `other` to this set.
     constexpr Capabilities& operator|=(Capabilities other) noexcept {
         bits_ |= other.bits_;
         return *this;
     }
+    /// Returns true if both sets contain the same capabilities.
     friend constexpr bool operator==(Capabilities, Capabilities) noexcept = default;
 
 private:
@@ -136,9 +199,16 @@ private:
     std::uint64_t bits_ = 0;
 };
 
-// `name` is shown to people. `format` names what the policy stores on disk, or is empty if it stores nothing; opening a
-// store compares it with the stored one. `Options` is an aggregate whose members all have defaults. `validate` checks
-// the options of this policy alone.
+/// The requirements common to the policies of all slots.
+///
+/// - `slot` is the Slot that the policy fills.
+/// - `name` is a human-readable name for messages and describe().
+/// - `format` identifies the policy's on-disk format, or is empty if it stores nothing. Opening a store fails if this
+///   differs from the format on disk.
+/// - `provides` is the set of capabilities that the policy adds to the store.
+/// - `needs` is the set of capabilities that the store's policies must provide for this one to work.
+/// - `Options` is an aggregate in which every field has a default.
+/// - `validate()` checks the policy's own options, and returns Errc::invalid_option if one is out of range.
 template <class P>
 concept Policy = requires(const typename P::Options& options) {
     { P::slot } -> std::convertible_to<Slot>;
@@ -150,7 +220,7 @@ concept Policy = requires(const typename P::Options& options) {
     requires std::default_initializable<typename P::Options>;
 };
 
-// The options of a policy without options.
+/// The `Options` type of a policy that has no options.
 struct NoOptions {};
 
 } // namespace kvilt

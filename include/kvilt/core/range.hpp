@@ -1,4 +1,4 @@
-// Ranges of keys for scans.
+// Key ranges for scans and range deletions.
 #pragma once
 
 #include <kvilt/core/codec.hpp>
@@ -10,35 +10,46 @@
 
 namespace kvilt {
 
-// The keys from `from` up to but not including `to`, in byte order; without `to` up to the last key. Owns its bounds.
+/// A half-open range of keys, [`from`, `to`), in byte order. It owns copies of its bounds.
+///
+/// Create one with all(), from(), below(), range(), between() or prefix().
 struct Range {
+    /// The inclusive lower bound. If empty, the range starts at the first key.
     std::string from{};
+    /// The exclusive upper bound. If unset, the range extends through the last key.
     std::optional<std::string> to{};
 
+    /// Returns true if `key` is in the range.
     bool contains(Bytes key) const noexcept { return key >= from && before_end(key); }
+    /// Returns true if `key` is below the upper bound, ignoring the lower bound.
     bool before_end(Bytes key) const noexcept { return !to || key < *to; }
+    /// Returns true if no key can be in the range.
     bool empty() const noexcept { return to && *to <= from; }
 };
 
+/// Returns the range of all keys.
 inline Range all() { return {}; }
 
+/// Returns the range of keys greater than or equal to `first`.
 inline Range from(KeyView first) { return {std::string(Bytes(first)), std::nullopt}; }
 
-// The keys less than `end`.
+/// Returns the range of keys less than `end`.
 inline Range below(KeyView end) { return {{}, std::string(Bytes(end))}; }
 
-// From `first` up to but not including `last`.
+/// Returns the range of keys from `first` up to, but not including, `last`.
 inline Range range(KeyView first, KeyView last) { return {std::string(Bytes(first)), std::string(Bytes(last))}; }
 
-// From `first` to `last`, both included.
+/// Returns the range of keys from `first` to `last`, inclusive.
 inline Range between(KeyView first, KeyView last) {
     Range bounds = range(first, last);
-    bounds.to->push_back('\0'); // the least key above `last`
+    bounds.to->push_back('\0'); // the smallest key greater than `last`
     return bounds;
 }
 
-// All keys that begin with the bytes of `head`. For composite keys, pass kvilt::key() of a tuple of their first
-// members, also of only one: kvilt::key<std::string>("ann") is a prefix of the keys of "anna" too.
+/// Returns the range of keys that start with the bytes of `head`.
+///
+/// To match the leading fields of composite keys, encode those fields as a tuple with kvilt::key(), even if there is
+/// only one. A plain string is not terminated, so "ann" would also match the keys of "anna".
 inline Range prefix(KeyView head) {
     Range bounds = from(head);
     std::string end = bounds.from;
@@ -49,10 +60,16 @@ inline Range prefix(KeyView head) {
     return bounds;
 }
 
-// What the visitor of a scan returns: whether to go on.
-enum class Visit : bool { more, stop };
+/// The value that a scan's visitor returns to control the scan.
+enum class Visit : bool {
+    more, ///< Continue with the next entry.
+    stop  ///< End the scan.
+};
 
-// The keys that a scan returns: all of them, or only the keys of the store itself, without the rows of collections.
-enum class KeySpace : bool { all, user };
+/// Selects the keys that a backend's cursor returns.
+enum class KeySpace : bool {
+    all, ///< Every key, including the rows of maps and tables.
+    user ///< Only the store's own keys.
+};
 
 } // namespace kvilt

@@ -1,4 +1,4 @@
-// Result<T>: a value or an Error. An absent key is an empty std::optional, not an error.
+// Result<T> holds a value or an Error. A missing key is reported as an empty std::optional, not as an error.
 #pragma once
 
 #include <kvilt/core/error.hpp>
@@ -10,7 +10,8 @@
 #include <type_traits>
 #include <utility>
 
-// The exception that value() throws for a Result that holds an Error: what() returns the error's message.
+/// @cond
+// Specialized so that what() returns the error's message. Users know this type as kvilt::Exception.
 template <>
 class std::bad_expected_access<kvilt::Error> : public std::bad_expected_access<void> {
 public:
@@ -28,61 +29,84 @@ private:
     kvilt::Error error_;
     std::string text_;
 };
+/// @endcond
 
 namespace kvilt {
 
-// The only exception that kvilt throws for an Error: by value(), and where no Result can be returned, as in
-// constructors and the range form of scan.
+/// The exception type for all kvilt errors. `what()` returns the message, and `error()` returns the Error.
+///
+/// It is thrown by `value()` on a failed Result, and by operations that cannot return a Result, such as constructors
+/// and scan iterators.
 using Exception = std::bad_expected_access<Error>;
 
+/// The return type of operations that can fail: either a `T` or an Error. Call `value()` to throw on failure.
 template <class T>
 using Result = std::expected<T, Error>;
 
-/// The Result of a call that returns a container, or a struct with one. It converts to and from Result<T>.
+/// A Result that holds a container, or a struct that contains one. It converts to and from `Result<T>`.
 ///
-/// On a temporary, value() and operator* return the value itself instead of a reference into the temporary. So
-/// `for (const auto& row : query.page().value().rows)` is safe with compilers that destroy the temporaries of a
-/// range-for statement before its first step (g++ before 15). operator-> cannot do that: see docs/reference/errors.md.
+/// On a temporary, value() and `operator*` return the value itself rather than a reference into the temporary. This
+/// makes `for (const auto& row : query.page().value().rows)` safe even on compilers that destroy the temporaries of a
+/// range-based for loop before the first iteration (g++ before 15). `operator->` cannot offer this protection; see
+/// docs/reference/errors.md.
 template <class T, class E = Error>
 class OwningResult : public std::expected<T, E> {
     using Base = std::expected<T, E>;
 
 public:
-    OwningResult(Base result) : Base(std::move(result)) {}                 // NOLINT: as implicit as a Result
-    OwningResult(T value) : Base(std::move(value)) {}                      // NOLINT
+    /// Converts from a plain Result.
+    OwningResult(Base result) : Base(std::move(result)) {} // NOLINT: as implicit as a Result
+    /// Creates a successful result.
+    OwningResult(T value) : Base(std::move(value)) {} // NOLINT
+    /// Creates a failed result.
     OwningResult(std::unexpected<Error> error) : Base(std::move(error)) {} // NOLINT
+    /// Creates a successful result with a value-initialized `T`.
     OwningResult() = default;
 
+    /// Returns a reference to the value, or throws Exception if the operation failed.
     T& value() & { return Base::value(); }
+    /// Returns a const reference to the value, or throws Exception if the operation failed.
     const T& value() const& { return Base::value(); }
+    /// Moves the value out of a temporary, or throws Exception if the operation failed.
     T value() && { return std::move(Base::value()); }
 
+    /// Returns a reference to the value. The operation must have succeeded.
     T& operator*() & noexcept { return Base::operator*(); }
+    /// Returns a const reference to the value. The operation must have succeeded.
     const T& operator*() const& noexcept { return Base::operator*(); }
+    /// Moves the value out of a temporary. The operation must have succeeded.
     T operator*() && { return std::move(Base::operator*()); }
 };
 
-/// The Result of a call that answers a question: a lookup, a count, or a conditional write.
+/// The Result of a lookup, a count or a conditional write. Unlike a plain Result, it cannot be tested as a `bool`.
 ///
-/// It converts to and from Result<T>, but not to bool: `if (map.contains(key))` would test whether the call has
-/// succeeded, and so be true for an absent key. Write what you mean:
+/// With a plain Result, `if (map.contains(key))` would test whether the call succeeded, and so would be true for a
+/// missing key. An Answer makes you say which of the two you mean:
 ///
-///     if (map.contains(key).value()) ...              // the key is present; throws kvilt::Exception on an error
+///     if (map.contains(key).value()) ...              // the key exists; throws kvilt::Exception on an error
 ///     const auto found = map.get(key);
-///     if (!found.has_value()) return found.error();   // the call has failed
+///     if (!found.has_value()) return found.error();   // the call failed
+///
+/// It converts implicitly to and from `Result<T>`.
 template <class T, class E = Error>
 class Answer : public std::expected<T, E> {
     using Base = std::expected<T, E>;
 
 public:
-    Answer(Base&& result) : Base(std::move(result)) {}                 // NOLINT: as implicit as a Result
-    Answer(const Base& result) : Base(result) {}                       // NOLINT
-    Answer(T&& value) : Base(std::in_place, std::move(value)) {}       // NOLINT
-    Answer(const T& value) : Base(std::in_place, value) {}             // NOLINT
+    /// Converts from a plain Result by moving it.
+    Answer(Base&& result) : Base(std::move(result)) {} // NOLINT: as implicit as a Result
+    /// Converts from a plain Result by copying it.
+    Answer(const Base& result) : Base(result) {} // NOLINT
+    /// Creates a successful result by moving `value`.
+    Answer(T&& value) : Base(std::in_place, std::move(value)) {} // NOLINT
+    /// Creates a successful result by copying `value`.
+    Answer(const T& value) : Base(std::in_place, value) {} // NOLINT
+    /// Creates a failed result.
     Answer(std::unexpected<Error>&& error) : Base(std::move(error)) {} // NOLINT
+    /// Creates a successful result with a value-initialized `T`.
     Answer() = default;
 
-    /// Does not compile.
+    /// Testing an Answer as a condition is a compile-time error. Use `value()` or `has_value()` instead.
     explicit operator bool() const noexcept {
         static_assert(std::is_void_v<T>,
                       "kvilt: as a condition, this result could mean either yes or that the call has succeeded: write "
@@ -90,18 +114,21 @@ public:
         return false;
     }
 
-    /// Does not compile, because an error would pass for an answer, and a stored 1 for true.
+    /// Comparing an Answer with a `bool` is a compile-time error, because a failure would look like an answer.
     template <std::same_as<bool> Bool>
     bool operator==(const Bool&) const noexcept {
         return static_cast<bool>(*this);
     }
 
-    /// Returns the answer, or `fallback` after an error. If T is an optional, `fallback` must be one too: `value_or(0)`
-    /// would look like a default for an absent key, but leave the optional empty and turn an error into 0.
+    /// Returns the value, or `fallback` if the operation failed.
+    ///
+    /// If `T` is an optional, `fallback` must be one too. Otherwise `value_or(0)` would read like a default for a
+    /// missing key, when it would really turn errors into 0. For a default, write `.value().value_or(0)`.
     template <class U = T>
     T value_or(U&& fallback) const& {
         return Answer(*this).value_or(std::forward<U>(fallback));
     }
+    /// Moves the value out of a temporary, or returns `fallback` if the operation failed.
     template <class U = T>
     T value_or(U&& fallback) && {
         using Given = std::remove_cvref_t<U>;
@@ -112,6 +139,7 @@ public:
     }
 };
 
+/// Creates an error that converts to any Result: `return failure(Errc::io, "read", path, errno);`. See Error.
 [[gnu::cold, gnu::noinline]] inline std::unexpected<Error> failure(Errc code, const char* operation,
                                                                    std::string subject = {}, int os_code = 0) {
     return std::unexpected<Error>(Error{code, os_code, operation, std::move(subject)});
@@ -119,8 +147,7 @@ public:
 
 namespace detail {
 
-// Moves an error out of a Result. Like failure() it is cold, so that compilers do not inline the string operations of
-// each error path.
+// Moves an error out of a Result. Marked cold, like failure(), to keep string operations out of line.
 [[gnu::cold, gnu::noinline]] inline std::unexpected<Error> take_error(Error& error) noexcept {
     return std::unexpected<Error>(std::move(error));
 }
@@ -129,18 +156,23 @@ namespace detail {
 
 } // namespace kvilt
 
-// For kvilt's own code. KVILT_TRY returns the error of a Result to the caller, or goes on; KVILT_TRY_ASSIGN also binds
-// the value to `name`.
+/// Evaluates an expression that yields a Result and, if it failed, returns its error from the enclosing function.
 #define KVILT_TRY(...)                                                                                                 \
     do {                                                                                                               \
         if (auto kvilt_result = (__VA_ARGS__); !kvilt_result.has_value())                                              \
             return ::kvilt::detail::take_error(kvilt_result.error());                                                  \
     } while (false)
 
+/// @cond
 #define KVILT_JOIN_(a, b) a##b
 #define KVILT_JOIN(a, b) KVILT_JOIN_(a, b)
+/// @endcond
+
+/// Like KVILT_TRY, but on success declares a variable called `name` and moves the value into it.
 #define KVILT_TRY_ASSIGN(name, ...) KVILT_TRY_ASSIGN_(KVILT_JOIN(kvilt_result_, __LINE__), name, __VA_ARGS__)
+/// @cond
 #define KVILT_TRY_ASSIGN_(result, name, ...)                                                                           \
     auto result = (__VA_ARGS__);                                                                                       \
     if (!result.has_value()) return ::kvilt::detail::take_error(result.error());                                       \
     auto name = std::move(*result)
+/// @endcond

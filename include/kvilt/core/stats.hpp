@@ -1,4 +1,4 @@
-// Statistics of a store, to print, to monitor and to test against.
+// The counters and sizes that every store reports.
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>
@@ -10,39 +10,69 @@
 
 namespace kvilt {
 
-// Statistics of one engine, or the sums over all shards. A copy: later events do not change it.
+/// A point-in-time copy of a store's counters and sizes. For a sharded store, the numbers are summed over all shards.
+///
+/// Counts of events, such as `flushes`, start at zero each time the store is opened.
 struct Stats {
-    std::uint64_t memtable_keys = 0;  // distinct keys, in active and frozen ones; with tables also erased keys
-    std::uint64_t memtable_bytes = 0; // of the indexes
+    /// The number of keys in the active and frozen memtables. With SSTables, this includes tombstones.
+    std::uint64_t memtable_keys = 0;
+    /// The memory used by the memtable indexes.
+    std::uint64_t memtable_bytes = 0;
+    /// The number of full memtables that are waiting to be flushed.
     std::uint64_t frozen_memtables = 0;
-    std::uint64_t log_bytes = 0; // in memory: all segments, spare ones included
+    /// The memory used by log segments, including spare segments.
+    std::uint64_t log_bytes = 0;
+    /// The disk space used by the write-ahead log (WAL), including space reserved for log cleaning.
     std::uint64_t log_disk_bytes = 0;
-    std::uint64_t live_bytes = 0;     // of live records in the log, in stores without tables
-    std::uint64_t snapshot_bytes = 0; // memory for old versions that snapshots see, in stores without tables
+    /// The size of the live records in the log, for a store without SSTables.
+    std::uint64_t live_bytes = 0;
+    /// The memory used by old versions that snapshots can still see, for a store without SSTables.
+    std::uint64_t snapshot_bytes = 0;
+    /// The number of SSTables.
     std::uint64_t tables = 0;
+    /// The number of sorted runs. A lookup may have to search each of them.
     std::uint64_t runs = 0;
+    /// The total size of the SSTables on disk.
     std::uint64_t table_bytes = 0;
-    std::uint64_t table_entries = 0; // tombstones and old versions included
+    /// The number of entries in the SSTables, including tombstones and old versions.
+    std::uint64_t table_entries = 0;
+    /// The number of tombstones in the SSTables.
     std::uint64_t table_tombstones = 0;
+    /// An estimate of the bytes that compaction must rewrite to catch up.
     std::uint64_t compaction_debt_bytes = 0;
+    /// The memory used by the block cache.
     std::uint64_t cache_bytes = 0;
+    /// The number of block reads served from the block cache.
     std::uint64_t cache_hits = 0;
+    /// The number of block reads that missed the block cache.
     std::uint64_t cache_misses = 0;
-    std::uint64_t snapshots = 0; // and scans, also a short one that the background worker makes now and then
-    std::uint64_t sequence = 0;  // of the last commit
+    /// The number of open snapshots and scans, including the short scans that the background worker occasionally runs.
+    std::uint64_t snapshots = 0;
+    /// The sequence number of the latest commit.
+    std::uint64_t sequence = 0;
+    /// The number of memtable flushes completed.
     std::uint64_t flushes = 0;
+    /// The number of compactions completed.
     std::uint64_t compactions = 0;
+    /// The number of log segments that log cleaning has reclaimed.
     std::uint64_t cleaned_segments = 0;
+    /// The number of times that a write had to wait for a flush, a compaction or log cleaning.
     std::uint64_t stalls = 0;
-    std::uint64_t recovery_bytes_cut = 0; // torn tail that the last opening dropped
+    /// The size of the torn write that recovery discarded from the end of the WAL when the store was opened.
+    std::uint64_t recovery_bytes_cut = 0;
+    /// The number of shards that these statistics cover.
     std::uint64_t shards = 1;
+    /// False if the store, or any of its shards, is read-only or closed.
     bool writable = true;
-    std::string last_error{}; // of background work; empty if the last piece succeeded and none has met damage
+    /// The error message of failed background work. Empty if the latest attempt succeeded and no corruption was found.
+    std::string last_error{};
 
+    /// Returns the disk space used by the WAL and the SSTables.
     std::uint64_t disk_bytes() const noexcept { return log_disk_bytes + table_bytes; }
+    /// Returns the memory used by the memtables, the log, old versions and the block cache.
     std::uint64_t memory_bytes() const noexcept { return memtable_bytes + log_bytes + snapshot_bytes + cache_bytes; }
 
-    // Calls visit(name, value) for each number.
+    /// Calls `visit(name, value)` for each numeric field of `self` except `shards`.
     template <class Self, class Visitor>
     static void for_each(Self& self, Visitor visit) {
         visit("memtable_keys", self.memtable_keys);
@@ -70,15 +100,16 @@ struct Stats {
         visit("recovery_bytes_cut", self.recovery_bytes_cut);
     }
 
-    // Adds the numbers of another shard.
+    /// Adds the statistics of another shard to these.
     KVILT_DECL void add(const Stats& other);
 
-    // Returns one line "name value" for each number.
+    /// Formats the statistics as text, with one "name value" line per field.
     KVILT_DECL std::string to_string() const;
 
-    // Returns the text format of Prometheus. All metrics are gauges, and their names begin with `prefix`.
+    /// Formats the statistics in the Prometheus text format, as gauges whose names start with `prefix`.
     KVILT_DECL std::string prometheus(std::string_view prefix = "kvilt_") const;
 
+    /// Writes to_string() to `stream`.
     template <class Stream>
     friend Stream& operator<<(Stream& stream, const Stats& stats) {
         stream << stats.to_string();

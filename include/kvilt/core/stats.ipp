@@ -1,4 +1,4 @@
-// Adds and prints statistics.
+// Aggregates and formats statistics.
 #pragma once
 
 #include <kvilt/core/stats.hpp>

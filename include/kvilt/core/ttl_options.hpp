@@ -1,4 +1,4 @@
-// Options of each write to a store with TTLs. Includes no policy, so that a Database can offer them.
+// The write options of a store with TTLs. This header includes no policy, so that Database can use it.
 #pragma once
 
 #include <kvilt/core/duration.hpp>
@@ -9,21 +9,26 @@
 
 namespace kvilt {
 
-// As .expires_in: the value does not expire. As a result of ttl(): it has no deadline.
+/// The TTL of a value that never expires. You can pass it as `expires_in`, and `ttl()` can return it.
 inline constexpr std::chrono::microseconds forever = std::chrono::microseconds::max();
 
-/// Options of a write with a TTL: {.expires_in = 30min}, or {.expires_at = time}. With both, the earlier one counts.
+/// The options of a write with a time to live (TTL): `{.expires_in = 30min}` or `{.expires_at = time}`.
 ///
-/// Both take any unit of std::chrono. A time that has passed makes the key absent at once. One that is too far away to
-/// count in microseconds, such as seconds::max(), means that the value does not expire.
+/// Both fields accept any `std::chrono` unit. If both are set, the earlier expiry applies. A time in the past makes the
+/// key expire immediately. A time too distant to represent in microseconds, such as `seconds::max()`, means that the
+/// value never expires.
 struct ExpiringWriteOptions {
+    /// How long the value lives, measured from the time of the write.
     std::optional<Ttl> expires_in{};
+    /// The wall-clock time at which the value expires.
     std::optional<ExpiryTime> expires_at{};
-    bool sync = false; // as in WriteOptions
+    /// If true, the write is durable against power loss when the call returns. See WriteOptions::sync.
+    bool sync = false;
 
+    /// Returns true if either `expires_in` or `expires_at` is set.
     bool has_deadline() const noexcept { return expires_in || expires_at; }
 
-    // `now` is the time of the store.
+    /// Returns the expiry time in microseconds since the Unix epoch, given the store's current time `now`.
     Deadline deadline(Deadline now) const noexcept {
         Deadline earliest = expires_in ? deadline_after(*expires_in, now) : no_deadline;
         // 0 means "none" in FileDeadlines, so the earliest deadline is 1.

@@ -1,4 +1,4 @@
-// Options of each write to a store that is not replicated.
+// The write options of a store without replication.
 #pragma once
 
 #include <type_traits>
@@ -7,7 +7,7 @@ namespace kvilt {
 
 namespace detail {
 
-// Stands for an option that only writes to a store with conflict::Expiring have. It takes no space.
+// An empty placeholder for a TTL option. Setting it produces a diagnostic that points to conflict::Expiring.
 template <int number>
 struct NeedsExpiry {
     NeedsExpiry() = default;
@@ -21,10 +21,14 @@ struct NeedsExpiry {
 
 } // namespace detail
 
+/// The options of a write to a store without replication or TTLs, and of erases and batches.
 struct WriteOptions {
+    /// A placeholder; setting it is a compile-time error. TTLs need conflict::Expiring and ExpiringWriteOptions.
     [[no_unique_address]] detail::NeedsExpiry<0> expires_in{};
+    /// A placeholder like `expires_in`; setting it is a compile-time error.
     [[no_unique_address]] detail::NeedsExpiry<1> expires_at{};
-    bool sync = false; // the write survives power loss when the call returns, whatever the log's option says
+    /// If true, the write is durable against power loss when the call returns, regardless of the log's `sync` option.
+    bool sync = false;
 };
 
 } // namespace kvilt

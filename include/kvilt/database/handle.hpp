@@ -1,4 +1,4 @@
-// Database and BasicDatabase without any engine. Unlike <kvilt/database.hpp>, it never defines Database::open().
+// Database and BasicDatabase, without the engine. Unlike <kvilt/database.hpp>, this does not define Database::open().
 // docs/guides/database.md
 #pragma once
 
@@ -27,20 +27,24 @@ concept ErasableStore = std::derived_from<std::remove_cvref_t<S>, Maintenance<st
 
 } // namespace detail
 
-/// Owns a store of any composition that has the capabilities `listed`, and hides its type.
+/// A type-erased store: it owns a store of any composition that provides the `listed` capabilities.
 ///
-/// A file that uses only this class compiles no engine. The capabilities stay known to the compiler: a call that needs
-/// one that is not listed does not compile, and neither does the conversion of a store that lacks one. Database is the
-/// list that suits most programs; docs/guides/database.md has lists for weaker stores, and says what each capability
-/// allows.
+/// Source files that use only this class do not compile the storage engine, which shortens builds. Capabilities are
+/// still checked at compile time, both when you call an operation and when you convert a store. Database has the
+/// capabilities that suit most programs; docs/guides/database.md describes each capability and gives lists for less
+/// capable stores.
 ///
-/// The calls are those of Reads, Writes and Maintenance, and each costs one virtual call more than on the store itself.
-/// Maps, tables and transact() take the handle in the place of a store. Maintenance that does not apply to the store,
-/// such as flush() without SSTables, succeeds without doing anything; only checkpoint() returns an error instead.
+/// The operations are inherited from Reads, Writes and Maintenance, and each adds one virtual call. Maps, tables and
+/// transact() accept the handle wherever they accept a store. Maintenance operations that do not apply to the
+/// underlying store, such as flush() without SSTables, succeed and do nothing. The exception is checkpoint(), which
+/// returns Errc::invalid_argument.
 ///
-/// Move-only. Maps, tables, scans and snapshots stay valid when the handle is moved. They may outlive it: their calls
-/// then fail with Errc::closed. With Capability::threads_many, any thread may call any member, except close(), moves
-/// and the destructor. A forked child must open its own, even if the store is in memory.
+/// **Lifetime.** The handle can be moved but not copied. Maps, tables, scans and snapshots remain valid when it is
+/// moved. They may also outlive it, in which case their operations fail with Errc::closed. A forked child process must
+/// open its own database, even if the store is in memory.
+///
+/// **Thread safety.** With Capability::threads_many, all members can be called concurrently except close(), the move
+/// operations and the destructor.
 template <Capability... listed>
 class BasicDatabase : public Reads<BasicDatabase<listed...>>,
                       public Writes<BasicDatabase<listed...>>,
@@ -52,27 +56,27 @@ class BasicDatabase : public Reads<BasicDatabase<listed...>>,
     using Owner = detail::BackendOwner<Backend, true>;
 
 public:
-    /// ExpiringWriteOptions with Capability::expires, otherwise WriteOptions.
+    /// The options of put(): ExpiringWriteOptions with Capability::expires, otherwise WriteOptions.
     using PutOptions = typename Backend::PutOptions;
     /// The options of erase().
     using EraseOptions = WriteOptions;
     /// The result of put() and erase().
     using PutResult = Result<void>;
-    /// The listed capabilities, those that they imply, and those that the handle emulates for any store.
+    /// The listed capabilities, plus any that they imply or that the handle can emulate on every store.
     static constexpr Capabilities provides = Backend::provides;
-    /// Whether `provides` contains the capability `one`.
+    /// True if `provides` contains the given capability.
     template <Capability one>
     static constexpr bool has = provides.has(one);
 
-    /// Takes over `store`: `kvilt::Database db = MyStore::open("bank").value();`
+    /// Takes ownership of `store`: `kvilt::Database db = MyStore::open("bank").value();`
     ///
-    /// Compiles every operation of the store that the handle offers, so convert in one file only. Maps, tables,
-    /// snapshots and batches that were made on the store stay valid, and belong to the same store as those of the
-    /// handle. If the store is closed, or was opened by the parent process, the handle is closed.
+    /// The conversion instantiates every operation that the handle offers, so it is best done in a single source file.
+    /// Maps, tables, snapshots and batches created from the store remain valid, and can be used together with those
+    /// created from the handle. If the store is closed, or was opened before a fork, the new handle is closed.
     template <detail::ErasableStore S>
     BasicDatabase(S&& store) : backend_(take(std::forward<S>(store))) {} // NOLINT: meant to be implicit
 
-    /// Returns the statistics of the engines. They are all zero for a remote store and after close().
+    /// Returns the store's current counters and sizes. They are all zero for a remote store and after close().
     [[nodiscard]] Stats stats() const { return backend_.get() ? backend_->stats() : Stats{.writable = false}; }
 
 private:
@@ -109,29 +113,33 @@ private:
     Owner backend_;
 };
 
-/// A durable, ordered, thread-safe store with TTLs, snapshots and transactions, whose type names no policy.
+/// A durable, ordered, thread-safe store with TTLs, snapshots and transactions, with no template parameters.
 ///
 ///     auto db = kvilt::Database::open("bank").value();
 ///     auto accounts = kvilt::Map<int, Account>::open(db, "accounts").value();
 ///
-/// Every store that can do as much converts to it by move. BasicDatabase describes the calls, lifetimes and threads.
+/// Any store with these capabilities can be moved into a Database. See BasicDatabase for the operations, lifetime rules
+/// and thread safety.
 class Database
     : public BasicDatabase<Capability::ordered_keys, Capability::ordered_placement, Capability::durable,
                            Capability::syncs, Capability::threads_many, Capability::expires, Capability::transactions> {
 public:
     using BasicDatabase::BasicDatabase;
 
-    /// Opens a DefaultStore in `directory`, or creates one if there is none. Needs <kvilt/database.hpp>.
+    /// Opens the DefaultStore in `directory`, creating it if necessary. Requires `<kvilt/database.hpp>`.
     ///
-    /// Header-only, the calling file compiles that store; with KVILT_SEPARATE_COMPILATION, `kvilt::compiled` has it.
-    /// Never name the template argument: it only keeps files that do not call this function from compiling the store.
+    /// In a header-only build, the calling file compiles the store. With `KVILT_SEPARATE_COMPILATION`, the store comes
+    /// from the `kvilt::compiled` library.
     ///
-    /// @retval Errc::not_found There is no store, and `options` forbids creating one.
-    /// @retval Errc::locked Another store has the directory open.
-    /// @retval Errc::incompatible Another composition, or a newer version of kvilt, has written the directory.
+    /// @tparam Unused Do not specify this. It only keeps files that never call open() from compiling the store.
+    /// @retval Errc::not_found No store exists in `directory`, and `options.create` is false or `options.read_only` is
+    ///     true.
+    /// @retval Errc::locked Another store still had the directory open after `options.lock_timeout`.
+    /// @retval Errc::incompatible The files were written with different policies or by a newer version of kvilt.
     /// @retval Errc::invalid_option An option is out of range.
-    /// @retval Errc::corruption A file is damaged.
-    /// Also Errc::full and Errc::io.
+    /// @retval Errc::corruption A file is damaged or missing. See salvage().
+    /// @retval Errc::full There is not enough disk space or memory.
+    /// @retval Errc::io A file operation failed.
     template <class Unused = void>
     [[nodiscard]] static Result<Database> open(const std::string& directory, const DatabaseOptions& options = {});
 };
@@ -139,7 +147,7 @@ public:
 static_assert(std::same_as<detail::BackendIn<Database>, detail::DatabaseBackend>);
 
 #ifdef KVILT_SEPARATE_COMPILATION
-// kvilt::compiled contains these, so that not every file with a Database compiles them.
+// Instantiated once in kvilt::compiled, instead of in every file that uses a Database.
 extern template class detail::BackendOwner<detail::DatabaseBackend, true>;
 extern template class detail::BackendRef<detail::DatabaseBackend>;
 extern template class detail::BackendRef<detail::DatabaseTransaction>;

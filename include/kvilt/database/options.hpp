@@ -1,4 +1,4 @@
-// The options of Database::open(). They name no policy; for all others, open a DefaultStore and convert it.
+// The options of Database::open(). For policy-specific options, open a DefaultStore and convert it to a Database.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -10,22 +10,25 @@ namespace kvilt {
 
 struct Environment;
 
-/// Options of Database::open().
+/// Options for Database::open().
 struct DatabaseOptions {
-    /// Whether every write survives power loss, as if it had `{.sync = true}`. Each commit then waits for the device.
-    /// Without it, writes survive a crash of the process.
+    /// If true, every write is durable against power loss, as if it had `{.sync = true}`.
+    ///
+    /// Each commit then waits for the disk. If false, writes still survive a process crash.
     bool sync_every_write = false;
-    /// The size at which the memtable is flushed to an SSTable, in bytes; at least 64 KiB. A larger one means less
-    /// compaction, but more memory and a longer recovery.
+    /// The size in bytes at which the memtable is flushed to an SSTable. Must be at least 64 KiB.
+    ///
+    /// A larger memtable reduces compaction work, but uses more memory and lengthens recovery.
     std::size_t memtable_bytes_max = 64_MiB;
-    /// Opens the store for reading only. open() fails while a writer has the store open.
+    /// If true, opens the store for reading only. This fails with Errc::locked while a writer has the store open.
     bool read_only = false;
-    /// Creates the store if it does not exist. Ignored if `read_only` is set.
+    /// If true, creates the store if it does not exist. Ignored if `read_only` is set.
     bool create = true;
-    /// How long open() waits for another store to release the directory lock. With 0, open() fails immediately.
+    /// How long to wait for another store to release the directory lock. By default, opening fails immediately.
     Duration lock_timeout{};
-    /// The files, clock and threads to use, whose parts must outlive the database; null for the system's own. Tests
-    /// can pass the environment of a MemoryWorld.
+    /// The file system, clock and executor to use, or null for the system's. They must outlive the database.
+    ///
+    /// Tests can pass the environment of a MemoryWorld.
     const Environment* environment = nullptr;
 };
 

@@ -1,4 +1,4 @@
-// A change feed: reads the commits of all shards of a store, each shard in its order, and joins the parts of batches.
+// ChangeFeed reads each shard's commits in order from the WAL and reassembles batches that span shards.
 // docs/decisions/0036-followers-read-the-log.md
 #pragma once
 
@@ -19,13 +19,16 @@
 
 namespace kvilt {
 
-// Returned by subscribe(). Movable, for one thread at a time. The store may be moved. Once it is closed or
-// destroyed, next() fails with Errc::closed, and position() still works.
+/// A stream of the commits made to a store. Obtain one from subscribe() or copy_and_subscribe().
+///
+/// A feed can be moved, and only one thread at a time may use it. It remains valid if the store is moved. Once the
+/// store is closed or destroyed, next() fails with Errc::closed, but position() still works.
 template <class Backend>
 class ChangeFeed {
     using P = typename Backend::Policies;
 
 public:
+    /// @cond
     using Positions = std::vector<engine::HistoryPosition>;
 
     static Result<ChangeFeed> open(detail::BackendRef<Backend> backend, const Positions& positions) {
@@ -34,23 +37,31 @@ public:
         for (std::size_t shard = 0; shard < feed.shards_; ++shard) {
             auto& engine = feed.backend_->engine_at(shard);
             KVILT_TRY_ASSIGN(reader, engine::CommitReader<P>::open(engine, positions[shard]));
-            KVILT_TRY(reader.peek(engine.last_sequence())); // finds a gap at once
+            KVILT_TRY(reader.peek(engine.last_sequence())); // detects a gap immediately
             feed.readers_->push_back(std::move(reader));
             feed.durable_.push_back(positions[shard].seen);
         }
         feed.note_position();
         return feed;
     }
+    /// @endcond
 
-    // Returns the next commit, or nothing if this feed has shown all that were made before the call. First makes
-    // durable what it shows: after a power loss the store could otherwise lack what a subscriber has.
-    // Errc::gap: the store no longer has the next changes.
+    /// Returns the next commit without waiting, or an empty optional if the feed has caught up.
+    ///
+    /// The commit is made durable before it is returned, so a power loss can never leave the subscriber ahead of the
+    /// store.
+    ///
+    /// @retval Errc::gap The next changes have been discarded or are damaged, or were made by a bulk load. Use
+    ///     copy_and_subscribe() to start over.
+    /// @retval Errc::read_only The log could not be synced because an earlier write failed.
+    /// @retval Errc::io The log could not be read or synced.
+    /// @retval Errc::closed The store is closed.
     [[nodiscard]] Answer<std::optional<Commit>> next() {
         KVILT_TRY(backend_.check());
         KVILT_TRY(creator_.check_is_current());
         if (!has_more()) KVILT_TRY(make_durable());
         for (std::size_t count = 0; count < shards_; ++count) {
-            next_shard_ = (next_shard_ + 1) % shards_; // so that no shard waits for the others
+            next_shard_ = (next_shard_ + 1) % shards_; // round-robin, so that no shard is starved
             if ((*readers_)[next_shard_].seen() >= durable_[next_shard_]) continue;
             KVILT_TRY_ASSIGN(records, take_from(next_shard_));
             Commit commit(std::move(records));
@@ -61,7 +72,12 @@ public:
         return std::optional<Commit>();
     }
 
-    // The same, but waits for the next commit, at most so long. The thread sleeps meanwhile.
+    /// Returns the next commit, waiting up to `wait_at_most` for one to arrive. Requires threads::Many.
+    ///
+    /// The calling thread sleeps between polls, for at most 2 ms at a time.
+    ///
+    /// @return The commit, or an empty optional if the wait timed out.
+    /// @retval other The same codes as next(): Errc::gap, Errc::read_only, Errc::io, Errc::closed.
     [[nodiscard]] Answer<std::optional<Commit>> next(Duration wait_at_most) {
         static_assert(P::Threads::many, "kvilt: only one thread may use this store, so no change can come while it "
                                         "waits. Call next() without a time, or use threads::Many.");
@@ -79,7 +95,9 @@ public:
         }
     }
 
-    // Whether next() has more to return without looking for what is new. A busy program always has something new.
+    /// Returns true if next() has a commit ready that was made before the feed last checked for new ones.
+    ///
+    /// Use this to drain a backlog and then stop. On a busy store, next() itself might never run out of commits.
     [[nodiscard]] bool has_more() const noexcept {
         if (!readers_.is_open()) return false;
         for (std::size_t shard = 0; shard < shards_; ++shard)
@@ -87,8 +105,9 @@ public:
         return false;
     }
 
-    // Where subscribe() goes on after the last commit that next() has returned: a few bytes, for any subscriber of this
-    // store.
+    /// Returns the position after the last commit that next() returned.
+    ///
+    /// The position is a short byte string that any subscriber can pass to subscribe() on the same store.
     [[nodiscard]] std::string position() const { return position_; }
 
 private:
@@ -104,8 +123,8 @@ private:
         position_ = cluster::encode_positions(positions);
     }
 
-    // Notes what is published, at a moment when no batch is written to some shards only, and syncs it. Then no power
-    // loss takes away a part of it, nor anything before.
+    // Records each shard's published sequence number at a point when no cross-shard batch is half written, then syncs.
+    // After that, a power loss cannot undo any commit up to those numbers.
     Result<void> make_durable() {
         std::vector<Sequence> published = engine::last_sequences(*backend_);
         if (published == durable_) return {};
@@ -134,8 +153,8 @@ private:
 
     static Bytes descriptor_of(const Frame& part) noexcept { return first(part.records).value(); }
 
-    // Each part names all parts with their first sequences, and the shards that a transaction has read with the last
-    // ones. Returns a shard that has not come there yet.
+    // Each part of a batch lists the first sequence number of every part and, for a transaction, the last sequence
+    // number that it read in other shards. Returns a shard whose reader has not reached that point yet, if any.
     Result<std::optional<std::size_t>> find_shard_to_read_first(Bytes parts) {
         std::optional<std::size_t> late;
         std::optional<Error> error;
@@ -154,7 +173,7 @@ private:
         return late;
     }
 
-    // All shards of the batch have come to their parts. The descriptor was read from `origin`.
+    // Reassembles a batch once every shard's reader has reached its part. The descriptor was read from `origin`.
     Result<Batch> join(Bytes descriptor, std::size_t origin) {
         const auto parts = cluster::BatchParts::parse(descriptor);
         std::vector<std::size_t> shards;
@@ -162,13 +181,13 @@ private:
             if ((*readers_)[shard].seen() < first) shards.push_back(shard);
             return true;
         });
-        // Otherwise the feed would never pass this part, or would pass one part twice.
+        // Otherwise the feed would get stuck at this part, or deliver a part twice.
         const auto occurs_once = [&](std::size_t shard) { return std::ranges::count(shards, shard) == 1; };
         if (!occurs_once(origin) || !std::ranges::all_of(shards, occurs_once)) return damaged_batch();
         return take(shards, true);
     }
 
-    // Copies the records of the frames that peek() has returned for these shards, and goes on behind them.
+    // Copies the records of the frames that peek() returned for these shards, and advances past them.
     Result<Batch> take(std::span<const std::size_t> shards, bool has_descriptors) {
         std::vector<Bytes> parts;
         for (const std::size_t shard : shards) {
@@ -183,8 +202,8 @@ private:
         return records;
     }
 
-    // All parts of a batch have the ranges that it erases, and each stands for one change. What comes before it in one
-    // part comes before it in the batch. Returns whether there was a range.
+    // A range tombstone is repeated in every part of a batch but must be delivered once, after the records that precede
+    // it in any part. Copies those records and the tombstone. Returns whether there was a tombstone.
     static bool add_until_erased_range(std::span<Bytes> parts, Batch& to) {
         const LogRecord* range = nullptr;
         for (Bytes& part : parts) {
@@ -208,7 +227,7 @@ private:
     std::size_t shards_;
     detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
     std::string position_{};
-    std::vector<Sequence> durable_{}; // of each shard: up to here its commits may be shown
+    std::vector<Sequence> durable_{}; // per shard, the last sequence number that may be delivered
     std::size_t next_shard_ = 0;
     detail::CreatorProcess creator_{};
 };

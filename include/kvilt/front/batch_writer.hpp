@@ -1,4 +1,4 @@
-// The result of Batch::in(store): adds writes to a batch that depend on the store.
+// BatchWriter, returned by Batch::in(store), for batched writes that need information from the store.
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -9,7 +9,7 @@ namespace kvilt {
 
 namespace detail {
 
-// A failed write keeps its batch from being applied, even if the caller ignores the result.
+// Records a failure in the batch, so that apply() fails even if the caller ignores the result.
 inline Result<void> refuse_on_error(Batch& batch, Result<void> added) {
     if (!added) [[unlikely]]
         batch.refuse(added.error());
@@ -22,19 +22,27 @@ inline Result<void> refuse_on_error(Batch& batch, Result<void> added) {
 
 } // namespace detail
 
-/// Adds writes of a store's own keys to a batch that this store will apply.
+/// Adds puts with a TTL to a batch. Obtain one from `batch.in(store)`.
 ///
-/// Refers to the batch and the store, which must outlive it. If a call fails, applying the batch fails with the same
-/// error, so the results may be ignored.
+/// The batch and the store must outlive the writer, and the batch must be applied to the same store. If a call fails,
+/// applying the batch fails with the same error, so it is safe to ignore the individual results.
 template <class S>
 class BatchWriter {
 public:
+    /// Creates a writer that adds to `batch` on behalf of `store`.
     BatchWriter(Batch& batch, S& store) noexcept : batch_(batch), store_(store) {}
 
     /// Adds a put with a TTL: `batch.in(store).put("token", user, {.expires_in = 30min})`.
     ///
-    /// The TTL counts from this call, not from apply(). The first TTL changes the format of a store on disk, so the
-    /// call can fail as a write does.
+    /// The TTL starts at this call, not when the batch is applied. The first use of a TTL in an on-disk store updates
+    /// its manifest, so this call can fail like a write.
+    ///
+    /// @retval Errc::invalid_argument The key is reserved for maps and tables, or `options.sync` is set. Pass `sync` to
+    ///     `apply()` instead.
+    /// @retval Errc::read_only The manifest needs to be updated, but the store is read-only.
+    /// @retval Errc::full There is no space to update the manifest.
+    /// @retval Errc::io The manifest could not be written.
+    /// @retval Errc::closed The store is closed.
     template <class Value>
     Result<void> put(KeyView key, const Value& value, const typename S::PutOptions& options = {}) {
         static_assert(

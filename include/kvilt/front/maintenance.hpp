@@ -1,4 +1,4 @@
-// The calls that only the owner of a backend has. Includes no engine.
+// The maintenance operations that are available only to the owner of a backend. Does not include the engine.
 // docs/design/backend.md
 #pragma once
 
@@ -10,22 +10,36 @@
 
 namespace kvilt {
 
-/// Upkeep and closing, for Store, RemoteStore and Database.
+/// The maintenance and shutdown operations that Store, RemoteStore and Database inherit.
 ///
-/// A call that the backend cannot support does not compile, and the diagnostic says why.
-///
-/// @retval Errc::closed The store was closed or moved from.
+/// Calling an operation that the store's policies do not support is a compile-time error.
 template <class Derived>
 class Maintenance {
 public:
-    /// Writes the content of the memtables to SSTables, which also empties the write-ahead log.
+    /// Flushes the memtables to SSTables and waits for the flush to finish. This also empties the write-ahead log
+    /// (WAL).
+    ///
+    /// @retval Errc::read_only The store was opened read-only, or an earlier write failed. See resume().
+    /// @retval Errc::full There is not enough disk space for the new SSTables.
+    /// @retval Errc::io A file operation failed.
+    /// @retval Errc::corruption A record in the WAL is damaged.
+    /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> flush() {
         static_assert(offers(Capability::tables), "kvilt: this store has no SSTables to flush to: add table::Lsm.");
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (offers(Capability::tables)) return detail::BackendAccess::backend(self()).flush();
     }
 
-    /// Rewrites all data without overwritten and erased records. Without SSTables, writers wait until it has finished.
+    /// Rewrites all data to reclaim the space of overwritten, erased and expired records, and waits for it to finish.
+    ///
+    /// With table::Lsm, this flushes the memtables and merges all SSTables into one sorted run. Without SSTables, it
+    /// cleans every log segment, and writers are blocked in the meantime. Data that a snapshot can still see is kept.
+    ///
+    /// @retval Errc::read_only The store was opened read-only, or an earlier failure has stopped writes. See resume().
+    /// @retval Errc::full There is not enough space for the rewritten data.
+    /// @retval Errc::io A file operation failed.
+    /// @retval Errc::corruption An input file is damaged. The store becomes read-only.
+    /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> compact() {
         static_assert(offers(Capability::embedded),
                       "kvilt: the data of this store is on servers, so compact it with their own tools.");
@@ -33,8 +47,18 @@ public:
         if constexpr (offers(Capability::embedded)) return detail::BackendAccess::backend(self()).compact();
     }
 
-    /// Writes a copy of the store as of one moment to `directory`, which must be empty or absent. The copy opens as a
-    /// store of the same composition.
+    /// Writes a consistent point-in-time copy of the store to `directory`, which must be empty or not yet exist.
+    ///
+    /// The checkpoint can be opened as an independent store with the same policies. With table::Lsm, the memtables are
+    /// flushed first and the SSTables are hard-linked.
+    ///
+    /// @retval Errc::exists `directory` is not empty.
+    /// @retval Errc::read_only The memtables need to be flushed, but the store is read-only.
+    /// @retval Errc::invalid_argument This is a Database that wraps a remote or replicated store.
+    /// @retval Errc::full There is not enough disk space.
+    /// @retval Errc::io A file operation failed.
+    /// @retval Errc::corruption A file of the store is damaged.
+    /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> checkpoint(const std::string& directory) {
         static_assert(offers(Capability::checkpoints),
                       "kvilt: only a store with files and without replicas has checkpoints: see <kvilt/backup.hpp> for "
@@ -44,22 +68,31 @@ public:
             return detail::BackendAccess::backend(self()).checkpoint(directory);
     }
 
-    /// Reads all files of the store and verifies their checksums.
+    /// Reads the manifest, the WAL and all SSTables in full, and verifies their checksums.
     ///
-    /// @return The number of bytes read.
+    /// @return The number of bytes verified.
     /// @retval Errc::corruption A file is damaged.
+    /// @retval Errc::not_found A file has been deleted.
+    /// @retval Errc::io A file could not be read.
+    /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<std::uint64_t> verify() const {
         static_assert(offers(Capability::files), "kvilt: this store keeps no files here, so it has none to verify.");
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (offers(Capability::files)) return detail::BackendAccess::backend(self()).verify();
     }
 
-    /// Makes a store writable again that has become read-only. Remove the cause first.
+    /// Makes the store writable again after a failure has made it read-only. Fix the cause of the failure first.
     ///
-    /// After a failed write or sync, it writes to new files what is in memory and may not be durable. After a flush, a
-    /// compaction or log cleaning has met damage, it runs verify().
+    /// After a failed write or sync, resume() rewrites any data that may not be durable from memory to new files. If a
+    /// flush, a compaction or log cleaning found corrupt data, resume() runs verify(). If the call fails, the store
+    /// stays read-only.
     ///
-    /// @retval Errc::corruption The damage is still there: restore a backup, or see <kvilt/salvage.hpp>.
+    /// @retval Errc::full The disk is still full.
+    /// @retval Errc::io File operations are still failing.
+    /// @retval Errc::corruption A file is still damaged. Restore a backup or use salvage().
+    /// @retval Errc::read_only The store was opened read-only.
+    /// @retval Errc::not_found The store's files were deleted while it was open.
+    /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> resume() {
         static_assert(offers(Capability::files),
                       "kvilt: this store keeps no files here, so no failed write makes it read-only.");
@@ -67,13 +100,20 @@ public:
         if constexpr (offers(Capability::files)) return detail::BackendAccess::backend(self()).resume();
     }
 
-    /// Makes every acknowledged write durable, and releases files, locks and connections, even if it returns an error.
+    /// Makes all acknowledged writes durable, then releases the store's files, locks and connections.
     ///
-    /// Every later call fails with Errc::closed, also through maps, scans and other handles; an uncommitted bulk load
-    /// is dropped. A store that is destroyed without close() keeps what is in its write-ahead log.
+    /// The store is closed even if the call returns an error, unless that error is Errc::invalid_argument. Later
+    /// operations fail with Errc::closed, including operations on maps, scans and other handles, and any uncommitted
+    /// bulk load is discarded. If a store is destroyed without close(), the contents of its WAL are recovered by the
+    /// next open().
     ///
-    /// @retval Errc::invalid_argument A callback of this store has called it. The store stays open:
-    /// docs/reference/threads.md.
+    /// @retval Errc::invalid_argument close() was called from one of this store's callbacks or transactions. The store
+    ///     stays open. See docs/reference/threads.md.
+    /// @retval Errc::io The final writes could not be made durable.
+    /// @retval Errc::full The disk filled up during the final writes.
+    /// @retval Errc::read_only An earlier failure had made the store read-only.
+    /// @retval Errc::not_found The store's files were deleted while it was open.
+    /// @retval Errc::closed The store was already closed.
     [[nodiscard]] Result<void> close() {
         KVILT_TRY(detail::BackendAccess::check(self()));
         KVILT_TRY(detail::check_may_close(detail::BackendAccess::backend(self())));

@@ -1,4 +1,4 @@
-// The typed reads that stores, snapshots, transactions and clients share. Includes no engine.
+// The typed read operations shared by stores, snapshots, transactions and clients. Does not include the engine.
 // docs/design/backend.md
 #pragma once
 
@@ -27,7 +27,7 @@ class SnapshotGuard;
 
 namespace detail {
 
-// The type of a read's last argument if it is omitted or a braced list. Without replicas it is empty, and so free.
+// The type of a read's last argument when it is omitted or braced. Without replication it is empty and costs nothing.
 template <class S>
 using ReadOptionsOf =
     std::conditional_t<Provides<BackendIn<S>, Capability::consistency_levels>, ReadOptions, NoOptions>;
@@ -78,35 +78,49 @@ Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B>
 
 } // namespace detail
 
-/// The reads of a store's own keys. Store, Snapshot, Transaction and all other front ends inherit them from here.
+/// The key-value read operations that Store, Database, Snapshot, Transaction and the other front ends inherit.
 ///
-/// A call that the backend cannot support does not compile, and the diagnostic says why; docs/design/backend.md has the
-/// table. Calls keep no references to their arguments, and are as thread-safe as `Derived` says.
+/// These operations address the store's own key space, which is separate from its maps and tables. They keep no
+/// references to their arguments and have the thread safety of `Derived`. Calling an operation that the store's
+/// policies do not support is a compile-time error; docs/design/backend.md lists the requirements of each.
 ///
-/// With replicas, each call takes a consistency level as its last argument: a tag such as `level::quorum`, which the
-/// compiler checks, or `{.level = ...}`. A read never answers at a weaker level than it was asked for.
+/// On a ring, each operation accepts a consistency level as its last argument: either a tag such as `level::quorum`,
+/// which is checked at compile time, or `{.level = ...}`, which is checked at run time. A read fails rather than fall
+/// back to a weaker level.
 ///
-/// `Derived` supplies `backend_` and `check_usable()` to detail::BackendAccess, and may hide read_point().
+/// **Common read errors.** A missing key is not an error. Any read can fail with the following codes:
 ///
-/// @retval Errc::closed The store was closed or destroyed, or this object was moved from.
-/// @retval Errc::invalid_argument The key belongs to a map or table, or the store does not offer the level.
-/// @retval Errc::unavailable Too few replicas or no server could be reached.
+/// - Errc::closed: the store was closed or destroyed, or this object was moved from.
+/// - Errc::io: an SSTable could not be read, or a server rejected the request.
+/// - Errc::corruption: stored data failed its checksum or could not be decoded.
+/// - Errc::unavailable: too few replicas, or no server, could be reached.
+/// - Errc::gap: on etcd, the revision of a snapshot or scan has been compacted away.
+///
+/// @tparam Derived The front end. It exposes `backend_` and `check_usable()` to `detail::BackendAccess`, and may define
+///     its own read_point().
 template <class Derived>
 class Reads {
 public:
     /// Returns the value of `key`, or an empty optional if the key is absent. Costs one point lookup.
     ///
-    /// As a std::string, any value is returned as its stored bytes.
-    ///
-    /// @retval Errc::incompatible The value was put as another type.
-    /// @retval Errc::siblings A ring with vector clocks has several concurrent values: call fetch().
+    /// @tparam Value The type that the value was stored as. The default, `std::string`, returns the raw bytes of any
+    ///     value.
+    /// @retval Errc::incompatible The value was stored as a different type.
+    /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent values. Use Store::fetch().
+    /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class Value = std::string, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<std::optional<Value>> get(KeyView key, Level level = {}) const {
         KVILT_TRY(check_readable(key));
         return detail::read_value<Value>(backend(), key, read_at(level));
     }
 
-    /// Returns whether `key` is present. Costs one point lookup, and copies nothing.
+    /// Returns true if `key` exists. Costs one point lookup and does not copy the value.
+    ///
+    /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<bool> contains(KeyView key, Level level = {}) const {
         KVILT_TRY(check_readable(key));
@@ -115,9 +129,16 @@ public:
         return found;
     }
 
-    /// Calls use(Bytes) with the value of `key` in place, and returns whether the key is present.
+    /// Reads the value of `key` without copying it, by passing its bytes to `use(Bytes)`.
     ///
-    /// The bytes are valid until `use` returns, which may write to the store, but must not close or destroy it.
+    /// The bytes are valid only until `use` returns. The callback may write to the store, but must not close or destroy
+    /// it.
+    ///
+    /// @return true if the key exists and `use` was called; false otherwise.
+    /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent values. Use Store::fetch().
+    /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class Use, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard, gnu::always_inline]] Answer<bool> view(KeyView key, Use&& use, Level level = {}) const {
         KVILT_TRY(check_readable(key));
@@ -126,9 +147,17 @@ public:
         return detail::view_value(backend(), key, at, use);
     }
 
-    /// Returns what get() returns for each key, in order, but overlaps the lookups where the backend can.
+    /// Looks up several keys at once, overlapping the lookups where the backend supports it.
     ///
-    /// `keys` is a braced list, or a vector, array or span of strings. To read them as of one moment, use a snapshot.
+    /// `keys` can be a braced list, or a vector, array or span of strings. The lookups are not atomic as a group; use a
+    /// snapshot if you need a consistent view.
+    ///
+    /// @return One element per key, in the same order. The element is empty if the key is absent.
+    /// @retval Errc::incompatible A value was stored as a type other than `Value`.
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use Store::fetch().
+    /// @retval Errc::invalid_argument A key is reserved for maps and tables, or the consistency level is unsupported.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class Value = std::string, class Keys = std::initializer_list<KeyView>, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(const Keys& keys, Level level = {}) const {
@@ -146,12 +175,20 @@ public:
         return values;
     }
 
-    /// Calls use(n, Bytes) with the value of each keys[n] that is present, in order. See view() and get_many().
+    /// Looks up several keys like get_many(), but without copying the values.
+    ///
+    /// Calls `use(n, Bytes)` in order for each `keys[n]` that exists. The callback has the same restrictions as in
+    /// view().
+    ///
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use Store::fetch().
+    /// @retval Errc::invalid_argument A key is reserved for maps and tables, or the consistency level is unsupported.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class Keys = std::initializer_list<KeyView>, class Use, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Result<void> view_many(const Keys& keys, Use&& use, Level level = {}) const {
         KVILT_TRY(detail::BackendAccess::check_usable(self()));
-        const std::span given(keys); // not any range: one that makes its strings on the fly would leave views dangling
+        const std::span given(keys); // contiguous only: a range that generates strings would leave dangling views
         std::vector<Bytes> converted;
         std::span<const Bytes> wanted;
         if constexpr (std::same_as<typename decltype(given)::value_type, Bytes>) {
@@ -168,9 +205,13 @@ public:
                                  [&](std::size_t n, const Record& record) { use(n, record.cell.value); });
     }
 
-    /// Returns the remaining TTL of `key`. Costs one point lookup.
+    /// Returns the remaining time to live (TTL) of `key`. Costs one point lookup.
     ///
-    /// @return `forever` if the value has no TTL; an empty optional if the key is absent or has expired.
+    /// @return The time until the value expires, `forever` if it has no TTL, or an empty optional if the key is absent
+    ///     or has expired.
+    /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<RemainingTtl> ttl(KeyView key, Level level = {}) const {
         constexpr bool expires = Provides<detail::BackendIn<Self>, Capability::expires>;
@@ -180,11 +221,18 @@ public:
         if constexpr (expires) return backend().ttl(key, read_at(level));
     }
 
-    /// Returns the entries of `range`, or all, in key order: `for (auto [key, value] : store.scan(prefix("a"))) ...`
+    /// Returns a ScanRange over the entries in `range`, in key order. By default it covers the whole store.
     ///
-    /// The result is a ScanRange, which shows the store as of this call; its reverse() begins with the last entry. A
-    /// ring is read page by page, each page as of its own moment. `Key` decodes keys that kvilt::key() has encoded.
-    /// Errors, also during the loop, are thrown as kvilt::Exception.
+    ///     for (auto [key, value] : store.scan(prefix("user/"))) ...
+    ///
+    /// The scan sees a consistent snapshot taken at the time of this call, except on a ring, where each page of results
+    /// is read separately. Call `reverse()` on the result to iterate backwards.
+    ///
+    /// @tparam Key The type to decode keys as, if they were encoded with kvilt::key(). The default, Bytes, does not
+    ///     copy.
+    /// @tparam Value The type to decode values as. The default, Bytes, does not copy.
+    /// @throws Exception If this call or a later step of the iteration fails. The codes are the same as for the
+    ///     overload that takes a visitor.
     template <class Key = Bytes, class Value = Bytes, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] auto scan(Range range = all(), Level level = {}) const {
@@ -200,20 +248,29 @@ public:
             });
     }
 
-    /// Calls visit(key, value) for each entry of `range`, until it returns Visit::stop; it may also return nothing.
-    /// Unlike the other scan(), this one returns its errors.
+    /// Calls `visit(key, value)` for each entry in `range`, in key order, and returns errors instead of throwing them.
+    ///
+    /// The visitor can return Visit::stop to end the scan early, or return `void` to visit every entry.
+    ///
+    /// @retval Errc::incompatible A key or value was stored as a type other than `Key` or `Value`.
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values.
+    /// @retval Errc::invalid_argument The consistency level is unsupported.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class Key = Bytes, class Value = Bytes, class Visitor, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
         requires(!detail::ReadLevel<std::remove_cvref_t<Visitor>>)
     [[nodiscard]] Result<void> scan(Range range, Visitor&& visit, Level level = {}) const {
         KVILT_TRY(detail::BackendAccess::check_usable(self()));
-        if constexpr (!std::is_void_v<decltype(scan<Key, Value>(Range(), level))>) { // else it has said why
+        if constexpr (!std::is_void_v<decltype(scan<Key, Value>(Range(), level))>) { // avoids a second diagnostic
             auto cursor = scan<Key, Value>(std::move(range), level).release();
             return detail::visit_entries<Key, Value>(cursor, detail::Direction::forward, visit);
         }
     }
 
-    /// Returns a Snapshot of the current state. Throws kvilt::Exception after close().
+    /// Returns a Snapshot, a consistent read-only view of the current state.
+    ///
+    /// @throws Exception With Errc::closed if the store is closed.
     [[nodiscard]] auto snapshot() const {
         using B = detail::BackendIn<Derived>;
         static_assert(Provides<B, Capability::snapshots>,
@@ -224,7 +281,7 @@ public:
     }
 
 protected:
-    /// The snapshot that reads see, or null for the newest state.
+    /// Returns the snapshot to read from. This default returns null, which selects the latest state.
     static constexpr std::nullptr_t read_point() noexcept { return nullptr; }
 
 private:
@@ -242,8 +299,8 @@ private:
         return ReadAtOf<B>{self().read_point(), detail::level_of<B>(level)};
     }
 
-    // Keeps the bytes that a callback sees valid, whatever it calls. A local engine needs nothing for that: its epoch
-    // pin keeps the record alive, and tells close() that a read is running.
+    // Keeps the bytes passed to a callback valid no matter what the callback does. A local engine needs no guard,
+    // because its epoch pin keeps the record alive and tells close() that a read is in progress.
     template <class At>
     [[gnu::always_inline]] auto guard_callback([[maybe_unused]] At& at) const {
         using B = detail::BackendIn<Derived>;

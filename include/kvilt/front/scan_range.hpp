@@ -15,7 +15,9 @@
 
 namespace kvilt {
 
-// Decodes a key or, below, a value. Bytes are not copied and stay valid as long as the source.
+/// Decodes a stored key as a `T`. If `T` is Bytes, the result is a view of `bytes` rather than a copy.
+///
+/// @retval Errc::incompatible The bytes are not a valid encoding of a `T`.
 template <class T>
 Result<T> decode_key(Bytes bytes) {
     if constexpr (std::same_as<T, Bytes>)
@@ -26,6 +28,10 @@ Result<T> decode_key(Bytes bytes) {
         return static_cast<void>(NeedsKeyCodec<T>()), KeyCodec<T>::decode(bytes);
 }
 
+/// Decodes a stored value as a `T`. If `T` is Bytes, the result is a view of `bytes` rather than a copy.
+///
+/// @retval Errc::incompatible The value was stored as a different type.
+/// @retval Errc::corruption The value has the right type but is malformed.
 template <class T>
 Result<T> decode_value(Bytes bytes) {
     if constexpr (std::same_as<T, Bytes>)
@@ -38,11 +44,11 @@ Result<T> decode_value(Bytes bytes) {
 
 namespace detail {
 
-// The cursor of a scan that was handed to the user. When its store is closed, it ends with Errc::closed.
+// Wraps a cursor that is handed to the user, so that it fails with Errc::closed once its store is closed.
 template <Cursor Inner>
 class LeasedCursor {
 public:
-    // make() returns the cursor. It is not called if the lifetime has ended.
+    // make() creates the cursor. It is not called if the store is already closed.
     template <class Make>
     LeasedCursor(const std::shared_ptr<Lifetime>& lifetime, Make make) : lease_(lifetime, std::move(make)) {
         static_assert(Cursor<LeasedCursor>);
@@ -56,7 +62,7 @@ public:
     [[gnu::always_inline]] bool prev() { return is_open() && lease_.unchecked().prev(); }
     Result<void> status() const { return is_open() ? Result<void>(lease_.unchecked().status()) : lease_.check(); }
 
-    // Calls step(cursor) with the cursor inside, while that returns true and the store is open.
+    // Calls step(cursor) on the wrapped cursor until it returns false or the store is closed.
     template <class Step>
     [[gnu::always_inline]] void repeat(Step step) {
         lease_.repeat(step);
@@ -86,7 +92,7 @@ template <class Visitor, class... Arguments>
         return visit(std::forward<Arguments>(arguments)...) != Visit::stop;
 }
 
-// The loop of ScanRange::for_each(). Always inlined, so that a constant direction costs no test in each step.
+// The loop of ScanRange::for_each(). Always inlined, so that a constant direction needs no branch per step.
 template <class Key, class Value, class Leased, class Visitor>
 [[gnu::always_inline]] inline Result<void> visit_entries(Leased& leased, Direction direction, Visitor& visit) {
     std::optional<Result<void>> stopped;
@@ -107,44 +113,60 @@ template <class Key, class Value, class Leased, class Visitor>
 
 } // namespace detail
 
-/// A move-only std::ranges::input_range of std::pair<Key, Value>, in key order, as of the moment when it was made. If
-/// `Key` is void, as for the rows of a table, the elements are the values alone.
+/// A single-pass range over the entries of a scan, in key order, as they were when the scan was created.
 ///
-/// Bytes in a pair are valid until the next step or until the store is closed. For one thread at a time. The range may
-/// outlive its store. Iterators throw errors as kvilt::Exception, so a loop never ends early in silence; for_each()
-/// returns them.
+/// This is a move-only `std::ranges::input_range` of `std::pair<Key, Value>`. If `Key` is `void`, as it is for the rows
+/// of a table, the elements are just the values. Elements of type Bytes are views that remain valid until the scan
+/// advances or the store is closed.
 ///
-/// @retval Errc::closed The store was closed or destroyed, or the transaction has ended.
-/// @retval Errc::invalid_argument begin(), for_each() or reverse() was called after reading had begun.
+/// Only one thread at a time may use a range. It may outlive its store, in which case reading it fails with
+/// Errc::closed. Iterators throw errors as Exception, so a loop never ends early without notice; use for_each() to have
+/// errors returned instead.
 template <class Cursor, class Key = Bytes, class Value = Bytes>
 class ScanRange {
 public:
+    /// Wraps `cursor`. Applications obtain a range from `scan()` instead of constructing one.
     explicit ScanRange(Cursor cursor, detail::Direction direction = detail::Direction::forward)
         : cursor_(std::move(cursor)), direction_(direction) {}
+    /// Takes over another scan and its position.
     ScanRange(ScanRange&&) noexcept = default;
+    /// Releases this scan and takes over another.
     ScanRange& operator=(ScanRange&&) noexcept = default;
 
-    /// Returns the same elements in the opposite order.
+    /// Returns a range over the same elements in the opposite order.
+    ///
+    /// @throws Exception With Errc::invalid_argument if iteration has already started.
     ScanRange reverse() && {
         if (begun_) Result<void>(detail::scan_has_begun()).value();
         direction_ = opposite(direction_);
         return std::move(*this);
     }
 
-    /// An input iterator. `Pointer` points to the range, and may own it.
+    /// An input iterator over a ScanRange.
+    ///
+    /// @tparam Pointer A raw or owning pointer to the range.
     template <class Pointer>
     class BasicIterator {
     public:
+        /// Marks the iterator as single-pass.
         using iterator_concept = std::input_iterator_tag;
+        /// A key-value pair, or just the value if `Key` is `void`.
         using value_type = std::conditional_t<std::is_void_v<Key>, Value, std::pair<Key, Value>>;
+        /// The difference type that `std::input_iterator` requires.
         using difference_type = std::ptrdiff_t;
 
+        /// Creates an iterator that belongs to no range. It can only be assigned to or destroyed.
         BasicIterator() = default;
+        /// Starts iterating over `range`. Throws in the same cases as ScanRange::begin().
         explicit BasicIterator(Pointer range) : range_(std::move(range)) {
             if (std::exchange(range_->begun_, true)) Result<void>(detail::scan_has_begun()).value();
             range_->step();
         }
 
+        /// Decodes and returns the current element.
+        ///
+        /// @throws Exception With Errc::incompatible or Errc::corruption if decoding fails, or Errc::closed if the
+        ///     store is closed.
         value_type operator*() const {
             const Cursor& cursor = range_->cursor_;
             if (!cursor.is_open()) [[unlikely]]
@@ -154,11 +176,14 @@ public:
             else
                 return {decoded(decode_key<Key>(cursor.key())), decoded(decode_value<Value>(cursor.value()))};
         }
+        /// Advances to the next element. Throws Exception if the read fails; ScanRange::for_each() lists the codes.
         BasicIterator& operator++() {
             range_->step();
             return *this;
         }
+        /// Advances to the next element, like the prefix form.
         void operator++(int) { ++*this; }
+        /// Returns true once the iterator has passed the last element.
         friend bool operator==(const BasicIterator& iterator, std::default_sentinel_t) { return iterator.done(); }
 
     private:
@@ -166,16 +191,28 @@ public:
 
         Pointer range_ = nullptr;
     };
+    /// The iterator that begin() returns. It must not outlive the range.
     using Iterator = BasicIterator<ScanRange*>;
 
-    // The cursor below, for a range of other types.
+    /// Gives up the underlying cursor, for example to wrap it in a range with different element types.
     Cursor release() && { return std::move(cursor_); }
 
+    /// Starts the iteration. A range can be iterated only once.
+    ///
+    /// @throws Exception In the cases where for_each() returns an error.
     Iterator begin() { return Iterator(this); }
+    /// Returns the sentinel that marks the end of the range.
     std::default_sentinel_t end() const noexcept { return {}; }
 
-    /// Calls visit(key, value) for each element, or visit(value) if `Key` is void, until it returns Visit::stop. It may
-    /// also return nothing. Errors are returned, not thrown.
+    /// Calls `visit(key, value)` for each element, or `visit(value)` if `Key` is `void`.
+    ///
+    /// The visitor can return Visit::stop to end the scan early, or return `void` to visit every element.
+    ///
+    /// @retval Errc::invalid_argument Iteration has already started.
+    /// @retval Errc::incompatible A key or value was stored as a different type.
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values.
+    /// @retval Errc::closed The store is closed, or the scan's transaction has ended.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class Visitor>
     Result<void> for_each(Visitor&& visit) {
         if (std::exchange(begun_, true)) return detail::scan_has_begun();
@@ -200,7 +237,7 @@ private:
 
 namespace detail {
 
-// The range of the cursor that make() returns. If the lifetime has ended, reading the range fails with Errc::closed.
+// Builds a range from the cursor that make() returns. If the store is closed, reading it fails with Errc::closed.
 template <class Key, class Value, class Make>
 auto make_scan_range(const std::shared_ptr<Lifetime>& lifetime, Make make) {
     using Leased = LeasedCursor<decltype(make())>;

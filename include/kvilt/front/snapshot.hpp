@@ -1,4 +1,4 @@
-// A snapshot: the store as it was at one moment.
+// Snapshots: consistent point-in-time views of a store.
 #pragma once
 
 #include <kvilt/detail/backend/operations.hpp>
@@ -12,7 +12,8 @@
 
 namespace kvilt {
 
-// Keeps a snapshot registered with a backend, which must outlive it. For the library's own reads; users get a Snapshot.
+/// @cond
+// Keeps a snapshot registered with a backend, which must outlive the guard. For internal reads; users get a Snapshot.
 template <class Backend>
 class SnapshotGuard {
 public:
@@ -38,32 +39,37 @@ private:
     typename Backend::ReadPoint at_;
     detail::CreatorProcess creator_{};
 };
+/// @endcond
 
-/// A consistent read-only view (MVCC): reads see exactly the commits before the snapshot was taken.
+/// A consistent, read-only view of a store at a point in time (MVCC). Obtain one from Reads::snapshot().
 ///
-/// It inherits its operations from Reads. The store keeps what the snapshot sees until the snapshot and its copies are
-/// destroyed or the store is closed. Several threads may read from it if the store allows several threads. It may
-/// outlive the store.
+/// A snapshot sees every commit made before it was taken and none made after. Its read operations are inherited from
+/// Reads. The store retains the versions that the snapshot can see until its last copy is destroyed or the store is
+/// closed, so a long-lived snapshot delays space reclamation.
 ///
-/// @retval Errc::closed The store was closed or destroyed, or the snapshot was moved from.
+/// Snapshots are cheap to copy, and can be shared between threads if the store itself can. A snapshot may outlive its
+/// store. Reads fail with Errc::closed once the store is closed or the snapshot has been moved from.
 template <class Backend>
 class Snapshot : public Reads<Snapshot<Backend>> {
 public:
+    /// Takes a snapshot of `backend`. Applications call Reads::snapshot() instead.
     explicit Snapshot(detail::BackendRef<Backend> backend)
         : backend_(std::move(backend)), at_(std::make_shared<const Guard>(backend_.lifetime(), [this] {
               return SnapshotGuard<Backend>(*backend_);
           })) {}
 
-    /// Returns the map or table as of this snapshot, with all its reads: `snapshot.in(links).get("k3x")`.
+    /// Returns a read-only view of a map or table as of this snapshot: `snapshot.in(links).get("k3x")`.
     ///
-    /// The result and its queries keep the snapshot alive. Throws kvilt::Exception if the collection belongs to another
-    /// store. A query by an index that is newer than the snapshot fails with Errc::incompatible.
+    /// The view and its queries keep the snapshot alive. Querying an index that was created after the snapshot was
+    /// taken fails with Errc::incompatible.
+    ///
+    /// @throws Exception With Errc::invalid_argument if the collection belongs to a different store.
     template <class Collection>
     [[nodiscard]] auto in(const Collection& collection) const {
         return detail::CollectionAccess::in_snapshot(collection, backend_, at_);
     }
 
-    /// Returns a copy, so that code which takes a snapshot of any front end stays at this one's state.
+    /// Returns a copy of this snapshot, so that generic code that calls `snapshot()` keeps seeing the same state.
     [[nodiscard]] Snapshot snapshot() const { return *this; }
 
 private:

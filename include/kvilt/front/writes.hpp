@@ -1,4 +1,4 @@
-// The typed writes that stores, transactions and clients share. Includes no engine.
+// The typed write operations shared by stores, transactions and clients. Does not include the storage engine.
 // docs/design/backend.md
 #pragma once
 
@@ -16,34 +16,67 @@
 
 namespace kvilt {
 
-/// The writes of a store's own keys. Store, Transaction and all other front ends that write inherit them from here.
+/// The key-value write operations that Store, Database, Transaction and the other writable front ends inherit.
 ///
-/// A call that the backend cannot support does not compile, and the diagnostic says why; docs/design/backend.md has the
-/// table. Calls keep no references to their arguments, and are as thread-safe as `Derived` says. With `{.sync = true}`,
-/// a write survives power loss when the call returns. In a transaction, the error of any write also fails the commit.
+/// These operations address the store's own key space, which is separate from its maps and tables. They keep no
+/// references to their arguments and have the thread safety of `Derived`. Calling an operation that the store's
+/// policies do not support is a compile-time error; docs/design/backend.md lists the requirements of each.
 ///
-/// `Derived` supplies `PutOptions`, `EraseOptions` and `PutResult`, and to detail::BackendAccess `backend_` and
-/// `check_not_forked()`. A transaction also supplies `keep_error()`.
+/// With `{.sync = true}`, a write is durable against power loss by the time the call returns. Inside a transaction,
+/// writes are buffered, and any write error also fails the commit.
 ///
-/// @retval Errc::closed The store was closed or destroyed, or this object was moved from.
-/// @retval Errc::invalid_argument The key exceeds 64 KiB or belongs to a map or table, or the value exceeds 1 GiB.
-/// @retval Errc::read_only The store was opened read-only, or an earlier write has failed: see resume().
-/// @retval Errc::unavailable Too few replicas or no server could be reached. Nothing was written.
-/// @retval Errc::unknown With replicas or servers: the write may have happened, or may still happen.
+/// **Common write errors.** Any write can fail with the following codes:
+///
+/// - Errc::closed: the store was closed, destroyed or moved from, or was opened before the process forked.
+/// - Errc::read_only: the store was opened read-only, or an earlier failure has stopped writes. See
+///   Maintenance::resume().
+/// - Errc::full: the disk is full or the memory budget is exhausted.
+/// - Errc::io: a file operation failed, or a server rejected the request.
+/// - Errc::corruption: the write had to read or compact data that turned out to be damaged.
+/// - Errc::invalid_option: `sync` was requested, but the store has no write-ahead log (WAL) to sync.
+/// - Errc::unavailable: too few replicas, or no server, could be reached. Nothing was written.
+/// - Errc::unknown: replicas or a server did not respond in time. The write may have been applied, or may still be
+///   applied later.
+///
+/// If writing or syncing the WAL fails with Errc::io or Errc::full, the store becomes read-only, and the write may or
+/// may not be present after the store is reopened.
+///
+/// @tparam Derived The front end. It defines `PutOptions`, `EraseOptions` and `PutResult`, and exposes `backend_` and
+///     `check_not_forked()` to `detail::BackendAccess`. A transaction also defines `keep_error()`.
 template <class Derived>
 class Writes {
 public:
-    /// Writes `value` under `key`. In a store with TTLs, `options` may set one; otherwise the value has none.
+    /// Stores `value` under `key`, replacing any existing value.
     ///
-    /// @retval Errc::conflict On a ring with versions: `options.context` is not that of the current version.
-    /// @retval Errc::invalid_argument On a ring: `options.context` was not read from `key`. Nothing is written.
+    /// If the store supports TTLs, `options` can set one. Otherwise the new value never expires, even if the old value
+    /// had a TTL.
+    ///
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds 1
+    ///     GiB. On a ring, also if `options.context` was not read from this key or the consistency level is
+    ///     unsupported.
+    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::siblings On a ring with vector clocks, the key already has the maximum number of siblings.
+    /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
     template <class Value, class Self = Derived>
     [[nodiscard]] typename Self::PutResult put(KeyView key, const Value& value,
                                                const typename Self::PutOptions& options = {}) {
         return write(key, value, Always(), options);
     }
 
-    /// Writes to a ring at a consistency level that the compiler checks: `put(key, value, level::all)`.
+    /// Stores `value` under `key` on a ring, at a consistency level that is checked at compile time.
+    ///
+    /// For example, `put(key, value, level::all)` waits for every replica.
+    ///
+    /// @retval Errc::invalid_argument The key or value is too large, or the key is reserved for maps and tables.
+    /// @retval Errc::conflict With conflict::Version, the key already exists, so the write needs a context.
+    /// @retval Errc::siblings With vector clocks, the key already has the maximum number of siblings.
+    /// @retval Errc::clock_ahead The write's timestamp is more than `drift_max` ahead of a node's clock.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
     template <class Value, ConsistencyLevel level, class Self = Derived>
     [[nodiscard]] typename Self::PutResult put(KeyView key, const Value& value, LevelTag<level> tag) {
         using B = detail::BackendIn<Self>;
@@ -52,29 +85,51 @@ public:
         if constexpr (ring) return put(key, value, {.level = detail::level_of<B>(tag)});
     }
 
-    /// Removes `key` and its value. Erasing an absent key succeeds.
+    /// Removes `key` and its value. Erasing a key that does not exist is not an error.
+    ///
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables. On a ring, also if
+    ///     `options.context` was not read from this key or the consistency level is unsupported.
+    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
     template <class Self = Derived>
     [[nodiscard]] typename Self::PutResult erase(KeyView key, const typename Self::EraseOptions& options = {}) {
         return write(key, NoValue(), Always(), options);
     }
 
-    /// Atomically writes `value` if `key` is absent.
+    /// Atomically stores `value` under `key` unless the key already exists. Not available on a ring.
     ///
-    /// @return Whether it wrote.
+    /// Costs one point lookup, plus one write on success.
+    ///
+    /// @return true if the value was stored; false if the key already exists.
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds 1
+    ///     GiB.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
     template <class Value, class Self = Derived>
     [[nodiscard]] Answer<bool> put_if_absent(KeyView key, const Value& value,
                                              const typename Self::PutOptions& options = {}) {
         return write(key, value, Equals(), options);
     }
 
-    /// Atomically replaces the value of `key` if it currently equals `expected`.
+    /// Atomically replaces the value of `key` if it currently equals `expected`. Not available on a ring.
     ///
-    /// Values are compared by their encoded bytes; a string stands for any value with these bytes, as in get(). The new
-    /// value keeps the TTL of the old one unless `options` sets one. Costs one point lookup and, on success, one write.
-    /// If the values differ and `expected` is no string, a second lookup checks the type.
+    /// Values are compared by their encoded bytes, so a string matches any value with the same bytes. The new value
+    /// inherits the TTL of the old one unless `options` sets a new TTL.
     ///
-    /// @return true if the value was replaced; false if the key is absent or holds another value.
-    /// @retval Errc::incompatible The value was put as another type than `Expected`, so they can never be equal.
+    /// Costs one point lookup, plus one write on success. If the values differ and `expected` is not a string, a second
+    /// lookup checks the type of the stored value.
+    ///
+    /// @return true if the value was replaced; false if the key is absent or holds a different value.
+    /// @retval Errc::incompatible The value was stored as a type other than `Expected`, so it can never match.
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds 1
+    ///     GiB.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
     template <class Expected, class Value, class Self = Derived>
     [[nodiscard]] Answer<bool> compare_and_set(KeyView key, const Expected& expected, const Value& desired,
                                                const typename Self::PutOptions& options = {}) {
@@ -89,12 +144,19 @@ public:
         return written;
     }
 
-    /// Writes everything in the batch or nothing, even if the process crashes and if the keys are in several shards.
+    /// Applies all writes in `batch` atomically, even across shards and even if the process crashes.
     ///
-    /// Redis takes a remote::TaggedBatch instead of a Batch.
+    /// The batch is not modified and can be reused. Batches are not available on a ring, and Redis requires a
+    /// remote::TaggedBatch instead of a Batch. If adding a write to the batch failed earlier, apply() returns that
+    /// error and writes nothing.
     ///
-    /// @retval Errc::invalid_argument The batch exceeds 2 GiB, or changes maps or tables of another store.
-    /// @retval Errc::conflict The definition of a map or table has changed since the batch was filled.
+    /// @retval Errc::invalid_argument The batch exceeds 2 GiB, contains an oversized key or value or a reserved key, or
+    ///     writes to a map or table of a different store.
+    /// @retval Errc::conflict The schema or indexes of a map or table changed after the batch was built. Rebuild the
+    ///     batch.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
     template <class AnyBatch = Batch>
     [[nodiscard]] Result<void> apply(const AnyBatch& batch, const WriteOptions& options = {}) {
         constexpr bool commits = Provides < detail::BackendIn<Derived>,
@@ -109,10 +171,16 @@ public:
             return commit(batch, options);
     }
 
-    /// Atomically removes all keys of `range`: `store.erase_range(prefix("2025-"))`. Maps and tables keep their rows.
+    /// Atomically removes all keys in `range`, for example `store.erase_range(prefix("2025-"))`.
     ///
-    /// Except in a transaction, the cost does not depend on the number of keys, and later scans skip them at once.
-    /// Their space is reclaimed in the background.
+    /// Maps and tables are not affected. Outside a transaction, the cost does not depend on the number of keys: later
+    /// scans skip the whole range at once, and the space is reclaimed in the background. Inside a transaction, the keys
+    /// are erased one at a time.
+    ///
+    /// @retval Errc::invalid_argument In a transaction, the buffered writes would exceed 2 GiB.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> erase_range(const Range& range, const WriteOptions& options = {}) {
         constexpr bool erases = Provides<detail::BackendIn<Derived>, Capability::range_erase>;
         static_assert(erases, "kvilt: this store cannot erase a range of keys, which needs table::Lsm or memtable::Art "
@@ -126,7 +194,17 @@ public:
             return backend().erase_ranges(detail::range_tombstones(range), options);
     }
 
-    /// Returns when every acknowledged write survives power loss; on servers, as far as their engine promises that.
+    /// Blocks until every acknowledged write is durable against power loss.
+    ///
+    /// For a remote store, the guarantee is only as strong as the server's. If the sync fails, a local store becomes
+    /// read-only.
+    ///
+    /// @retval Errc::io The WAL could not be synced.
+    /// @retval Errc::full The disk filled up while the WAL was being synced.
+    /// @retval Errc::read_only An earlier write or sync failed. See Maintenance::resume().
+    /// @retval Errc::not_found The store's files were deleted while it was open.
+    /// @retval Errc::unavailable A remote server could not be reached.
+    /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> sync() {
         constexpr bool syncs = Provides<detail::BackendIn<Derived>, Capability::syncs>;
         static_assert(syncs, "kvilt: there is nothing to sync here: call sync() on a store with a write-ahead log, "
@@ -144,7 +222,7 @@ private:
     template <class Condition, class Self>
     using ResultOfWrite = std::conditional_t<std::same_as<Condition, Always>, typename Self::PutResult, Result<bool>>;
 
-    // Every write of a single key goes through here. NoValue erases the key.
+    // The common path of all single-key writes. Passing NoValue erases the key.
     template <class Value, class Condition, class Options>
     [[gnu::always_inline]] auto write(Bytes key, const Value& value, Condition condition, const Options& options) {
         constexpr bool possible =
@@ -178,8 +256,8 @@ private:
         return backend().write(key, value, condition, options);
     }
 
-    // compare_and_set() has found other bytes than `expected`. They may still be an equal value, or one of another
-    // type.
+    // Called when the stored bytes differ from `expected`. They may still be an older encoding of an equal value, or a
+    // value of a different type.
     template <class Expected, class Options>
     [[gnu::noinline]] Result<bool> after_mismatch(Bytes key, [[maybe_unused]] Bytes expected,
                                                   [[maybe_unused]] Bytes desired,
@@ -192,7 +270,7 @@ private:
             if (!written || *written) return written;
         }
         if constexpr (requires { Codec::decode(expected); }) {
-            // Any other error of this read is dropped, because "not written" remains the right answer.
+            // Other read errors are ignored, because "not written" is still the correct answer.
             auto stored = detail::read_value<Expected>(backend(), key);
             if (!stored.has_value() && stored.error() == Errc::incompatible) {
                 Result<bool> failed = std::unexpected(std::move(stored).error());
@@ -208,7 +286,7 @@ private:
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (in_transaction()) {
             KVILT_TRY(batch.check_entries(backend().store()));
-            KVILT_TRY(batch.check_fences()); // else the function would run again and again with the same stale batch
+            KVILT_TRY(batch.check_fences()); // otherwise a stale batch would make every retry fail
         } else {
             KVILT_TRY(batch.check_rows(detail::identity_of(backend())));
         }

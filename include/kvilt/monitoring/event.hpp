@@ -1,4 +1,4 @@
-// What a store with a monitor tells its owner: events, and the calls whose latency it measures.
+// The events that a monitored store reports, and the operations whose latency it measures.
 // docs/guides/monitoring.md
 #pragma once
 
@@ -12,61 +12,100 @@
 
 namespace kvilt {
 
+/// The kind of an Event, which determines the meaning of its fields.
 enum class EventKind : std::uint8_t {
-    opened,     // the store was opened; `bytes` were read from the log, and `message` says what a crash had cut off
-    flush,      // a memtable was written to tables; `bytes` is the size of these
-    compaction, // tables were merged; `bytes` is the size of the new ones
-    cleaning,   // segments of the log were freed in a store without tables
-    load,       // a bulk load was committed; `duration` is the time for which writers waited
-    stall,      // a call had to wait because of `cause`
-    error,      // background work has failed, and will be tried again; `message` says why
-    read_only,  // the store takes no more writes; `message` says why
-    resumed,    // resume() has made it writable again
+    /// The store was opened. `bytes` is the amount of log replayed, and `message` describes any torn write discarded.
+    opened,
+    /// A memtable was flushed. `bytes` is the size of the new SSTables.
+    flush,
+    /// SSTables were compacted. `bytes` is the size of the new SSTables.
+    compaction,
+    /// Log cleaning freed segments in a store without SSTables.
+    cleaning,
+    /// A bulk load was committed. `duration` is how long it blocked writers.
+    load,
+    /// An operation had to wait. `cause` gives the reason.
+    stall,
+    /// Background work failed and will be retried. `message` describes the error.
+    error,
+    /// The store stopped accepting writes. `message` gives the reason.
+    read_only,
+    /// `resume()` made the store writable again.
+    resumed,
 };
+/// The name of each EventKind, indexed by its value.
 inline constexpr std::array<std::string_view, 9> event_names{"opened", "flush", "compaction", "cleaning", "load",
                                                              "stall",  "error", "read_only",  "resumed"};
+/// Returns the name of `kind`, such as "flush".
 constexpr std::string_view name_of(EventKind kind) noexcept { return event_names[static_cast<std::size_t>(kind)]; }
 
+/// The name of each StallCause, indexed by its value.
 inline constexpr std::array<std::string_view, stall_causes> stall_names{
     "memtables_full", "compaction_behind", "cleaning_behind", "device_full", "log_file", "maintenance", "sync"};
+/// Returns the name of `cause`, such as "memtables_full".
 constexpr std::string_view name_of(StallCause cause) noexcept { return stall_names[static_cast<std::size_t>(cause)]; }
 
-// The calls of a store and of its maps and tables whose latency a monitor measures.
+/// A kind of operation, on a store or on its maps and tables, whose latency a monitored store measures.
 enum class StoreCall : std::uint8_t {
-    get,             // and view
-    get_many,        // and view_many
-    put,             //
-    erase,           //
-    compare_and_set, // and put_if_absent
-    batch,           // apply, and a write of a row that has an index
-    transaction,     // transact, with the function that it runs
-    scan,            // until the first pair
-    scan_step,       // until the next pair
-    sync,            //
+    /// `get()` and `view()`.
+    get,
+    /// `get_many()` and `view_many()`.
+    get_many,
+    /// An unconditional write of one key.
+    put,
+    /// The removal of one key.
+    erase,
+    /// `compare_and_set()` and `put_if_absent()`.
+    compare_and_set,
+    /// `apply()`, and writes to a table with indexes.
+    batch,
+    /// One attempt of transact(), including the function that it runs.
+    transaction,
+    /// The start of a scan, up to its first entry.
+    scan,
+    /// Advancing a scan to its next entry.
+    scan_step,
+    /// An explicit call to `sync()`.
+    sync,
 };
+/// The name of each StoreCall, indexed by its value.
 inline constexpr std::array<std::string_view, 10> call_names{
     "get", "get_many", "put", "erase", "compare_and_set", "batch", "transaction", "scan", "scan_step", "sync"};
+/// Returns the name of `call`, such as "get".
 constexpr std::string_view name_of(StoreCall call) noexcept { return call_names[static_cast<std::size_t>(call)]; }
 
-// What came of looking for a key in one table. Filters should let most of them be `found` or `skipped`.
+/// The outcome of looking up a key in one SSTable. With effective filters, `not_found` is rare.
 enum class TableSearch : std::uint8_t {
+    /// The SSTable contained the key.
     found,
-    skipped,   // the filter has said that the table does not have the key
-    not_found, // the table was read, but does not have the key
+    /// The filter ruled out the key, so the SSTable was not read.
+    skipped,
+    /// The SSTable was read but did not contain the key.
+    not_found,
 };
+/// The name of each TableSearch outcome, indexed by its value.
 inline constexpr std::array<std::string_view, 3> search_names{"found", "skipped", "not_found"};
+/// A count for each TableSearch outcome, indexed by its value.
 using TableSearches = std::array<std::uint64_t, search_names.size()>;
 
+/// A notable occurrence in a Monitored store, such as a flush, a write stall or a background error.
 struct Event {
+    /// The kind of event.
     EventKind kind = EventKind::opened;
-    StallCause cause{};                   // of a stall
-    WallTime time{};                      // when it ended
-    std::chrono::microseconds duration{}; // of a flush, compaction or cleaning: only while a thread worked on it
+    /// The reason for a stall. Meaningful only for EventKind::stall.
+    StallCause cause{};
+    /// The time at which the event ended.
+    WallTime time{};
+    /// How long the event lasted. For a flush, compaction or cleaning, only the time spent working is counted.
+    std::chrono::microseconds duration{};
+    /// The amount of data involved. Its meaning depends on `kind`.
     std::uint64_t bytes = 0;
-    std::string directory{}; // of the store, or of the shard; empty if the store is in memory
-    std::string message{};   // a sentence, if there is something to say
+    /// The directory of the store or shard. Empty for an in-memory store.
+    std::string directory{};
+    /// A human-readable explanation, or empty if there is nothing to add.
+    std::string message{};
 
-    // Returns for example "stall memtables_full 12.4 ms in ledger".
+    /// Formats the event as one line, such as "stall memtables_full 12.4 ms in ledger".
     std::string to_string() const {
         std::string text(name_of(kind));
         if (kind == EventKind::stall) text.append(" ").append(name_of(cause));
@@ -82,6 +121,7 @@ struct Event {
         return text;
     }
 
+    /// Writes to_string() to `stream`.
     template <class Stream>
     friend Stream& operator<<(Stream& stream, const Event& event) {
         stream << event.to_string();

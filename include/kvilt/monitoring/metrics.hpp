@@ -1,4 +1,4 @@
-// What a store with a monitor has measured since it was opened: to print, and for Prometheus.
+// The metrics of a monitored store, and their text and Prometheus formats.
 // docs/guides/monitoring.md
 #pragma once
 
@@ -17,8 +17,10 @@
 
 namespace kvilt {
 
+/// The name of each Task, indexed by its value.
 inline constexpr std::array<std::string_view, 4> task_names{"flush", "compaction", "cleaning", "load"};
 
+/// The size of Metrics::errors, which is indexed by Errc value.
 inline constexpr std::size_t error_codes = static_cast<std::size_t>(Errc::clock_ahead) + 1;
 
 namespace detail {
@@ -30,7 +32,7 @@ public:
 
     explicit PrometheusText(std::string_view prefix) : prefix_(prefix) {}
 
-    // Begins a metric, whose samples follow.
+    // Starts a metric family. Its samples follow.
     void begin(std::string_view name, std::string_view type, std::string_view help) {
         name_ = std::string(prefix_).append(name);
         text_.append("# HELP ").append(name_).append(" ").append(help).append("\n");
@@ -40,7 +42,7 @@ public:
         text_.append(name_).append(suffix);
         char before = '{';
         for (const auto& [label, content] : labels) {
-            if (content.empty()) continue; // the same as no label
+            if (content.empty()) continue; // Prometheus treats an empty label as absent
             text_.append(1, before).append(label).append("=\"").append(content).append("\"");
             before = ',';
         }
@@ -49,7 +51,7 @@ public:
     void count(Labels labels, std::uint64_t value, std::string_view suffix = {}) {
         sample(labels, static_cast<double>(value), suffix);
     }
-    // With a bucket for every power of two between a quarter of a microsecond and 17 seconds.
+    // Writes a histogram with one bucket per power of two, from 256 ns to 17 s.
     KVILT_DECL void histogram(std::string_view label, std::string_view content, const Histogram& histogram);
 
     static double seconds(std::chrono::duration<double> time) noexcept { return time.count(); }
@@ -66,31 +68,49 @@ private:
 
 } // namespace detail
 
-// A copy: later calls do not change it.
+/// A point-in-time copy of a monitored store's metrics, accumulated since it was opened. See metrics_of().
+///
+/// Use `operator[]` to look up a metric: `metrics[StoreCall::get].percentile(0.99)`.
 struct Metrics {
+    /// The latency of operations, indexed by StoreCall.
     std::array<Histogram, call_names.size()> calls{};
+    /// The duration of stalls, indexed by StallCause.
     std::array<Histogram, stall_causes> waits{};
-    std::array<Histogram, task_names.size()> tasks{}; // the time in which a thread worked on each flush, and so on
+    /// The time that threads spent working on each background task, indexed by Task.
+    std::array<Histogram, task_names.size()> tasks{};
+    /// The bytes that background tasks wrote to SSTables, indexed by Task.
     std::array<std::uint64_t, task_names.size()> task_bytes{};
-    std::array<std::uint64_t, error_codes> errors{}; // that calls have returned, and those of background work
-    TableSearches searches{};                        // of get(), in single tables
-    std::chrono::microseconds oldest_snapshot_age{}; // of the oldest snapshot or scan; 0 if there is none
-    std::uint64_t lost_events = 0;                   // because the hook was too slow
+    /// The number of errors from operations and background work, indexed by Errc.
+    std::array<std::uint64_t, error_codes> errors{};
+    /// The outcomes of point lookups in individual SSTables, indexed by TableSearch.
+    TableSearches searches{};
+    /// The age of the oldest open snapshot or scan, or 0 if there is none.
+    std::chrono::microseconds oldest_snapshot_age{};
+    /// The number of events that were dropped because the hook was too slow.
+    std::uint64_t lost_events = 0;
+    /// The store's counters and sizes.
     Stats stats{};
-    std::vector<Stats> shards{}; // of each shard; empty if the store has none
+    /// The counters and sizes of each shard. Empty if the store is not sharded.
+    std::vector<Stats> shards{};
 
+    /// Returns the latency histogram for one kind of operation.
     const Histogram& operator[](StoreCall call) const noexcept { return calls[static_cast<std::size_t>(call)]; }
+    /// Returns the histogram of stalls with the given cause.
     const Histogram& operator[](StallCause cause) const noexcept { return waits[static_cast<std::size_t>(cause)]; }
+    /// Returns the duration histogram for one kind of background task.
     const Histogram& operator[](Task task) const noexcept { return tasks[static_cast<std::size_t>(task)]; }
+    /// Returns the number of SSTable lookups with the given outcome.
     std::uint64_t operator[](TableSearch result) const noexcept { return searches[static_cast<std::size_t>(result)]; }
+    /// Returns the number of errors with the given code. Errc::gap is not counted and must not be passed.
     std::uint64_t operator[](Errc code) const noexcept { return errors[static_cast<std::size_t>(code)]; }
 
-    // Returns a line for each kind of call, wait and task that there was, with its latencies in microseconds.
+    /// Formats the latencies in microseconds, with one line for each kind of operation, stall and task that occurred.
     KVILT_DECL std::string to_string() const;
 
-    // Returns the text format of Prometheus. The names of all metrics begin with `prefix`.
+    /// Formats the metrics in the Prometheus text format. Every metric name starts with `prefix`.
     KVILT_DECL std::string prometheus(std::string_view prefix = "kvilt_") const;
 
+    /// Writes to_string() to `stream`.
     template <class Stream>
     friend Stream& operator<<(Stream& stream, const Metrics& metrics) {
         stream << metrics.to_string();
@@ -102,7 +122,7 @@ private:
 
     KVILT_DECL void write_counts(detail::PrometheusText& text) const;
 
-    // These have a label for the shard, if there are several.
+    // In a sharded store, these metrics carry a shard label.
     KVILT_DECL void write_sizes(detail::PrometheusText& text) const;
 };
 

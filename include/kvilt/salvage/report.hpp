@@ -1,4 +1,4 @@
-// The result of kvilt::salvage(): what it has copied, and which keys and commits are lost or may be stale.
+// The result of kvilt::salvage(): how much was copied, and which keys and commits are lost or may be stale.
 // docs/guides/salvage.md
 #pragma once
 
@@ -12,29 +12,40 @@
 
 namespace kvilt {
 
-/// One piece of a store that salvage() could not read.
+/// A part of a store that salvage() could not read.
 ///
-/// The piece may have held the newest value of any key in `keys`, or the record that erased it. In the salvaged store,
-/// such a key is absent, has an older value, or is back although it was erased.
+/// That part may have held the latest value or tombstone of any key in `keys`. In the salvaged store, such a key may be
+/// missing, may have an older value, or may have reappeared after being erased.
 struct SalvageLoss {
+    /// The kind of data that was lost.
     enum class Kind : std::uint8_t {
-        blocks,         ///< Blocks of an SSTable, or a whole file.
-        commits,        ///< Frames of the write-ahead log (WAL). They may have written any key of their shard.
-        partial_commit, ///< The readable part of a commit over several shards. It was copied; another part is lost.
-        manifest,       ///< The list of live files. All files were copied, so erased keys may be back.
-        catalogue,      ///< The names and types of the maps and tables. See SalvageOptions::older_copy.
+        /// Some blocks of an SSTable, or an entire SSTable.
+        blocks,
+        /// Frames of the write-ahead log (WAL), which could have written any key in their shard.
+        commits,
+        /// Part of a commit that spanned several shards. The readable parts were copied.
+        partial_commit,
+        /// The list of live files. Every file found was copied, so erased keys may have reappeared.
+        manifest,
+        /// The names and types of the maps and tables. See SalvageOptions::older_copy.
+        catalogue,
     };
 
+    /// The kind of data that was lost.
     Kind kind = Kind::blocks;
-    std::size_t shard = 0;    ///< Only keys of this shard are affected. 0 in a store without shards.
-    std::string file{};       ///< The damaged file, or the directory if the file is missing.
-    std::uint64_t offset = 0; ///< Where the loss begins in `file`, in bytes.
-    Range keys{};             ///< The affected keys, as stored bytes.
-    /// The lost commits are among the sequence numbers from `first_commit` to `last_commit` (see Stats::sequence).
-    /// `last_commit` is `sequence_max` at the end of the WAL. Both are 0 if the loss is not one of commits.
+    /// The affected shard, or 0 if the store is not sharded.
+    std::size_t shard = 0;
+    /// The path of the damaged file, or of its directory if the file is missing.
+    std::string file{};
+    /// The byte offset in `file` at which the damage starts.
+    std::uint64_t offset = 0;
+    /// The range of keys that may be affected, as stored bytes.
+    Range keys{};
+    /// The lowest sequence number that a lost commit may have had (see Stats::sequence), or 0 if no commit was lost.
     Sequence first_commit = 0;
+    /// The highest sequence number that a lost commit may have had, or `sequence_max` if the end of the WAL was lost.
     Sequence last_commit = 0;
-    /// The keys that a damaged commit seems to have written. No checksum vouches for them, and there may be more.
+    /// Keys that a damaged commit appears to have written. They are unverified, and the list may be incomplete.
     std::vector<std::string> probable_keys{};
     std::vector<std::string> collections{}; ///< The maps and tables that may have had rows in `keys`.
 
@@ -44,17 +55,19 @@ struct SalvageLoss {
 
 /// The outcome of salvage().
 struct SalvageReport {
-    std::uint64_t entries = 0;         ///< Key-value pairs in the new store, including rows and index entries.
-    std::vector<SalvageLoss> losses{}; ///< Empty if the new store has exactly the content of the original.
-    /// Tables whose indexes may have disagreed with the salvaged rows. The next Table::open() builds them again.
+    /// The number of key-value pairs in the new store, including rows and index entries.
+    std::uint64_t entries = 0;
+    /// The parts that could not be read. If this is empty, the new store has exactly the contents of the original.
+    std::vector<SalvageLoss> losses{};
+    /// The tables whose indexes may not have matched the salvaged rows. The next Table::open() rebuilds those indexes.
     std::vector<std::string> reindexed_tables{};
 
-    /// Whether the stored bytes `key` are in the range of any loss. If not, the key is exactly as it was.
+    /// Returns true if the stored key `key` falls within any loss. If it does not, the key was recovered exactly.
     bool may_be_stale(Bytes key) const {
         return std::any_of(losses.begin(), losses.end(), [&](const auto& loss) { return loss.keys.contains(key); });
     }
 
-    /// Returns a summary, and one line for each loss.
+    /// Formats a summary, followed by one line for each loss.
     std::string to_string() const {
         std::string text = std::to_string(entries) + " entries were copied";
         text += losses.empty() ? ", and nothing is lost\n" : "; these keys are lost or may be stale:\n";
@@ -65,9 +78,10 @@ struct SalvageReport {
     }
 };
 
+/// @cond
 namespace salvaging {
 
-// The least key above `key`.
+// Returns the smallest key greater than `key`.
 inline std::string after(Bytes key) { return std::string(key) + '\0'; }
 
 inline std::string quote(Bytes key) {
@@ -96,6 +110,7 @@ inline std::string describe(const Range& keys) {
 }
 
 } // namespace salvaging
+/// @endcond
 
 inline std::string SalvageLoss::message() const {
     constexpr std::size_t shown_keys = 10;

@@ -1,4 +1,4 @@
-// Options and result of everything that copies a store.
+// The options and progress report shared by copy(), LiveCopy and DualStore.
 // docs/guides/moving_data.md
 #pragma once
 
@@ -9,16 +9,23 @@
 
 namespace kvilt {
 
-// What was copied until now, also by earlier attempts.
+/// The amount of data that a copy has transferred so far, including in earlier attempts.
 struct CopyProgress {
-    std::uint64_t entries = 0; // key-value pairs, rows of maps and tables, and index entries
-    std::uint64_t bytes = 0;   // of their keys and values
-    std::uint64_t changes = 0; // commits that were made meanwhile
+    /// The number of key-value pairs, rows and index entries copied.
+    std::uint64_t entries = 0;
+    /// The total size of the keys and values copied.
+    std::uint64_t bytes = 0;
+    /// The number of commits that were made during the copy and replayed.
+    std::uint64_t changes = 0;
 };
 
+/// Options for copy(), LiveCopy and DualStore::copy().
 struct CopyOptions {
-    std::size_t memory_bytes_max = 1_MiB;                   // about this much is read before it is written
-    std::function<void(const CopyProgress&)> on_progress{}; // is called whenever some of it is written
+    /// Roughly how many bytes to read before writing them to the target. Larger chunks use more memory but fewer
+    /// writes.
+    std::size_t memory_bytes_max = 1_MiB;
+    /// An optional callback that is called after each chunk is written.
+    std::function<void(const CopyProgress&)> on_progress{};
 };
 
 } // namespace kvilt

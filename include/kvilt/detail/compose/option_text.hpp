@@ -27,8 +27,8 @@ void for_each_field(const T& object, Visitor visit) {
     typed::for_each_member(object, [&](const auto& value) { visit(*name++, value); });
 }
 
-// g++ writes "[with auto value = kvilt::Sync::never]", clang "[value = kvilt::Sync::never]". Both write a value without
-// a name as a cast, "(kvilt::Sync)7", for which the result is empty.
+// Parses the name out of __PRETTY_FUNCTION__: g++ prints "[with auto value = kvilt::Sync::never]" and clang prints
+// "[value = kvilt::Sync::never]". Both print an unnamed value as a cast, "(kvilt::Sync)7", which yields "".
 template <auto value>
 consteval auto enumerator_name() {
     std::string_view text = __PRETTY_FUNCTION__;
@@ -54,7 +54,7 @@ struct Unit {
     const char* suffix;
 };
 
-// Writes `count` in the first of `units` that divides it, or else with `suffix`.
+// Formats `count` in the first of `units` that divides it evenly, or with `suffix` if none does.
 template <class Count>
 std::string scaled_text(Count count, std::initializer_list<Unit> units, const char* suffix) {
     for (const Unit& unit : units)
@@ -77,7 +77,7 @@ std::string quoted_text(const Text& bytes) {
     return text + '"';
 }
 
-// By convention the name of an option says whether it counts bytes.
+// By convention, an option that is measured in bytes has "bytes" in its name.
 template <class T>
 std::string option_text(std::string_view name, const T& value) {
     std::string parts;
