@@ -78,8 +78,8 @@ public:
     template <class S>
     [[nodiscard]] Result<Backup> add(S& store) {
         static_assert(!S::template has<Capability::type_erased>,
-                      "kvilt: a database has no backups, so call checkpoint(), or open its directory as a store, such "
-                      "as kvilt::DefaultStore.");
+                      "kvilt: Backups cannot back up a Database. Call checkpoint(), or open its directory as a "
+                      "concrete store, such as kvilt::DefaultStore.");
         KVILT_TRY(detail::BackendAccess::check(store));
         auto& backend = detail::BackendAccess::backend(store);
         const detail::RunningCallback running(&backend); // for on_progress()
@@ -160,7 +160,7 @@ public:
                                                                 location.empty() ? disk.directory : location));
         for (const engine::Engine<P>* const one : engines)
             if (is_within(directory_, one->disk().directory))
-                return failure(Errc::invalid_argument, "back up", directory_ + " is in the store itself");
+                return failure(Errc::invalid_argument, "back up", directory_ + " is inside the store's own directory");
         KVILT_TRY(find_incomplete()); // rejects an unrelated directory before anything is written to it
         KVILT_TRY(files.create_directory(directory_));
         KVILT_TRY_ASSIGN(lock, files.lock(directory_, LockMode::exclusive));

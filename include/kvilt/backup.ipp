@@ -160,8 +160,8 @@ KVILT_DECL std::unexpected<Error> Backups::damaged(const std::string& directory,
     std::string numbers;
     for (const std::uint64_t number : concerned) numbers += (numbers.empty() ? "" : ", ") + std::to_string(number);
     return failure(Errc::corruption, "restore",
-                   directory + path + " is damaged or missing, so " +
-                       (concerned.size() == 1 ? "backup " : "the backups ") + numbers + " cannot be restored");
+                   directory + path + " is damaged or missing, so " + (concerned.size() == 1 ? "backup " : "backups ") +
+                       numbers + " cannot be restored");
 }
 
 KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, const Place& one, const std::string& target,
@@ -188,7 +188,7 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
         std::erase(directories, directory);
     }
     if (!lost.empty() && directories.size() == 1)
-        return failure(Errc::corruption, "restore", one.directory + " has damage in the files of each node");
+        return failure(Errc::corruption, "restore", one.directory + " is damaged in every node");
     for (std::size_t n = directories.size(); n > 0; --n) // the top directory comes last
         KVILT_TRY(engine::Manifest::name_first(environment_, directories[n - 1]));
     return {};
@@ -233,7 +233,7 @@ KVILT_DECL Result<std::vector<const Backups::Place*>> Backups::find_superseded(c
     for (std::size_t n = 0; n < backups.size(); ++n) {
         if (n == count && intact.empty())
             return failure(Errc::corruption, "remove backups",
-                           "the backups that would stay, up to " + backups.front()->directory +
+                           "the backups that would remain, up to " + backups.front()->directory +
                                ", are damaged, so none was removed: add a new backup first");
         const auto supersedes = [&](std::size_t newer) {
             return std::includes(missing[n].begin(), missing[n].end(), missing[newer].begin(), missing[newer].end());

@@ -44,13 +44,14 @@ namespace detail {
 template <class S>
 struct CanBulkLoad {
     static_assert(!S::template has<Capability::type_erased>,
-                  "kvilt: a database has no bulk load, so open its directory as a store, such as kvilt::DefaultStore.");
+                  "kvilt: a Database does not support bulk loads. Open its directory as a concrete store, such as "
+                  "kvilt::DefaultStore.");
     static_assert(!S::template has<Capability::replicated>,
-                  "kvilt: a store with replicas has no bulk load, because its nodes agree on each key by itself. "
-                  "Use put(), from several threads.");
+                  "kvilt: a replicated store does not support bulk loads, because it replicates each key separately. "
+                  "Call put() from several threads instead.");
     static_assert(S::template has<Capability::replicated> || S::template has<Capability::tables>,
-                  "kvilt: a bulk load writes tables, and this store has none. Use store.apply() with batches of some "
-                  "thousand pairs, or add table::Lsm<>.");
+                  "kvilt: a bulk load writes SSTables, and this store has none. Add table::Lsm<>, or use store.apply() "
+                  "with batches of a few thousand entries.");
 };
 
 template <class Engine>
@@ -142,8 +143,8 @@ public:
         void put(const typename Table::RowType& row) {
             using Access = detail::CollectionAccess;
             static_assert(!Access::has_indexes<Table> || !S::template has<Capability::sharded>,
-                          "kvilt: over shards a bulk load is not atomic, and rows could miss index entries. Load the "
-                          "rows into a table without indexes, then open it with them, which builds them.");
+                          "kvilt: a bulk load is not atomic across shards, so rows could end up without index entries. "
+                          "Load into a table without indexes, then reopen it with the indexes to build them.");
             load_.add_one([&] {
                 if constexpr (Access::has_indexes<Table>) load_.use_indexed(Access::row_prefix(collection_));
                 if (!load_.error_) load_.keep_error(Access::load_row(collection_, load_.pairs_, row));
@@ -193,8 +194,8 @@ public:
                 if (record.kind() == Kind::put)
                     pairs_.add(record.record());
                 else
-                    keep_error(
-                        failure(Errc::invalid_argument, "bulk load", "it only adds: erase before or afterwards"));
+                    keep_error(failure(Errc::invalid_argument, "bulk load",
+                                       "a bulk load cannot erase keys: erase them before or after the load"));
             });
         });
     }
@@ -243,7 +244,7 @@ public:
         interrupted_ = false;
         auto result = status();
         if (!error_)
-            error_ = Error{Errc::invalid_argument, 0, "bulk load", "it was committed already: begin another one"};
+            error_ = Error{Errc::invalid_argument, 0, "bulk load", "the load was already committed: start a new one"};
         return result;
     }
 
@@ -271,7 +272,7 @@ private:
     };
 
     static Result<void> interruption() {
-        return failure(Errc::invalid_argument, "bulk load", "an earlier call has thrown: begin another one");
+        return failure(Errc::invalid_argument, "bulk load", "an earlier call threw an exception: start a new load");
     }
     void keep_error(Result<void> result) {
         if (!result && !error_) error_ = std::move(result).error();
@@ -286,7 +287,7 @@ private:
                 keep_error(std::unexpected(std::move(begun).error()));
         } else {
             keep_error(failure(Errc::incompatible, "bulk load",
-                               "its values expire: give the store the policy conflict::Expiring"));
+                               "the entries have TTLs: add the policy conflict::Expiring to the store"));
         }
     }
 

@@ -32,15 +32,15 @@ namespace detail {
 // Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 struct CanSubscribe {
-    static_assert(!S::template has<Capability::type_erased>,
-                  "kvilt: a database has no change feed, so subscribe to a store with log::WithHistory<log::Mapped>.");
     static_assert(
-        !S::template has<Capability::replicated>,
-        "kvilt: a store with replicas has no change feed, because each node has a log of its own. Read it with "
-        "scans, or subscribe to a store without replicas.");
+        !S::template has<Capability::type_erased>,
+        "kvilt: a Database has no change feed. Subscribe to a concrete store with log::WithHistory<log::Mapped>.");
+    static_assert(!S::template has<Capability::replicated>,
+                  "kvilt: a replicated store has no change feed, because each node has its own log. Read it with "
+                  "scans, or subscribe to a store without replication.");
     static_assert(
         S::template has<Capability::replicated> || requires { S::Composition::Log::keeps_history; },
-        "kvilt: the log of this store keeps no history for subscribers. Use log::WithHistory<log::Mapped>.");
+        "kvilt: this store's log keeps no history for subscribers. Use log::WithHistory<log::Mapped>.");
     using Feed = ChangeFeed<collections::BackendOf<S>>;
 };
 
@@ -120,8 +120,8 @@ template <class S>
 template <class S, class Use>
 [[nodiscard]] Result<typename detail::CanSubscribe<S>::Feed> copy_and_subscribe(S& store, Use&& use) {
     static_assert(S::template has<Capability::ordered_keys>,
-                  "kvilt: this store keeps its keys in no order, so it cannot be copied while it is written. Use "
-                  "memtable::Art, or subscribe() the store from its first write on.");
+                  "kvilt: copy_and_subscribe() needs ordered keys, and this store is unordered. Use memtable::Art, or "
+                  "call subscribe() before the first write.");
     constexpr std::size_t part_bytes = 256_KiB;
     using Feed = typename detail::CanSubscribe<S>::Feed;
     KVILT_TRY(detail::BackendAccess::check(store));
@@ -167,12 +167,13 @@ template <class S, class Key>
                 detail::BackendAccess::backend(copy).deadline_of({.expires_in = std::chrono::microseconds::max()}));
         else
             return failure(Errc::incompatible, "apply commit",
-                           "its values expire: give the copy the policy conflict::Expiring");
+                           "the commit has TTLs: add the policy conflict::Expiring to the copy");
     }
     if constexpr (!Provides<collections::BackendOf<S>, Capability::range_erase>)
         if (commit.records().erases_ranges())
             return failure(Errc::incompatible, "apply commit",
-                           "a range of keys was erased: give the copy the composition of the original");
+                           "the commit erases a range of keys, which the copy does not support: give it the policies "
+                           "of the original");
     Batch records = commit.records();
     if (commit.position().empty())
         records.erase(position_key);

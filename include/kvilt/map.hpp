@@ -51,8 +51,8 @@ template <class S>
 template <class S>
 [[nodiscard]] Answer<bool> drop_map(S& store, std::string_view name) {
     static_assert(S::template has<Capability::ordered_keys>,
-                  "kvilt: this store keeps its keys in no order, so it cannot find the pairs of one map. Erase them "
-                  "one by one, or use memtable::Art or remote::Etcd.");
+                  "kvilt: drop_map() needs ordered keys to find a map's entries, and this store is unordered. Erase "
+                  "them one by one, or use memtable::Art or remote::Etcd.");
     return collections::drop(store, "map", name);
 }
 

@@ -26,7 +26,7 @@ template <class M, class L, class T, class P, class R, class C, class Hook>
 struct MonitoredStore<Store<M, L, T, P, R, C>, Hook> {
     static_assert(
         R::kind == ReplicationKind::none,
-        "kvilt: a store with replicas has no monitor. Use cluster().nodes(), which has the state of each node.");
+        "kvilt: a replicated store cannot be Monitored. Use cluster().nodes() to see the state of each node.");
     using type = Store<MonitoredMemTable<M, Hook>, L, T, P, R, C>;
 };
 
@@ -64,10 +64,9 @@ using Monitored = typename detail::MonitoredStore<S, Hook>::type;
 /// @throws Exception With Errc::closed if the store is closed.
 template <class S>
 [[nodiscard]] Metrics metrics_of(const S& store) {
-    static_assert(
-        Provides<std::remove_cvref_t<decltype(detail::BackendAccess::backend(store))>, Capability::monitored>,
-        "kvilt: this store measures nothing. Let its type be kvilt::Monitored<S>, or call stats(), which every store "
-        "has.");
+    static_assert(Provides<std::remove_cvref_t<decltype(detail::BackendAccess::backend(store))>, Capability::monitored>,
+                  "kvilt: this store does not collect metrics. Declare it as kvilt::Monitored<S>, or call stats(), "
+                  "which every store has.");
     detail::BackendAccess::check(store).value();
     return detail::BackendAccess::backend(store).metrics();
 }

@@ -21,8 +21,8 @@ namespace salvaging {
 template <class S>
 consteval bool can_be_salvaged() {
     static_assert(!S::template has<Capability::replicated>,
-                  "kvilt: salvage() is for stores without replicas; a ring replaces a damaged node from the other "
-                  "replicas, with cluster().repair() or cluster().rebuild().");
+                  "kvilt: salvage() does not support replicated stores. Restore a damaged node from the other replicas "
+                  "with cluster().repair() or cluster().rebuild().");
     static_assert(collections::on_disk<S>, "kvilt: salvage() reads the files of a store, and this store has none.");
     return true;
 }

@@ -62,8 +62,8 @@ template <class S>
 template <class S>
 [[nodiscard]] Answer<bool> drop_table(S& store, std::string_view name) {
     static_assert(S::template has<Capability::ordered_keys>,
-                  "kvilt: this store keeps its keys in no order, so it cannot find the rows of one table. Erase them "
-                  "one by one, or use memtable::Art or remote::Etcd.");
+                  "kvilt: drop_table() needs ordered keys to find a table's rows, and this store is unordered. Erase "
+                  "them one by one, or use memtable::Art or remote::Etcd.");
     return collections::drop(store, "table", name);
 }
 

@@ -37,14 +37,14 @@ struct TransactionOptions {
 template <class S>
 struct CanHoldTransactions {
     static_assert(!S::template has<Capability::replicated>,
-                  "kvilt: a store with replicas has no transactions, because its nodes have no commit over several "
-                  "keys. Use a store without replicas, or put with the context of fetch().");
+                  "kvilt: a replicated store has no transactions, because it cannot write several keys atomically. Use "
+                  "a store without replication, or pass the context from fetch() to put().");
     static_assert(!S::template has<Capability::evicting>,
-                  "kvilt: a cache has no transactions, because it could evict what they have read. "
-                  "Use another memtable.");
+                  "kvilt: a cache has no transactions, because it could evict entries that a transaction has read. Use "
+                  "a different memtable.");
     static_assert(S::template has<Capability::evicting> || S::template has<Capability::snapshots>,
-                  "kvilt: this engine has no transactions, because it keeps no older versions of its values. Put what "
-                  "belongs together into one value, and change it with compare_and_set(), or use remote::Etcd.");
+                  "kvilt: this engine has no transactions, because it keeps no old versions. Keep related data in a "
+                  "single value and update it with compare_and_set(), or use remote::Etcd.");
 };
 /// @endcond
 
@@ -206,7 +206,7 @@ template <class S, class Function>
         KVILT_TRY(detail::BackendAccess::check(store)); // on every attempt: the function may have moved the store
         const void* const backend = detail::identity_of(detail::BackendAccess::backend(store));
         KVILT_TRY(
-            detail::RunningTransaction::check_none(backend, "transact", "use the argument of the function that runs"));
+            detail::RunningTransaction::check_none(backend, "transact", "use the transaction that is already running"));
         const detail::WorkTimer timer;
         Transaction<S> transaction(store);
         const bool alone = detail::holds_back_writers(attempt, options);

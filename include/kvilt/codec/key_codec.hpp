@@ -58,10 +58,10 @@ struct KeyCodec<T> {
 template <typed::AmbiguousKey T>
 struct KeyCodec<T> {
     struct Refusal {
-        static_assert(sizeof(T) == 0,
-                      "kvilt: this struct has several members and also converts to std::string_view, so it is unclear "
-                      "which of them is the key. Pass std::string_view(key), make the conversion explicit, or give the "
-                      "struct a kvilt::KeyCodec.");
+        static_assert(
+            sizeof(T) == 0,
+            "kvilt: this struct has several fields and also converts to std::string_view, so its key encoding is "
+            "ambiguous. Pass std::string_view(key), make the conversion explicit, or specialize kvilt::KeyCodec.");
     };
 };
 /// @endcond

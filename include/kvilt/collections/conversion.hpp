@@ -88,19 +88,18 @@ inline constexpr std::uint32_t migration_number<Migration<number, Function>> = n
 template <class Value, std::uint32_t number, class Function>
 Conversion conversion_by(Function function) {
     constexpr bool names_its_type = requires { typename ArgumentOf<Function>::type; };
-    static_assert(names_its_type, "kvilt: a function that converts older values has one argument, whose type it names, "
-                                  "and changes nothing of its own: [](const OldLink& old) { return Link{...}; }");
+    static_assert(names_its_type, "kvilt: a conversion function must take one parameter of an explicit type and must "
+                                  "not be mutable, as in [](const OldLink& old) { return Link{...}; }");
     if constexpr (names_its_type) {
         using Old = typename ArgumentOf<Function>::type;
         using Returned = std::remove_cvref_t<std::invoke_result_t<const Function&, Old>>;
         using New = std::conditional_t<number == 0, Value, typename ValueOf<Returned>::type>;
         static_assert(typed::has_schema<Old> && typed::has_schema<New> && typed::has_schema<Value>,
-                      "kvilt: a function converts values of built-in types and structs. Strings, and values with a "
-                      "ValueCodec of your own, are stored without a schema, so rows of both types could not be told "
-                      "apart.");
+                      "kvilt: conversion functions work only with built-in types and structs. Strings and types with a "
+                      "custom ValueCodec are stored without a schema, so old rows could not be told from new ones.");
         static_assert(number != 0 || ValueCodec<Old>::schema != ValueCodec<New>::schema,
-                      "kvilt: the old and the new type of the values have the same members, so rows of both could not "
-                      "be told apart. Pass the function as kvilt::migration<1>(function).");
+                      "kvilt: the old and new value types have the same fields, so old rows could not be told from new "
+                      "ones. Pass the function as kvilt::migration<1>(function).");
         return {number, typed::describe_value_type<Old>(), typed::shape_of<New>(),
                 [function = std::move(function)](Bytes stored) -> Result<std::string> {
                     KVILT_TRY_ASSIGN(decoded, ValueCodec<Old>::decode(stored));
@@ -136,8 +135,9 @@ struct NoIndexes {};
 template <class Value, class Indexes, class S, class... Functions>
 Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&& program, bool creates,
                                                           const Functions&... functions) {
-    static_assert(are_in_order<Functions...>(),
-                  "kvilt: pass migrations with consecutive numbers, in order, and no unnumbered function with them.");
+    static_assert(
+        are_in_order<Functions...>(),
+        "kvilt: pass migrations with consecutive numbers, in order, and do not mix them with unnumbered functions.");
     using Backend = BackendOf<S>;
     KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
     Backend& backend = detail::BackendAccess::backend(store);

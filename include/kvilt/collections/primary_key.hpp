@@ -21,12 +21,13 @@ struct PrimaryKey {
     /// @cond
     template <class Row>
     struct Of {
-        static_assert(collections::members_of<Row, partition, sort...>,
-                      "kvilt: a primary key consists of members of the row: PrimaryKey<&Order::user, &Order::id>.");
+        static_assert(
+            collections::members_of<Row, partition, sort...>,
+            "kvilt: a primary key must consist of fields of the row, as in PrimaryKey<&Order::user, &Order::id>.");
         static_assert((typed::ReadableKeyPart<collections::TypeOf<partition>> && ... &&
                        typed::ReadableKeyPart<collections::TypeOf<sort>>),
-                      "kvilt: a member of this primary key cannot be part of a key. Integers, floats, strings, enums, "
-                      "times, and optional, vector, array, pair, tuple and plain structs of them can.");
+                      "kvilt: a field of this primary key has an unsupported type. Use integers, floats, strings, "
+                      "enums or times, or optionals, vectors, arrays, pairs, tuples or plain structs of those.");
     };
 
     // Appends the names and types of the key fields. Returns false if one of them is not a stored field.

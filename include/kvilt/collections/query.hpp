@@ -83,8 +83,9 @@ struct KeyLayout<Key, true> {
 // The field that a query's conditions apply to.
 template <class Members, std::size_t named>
 struct NextMember {
-    static_assert(named < std::tuple_size_v<Members>,
-                  "kvilt: this query already names all members of the key, so no condition can follow: use get().");
+    static_assert(
+        named < std::tuple_size_v<Members>,
+        "kvilt: this query already specifies every key field, so no condition can follow. Use get() instead.");
     using type = std::tuple_element_t<named, Members>;
 };
 
@@ -192,8 +193,8 @@ public:
     /// Restricts the query to entries whose next field, which must be a string, starts with `text`.
     Query& prefix(std::string_view text) & {
         static_assert(std::same_as<typename collections::NextMember<Members, named>::type, std::string>,
-                      "kvilt: prefix() needs a string as the next member of the key: to select the keys with some "
-                      "first members, pass those to query().");
+                      "kvilt: prefix() requires the next key field to be a string. To select keys by their leading "
+                      "fields, pass those fields to query().");
         std::string key = first_;
         Layout::append_beginning(key, text);
         return narrow(kvilt::prefix(key));
@@ -398,7 +399,7 @@ private:
     // current() decodes the element under the cursor. stored_key(key) maps a cursor key to its key in the store.
     template <class Element, class Rows, class Current, class StoredKey>
     Result<PageOf<Element>> read_page(Rows& rows, Current current, StoredKey stored_key) const {
-        if (rows_max_ == 0) return failure(Errc::invalid_argument, "read page", "limit(0) allows no row: allow one");
+        if (rows_max_ == 0) return failure(Errc::invalid_argument, "read page", "a page needs a limit of at least 1");
         PageOf<Element> page;
         for (std::string last; detail::step(rows, direction());) {
             if (page.rows.size() == rows_max_) { // this extra entry proves that there is another page
@@ -428,7 +429,8 @@ private:
         if constexpr (named == 0 && typed::CompositeKey<Keys> && std::same_as<Argument, Keys>) {
             return typed::fit_part<Keys>(key, bound);
         } else if constexpr (typed::is_tuple<Argument> && (is_simple || (left > 1 && std::same_as<Argument, Bound>))) {
-            static_assert(std::tuple_size_v<Argument> <= left, "kvilt: the key has fewer members than this bound.");
+            static_assert(std::tuple_size_v<Argument> <= left,
+                          "kvilt: this bound has more fields than the key has left.");
             typed::Fit fit = typed::Fit::exact;
             [&]<std::size_t... n>(std::index_sequence<n...>) {
                 static_cast<void>((
@@ -462,8 +464,8 @@ private:
             const auto last = collections::read_page_token(token_, identity());
             if (!last)
                 return failure(Errc::invalid_argument, "query",
-                               "the token is not from a page of this query: ask with the key, conditions and order of "
-                               "that page");
+                               "the page token came from a different query: use the same key, conditions and order as "
+                               "for that page");
             if (reverse_)
                 rows.to = std::min(*rows.to, *last);
             else
@@ -509,7 +511,7 @@ template <class Entry, class Keys, class Source, class... Named>
 auto make_query(Source source, Bytes prefix, const Named&... named) {
     using Layout = KeyLayout<Keys, Source::is_map>;
     constexpr bool fits = sizeof...(Named) <= std::tuple_size_v<typename Layout::Members>;
-    static_assert(fits, "kvilt: the key has fewer members than this query names.");
+    static_assert(fits, "kvilt: this query specifies more fields than the key has.");
     std::optional<std::string> key(prefix);
     std::size_t placed = 0;
     const auto appended = [&](typed::Fit fit) {

@@ -124,8 +124,9 @@ public:
     template <class... Other>
     Table(const Table<Row, Key, Other...>& other) // NOLINT: both types mean the same
         : Table(std::in_place, Rows::from_same_store(other)) {
-        static_assert(std::same_as<Indexes, typename collections::TableArguments<Other...>::Indexes>,
-                      "kvilt: these two tables have different indexes: call open() on the type that you keep.");
+        static_assert(
+            std::same_as<Indexes, typename collections::TableArguments<Other...>::Indexes>,
+            "kvilt: these two table types have different indexes. Call open() on the type that you want to use.");
     }
 
     // ---- writing
@@ -316,9 +317,10 @@ public:
     ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Answer<bool> drop_index(std::initializer_list<std::string_view> fields) {
         KVILT_TRY(this->check_write());
-        static_assert(collections::CommitsRows<Backend> && !collections::is_transaction<S> &&
-                          S::template has<Capability::ordered_keys>,
-                      "kvilt: drop_index() needs a store that can have indexes, and cannot be part of a transaction.");
+        static_assert(
+            collections::CommitsRows<Backend> && !collections::is_transaction<S> &&
+                S::template has<Capability::ordered_keys>,
+            "kvilt: drop_index() needs a store that supports indexes, and cannot be called in a transaction.");
         auto&& erased = collections::erase_type(*backend_);
         return collections::drop_index(*collection_, fields,
                                        {.backend = &erased, .erase = collections::erase_number<>});
@@ -393,9 +395,9 @@ public:
     [[nodiscard]] auto scan() const {
         static_cast<void>(sizeof(this->check()));
         static_assert(collections::ordered<S>,
-                      "kvilt: this store keeps its partitions in no order, so its tables have queries, but no scan. "
-                      "Wrap a hashing partition policy, as in partition::ScatterGather<partition::Ring<>>, and use an "
-                      "ordered memtable.");
+                      "kvilt: this store's partitions are unordered, so its tables support queries but not full scans. "
+                      "Use an ordered memtable, and wrap a hashing partition policy, as in "
+                      "partition::ScatterGather<partition::Ring<>>.");
         return detail::make_scan_range<void, Row>(backend_.lifetime(), [this] {
             return collections::PresentCursor(collections::scan_all(*backend_, prefix(indexes().rows()), at_.at()),
                                               collection_);
@@ -409,9 +411,9 @@ public:
     template <class... Named>
     [[nodiscard]] auto query(const Named&... named) const {
         static_cast<void>(sizeof(this->check()));
-        static_assert(S::template has<Capability::ordered_keys>,
-                      "kvilt: this store keeps its keys in no order, so its tables have no queries. Use memtable::Art "
-                      "or remote::Etcd.");
+        static_assert(
+            S::template has<Capability::ordered_keys>,
+            "kvilt: table queries need ordered keys, and this store is unordered. Use memtable::Art or remote::Etcd.");
         constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
         return collections::make_query<Row, Members>(collections::TableSource<S, all>{backend_, at_, collection_},
                                                      this->row_prefix(), named...);
@@ -429,13 +431,13 @@ public:
     [[nodiscard]] auto by(const Named&... named) const {
         static_cast<void>(sizeof(this->check()));
         constexpr std::size_t position = Indexes::template find<members...>();
-        static_assert(position < Indexes::size,
-                      "kvilt: no index of this table begins with these members: add one, such as "
-                      "kvilt::Index<&Order::status>.");
+        static_assert(position < Indexes::size, "kvilt: this table has no index that starts with these fields. Declare "
+                                                "one, such as kvilt::Index<&Order::status>.");
         if constexpr (position < Indexes::size) {
             using Index = typename Indexes::template At<position>;
             constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
-            static_assert(sizeof...(Named) <= Index::size, "kvilt: the index has fewer members than this query names.");
+            static_assert(sizeof...(Named) <= Index::size,
+                          "kvilt: this query specifies more fields than the index has.");
             return collections::make_query<Row, typename Index::template Members<partition, sort...>>(
                 collections::TableSource<S, all, Index>{backend_, at_, collection_, position},
                 collection_ ? Bytes(indexes().prefix(position)) : this->row_prefix(), named...);
@@ -488,8 +490,8 @@ public:
         KVILT_TRY(this->check());
         collections::NeedsOneStore<S>();
         static_assert(S::template has<Capability::ordered_keys>,
-                      "kvilt: this store keeps its keys in no order, so verify() cannot find the rows of one table: "
-                      "use memtable::Art or remote::Etcd.");
+                      "kvilt: verify() needs ordered keys to find a table's rows, and this store is unordered. Use "
+                      "memtable::Art or remote::Etcd.");
         for (std::size_t position = 0; position != Indexes::size; ++position)
             KVILT_TRY(collections::check_index_at<S>(*backend_, at_, *collection_, position));
         return indexes().verify(*backend_, at_.pin(*backend_), [this](const Row& row) { return key_of(row); });
@@ -514,15 +516,16 @@ private:
     static Result<TableOf<Store>> open_or_create(Store& store, std::string_view name, bool creates,
                                                  const Functions&... functions) {
         static_assert(!indexed || Store::template has<Capability::ordered_keys>,
-                      "kvilt: this store keeps its keys in no order, so its tables have no indexes. Use memtable::Art "
-                      "or remote::Etcd.");
-        static_assert(!indexed || !Store::template has<Capability::replicated>,
-                      "kvilt: the tables of a ring have no indexes, because a ring has no commit over several keys.");
+                      "kvilt: secondary indexes need ordered keys, and this store is unordered. Use memtable::Art or "
+                      "remote::Etcd.");
+        static_assert(
+            !indexed || !Store::template has<Capability::replicated>,
+            "kvilt: tables on a ring cannot have indexes, because a ring cannot write several keys atomically.");
         static_cast<void>(collections::CanHoldCollections<Store>());
         static_assert(!indexed || Store::template has<Capability::replicated> ||
                           collections::CommitsRows<collections::BackendOf<Store>>,
-                      "kvilt: this store cannot commit a row together with its index entries. Open the table without "
-                      "indexes, or in another store.");
+                      "kvilt: this store cannot write a row and its index entries atomically. Open the table without "
+                      "indexes, or use a different store.");
         using Entries = std::conditional_t<indexed, IndexSet, collections::NoIndexes>;
         KVILT_TRY_ASSIGN(program, Indexes::template declare<Row, Key>(name));
         KVILT_TRY_ASSIGN(opened,
@@ -588,7 +591,7 @@ private:
             if (!writes || (!present && !row)) return false;
             if (!row || key_of(*row) == *key) return true;
             return failure(Errc::invalid_argument, "update",
-                           "the function has changed the key of the row: erase the row, and put one with the new key");
+                           "the function changed the row's primary key: erase the row and put a new one instead");
         };
         return this->write_conditionally([&](const Definition& current) -> Result<bool> {
             if constexpr (collections::CommitsRows<Backend>)
@@ -622,9 +625,8 @@ class BatchWriter<Table<Row, PrimaryKey<partition, sort...>, Rest...>> {
     using Target = Table<Row, PrimaryKey<partition, sort...>, Rest...>;
     template <auto member>
     using Argument = collections::KeyArgument<collections::TypeOf<member>>;
-    static_assert(!Target::indexed,
-                  "kvilt: a batch cannot change a table with indexes, because it does not know which entries a row "
-                  "had. Use kvilt::transact().");
+    static_assert(!Target::indexed, "kvilt: a batch cannot change a table with indexes, because it cannot read a row's "
+                                    "old index entries. Use kvilt::transact().");
 
 public:
     /// Creates a writer that adds to `batch` on behalf of `table`.

@@ -44,8 +44,8 @@ template <Policy... Ds, Policy... Ps>
 struct Slots<Defaults<Ds...>, Ps...> {
     /// True if no two policies in `Ps` belong to the same slot.
     static constexpr bool one_policy_for_each_slot = ((detail::policies_in_slot<Ps::slot, Ps...> == 1) && ...);
-    static_assert(one_policy_for_each_slot,
-                  "kvilt: two policies were given for one slot. Each policy names its slot (P::slot); leave one out.");
+    static_assert(one_policy_for_each_slot, "kvilt: two policies were given for one slot. Each policy declares its "
+                                            "slot as P::slot; remove one of the two.");
 
     /// The policy chosen for `slot`.
     template <Slot slot>

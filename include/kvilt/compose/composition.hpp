@@ -128,8 +128,8 @@ struct Composition {
         if constexpr (must_sync) {
             if (options.log.sync != Sync::every_write)
                 return failure(Errc::invalid_option, "open",
-                               "log.sync must be Sync::every_write: a replica that loses what it has acknowledged "
-                               "breaks a linearizable store; keep the default, or use unsafe::volatile_replicas");
+                               "log.sync must be Sync::every_write, because a replica that loses acknowledged writes "
+                               "breaks linearizability; keep the default, or use unsafe::volatile_replicas");
         }
         if (R::replication_factor > 1 && options.read_only)
             return failure(Errc::invalid_option, "open",
@@ -138,7 +138,7 @@ struct Composition {
             if (options.log.sync == Sync::interval)
                 return failure(Errc::invalid_option, "open",
                                "log.sync is Sync::interval, which needs a background thread: use a memtable with "
-                               "threads::Many, or Sync::never and calls of sync(), or Sync::every_write");
+                               "threads::Many, or use Sync::every_write, or use Sync::never and call sync()");
         }
         return {};
     }

@@ -55,8 +55,9 @@ public:
     /// then be applied only to the store that `target` belongs to.
     template <class Target>
     [[nodiscard]] auto in(Target&& target) & {
-        static_assert(std::is_lvalue_reference_v<Target>,
-                      "kvilt: batch.in() refers to its argument, so keep the map, table or store in a variable.");
+        static_assert(
+            std::is_lvalue_reference_v<Target>,
+            "kvilt: batch.in() keeps a reference to its argument, so the map, table or store must not be a temporary.");
         return BatchWriter<std::remove_cvref_t<Target>>(*this, target);
     }
 

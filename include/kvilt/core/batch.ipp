@@ -30,14 +30,14 @@ KVILT_DECL Result<void> Batch::check_entries(const void* store) const {
     if (refusal_ != nullptr) return std::unexpected(*refusal_);
     if (maps_of_ != nullptr && (mixes_stores_ || maps_of_ != store))
         return failure(Errc::invalid_argument, "apply batch",
-                       "it changes maps of another store: use a batch for each store");
+                       "the batch writes to collections of another store: use a separate batch for each store");
     return {};
 }
 
 KVILT_DECL Result<void> Batch::check_rows(const void* store) const {
     KVILT_TRY(check_entries(store));
     if (maps_of_ == nullptr) return {};
-    return detail::RunningTransaction::check_none(store, "apply batch", "write through the argument of the function");
+    return detail::RunningTransaction::check_none(store, "apply batch", "write through the transaction instead");
 }
 
 KVILT_DECL void Batch::add_oversized(const Record& record) {

@@ -74,9 +74,9 @@ template <class T>
 struct NeedsKeyCodec {
     static_assert(
         CodableKey<T>,
-        "kvilt: this type cannot be a key. Include <kvilt/codec/key_codec.hpp> for strings, integers, floats, "
-        "enums, times, and optional, vector, array, pair, tuple and plain structs of them. A struct that is not plain "
-        "needs BOOST_HANA_DEFINE_STRUCT, any other type a kvilt::KeyCodec.");
+        "kvilt: this type cannot be a key. Include <kvilt/codec/key_codec.hpp> for strings, integers, floats, enums "
+        "and times, and for optionals, vectors, arrays, pairs, tuples and plain structs of those. For other structs "
+        "use BOOST_HANA_DEFINE_STRUCT; for any other type, specialize kvilt::KeyCodec.");
 };
 template <class T>
     requires requires { typename KeyCodec<T>::Refusal; }
@@ -84,11 +84,10 @@ struct NeedsKeyCodec<T> : KeyCodec<T>::Refusal {};
 
 template <class T>
 struct NeedsValueCodec {
-    static_assert(
-        CodableValue<T>,
-        "kvilt: this type cannot be a value. Include <kvilt/codec/value_codec.hpp> for strings, numbers, enums, "
-        "times, and containers, optional, variant, pair, tuple and plain structs of them. A struct that is not plain "
-        "needs BOOST_HANA_DEFINE_STRUCT, any other type a kvilt::ValueCodec.");
+    static_assert(CodableValue<T>,
+                  "kvilt: this type cannot be a value. Include <kvilt/codec/value_codec.hpp> for strings, numbers, "
+                  "enums and times, and for containers, optionals, variants, pairs, tuples and plain structs of those. "
+                  "For other structs use BOOST_HANA_DEFINE_STRUCT; for any other type, specialize kvilt::ValueCodec.");
 };
 template <class T>
     requires requires { typename ValueCodec<T>::Refusal; }
@@ -105,9 +104,8 @@ public:
     /// Refers to the bytes of `key`, which must outlive this view.
     template <class T>
     [[gnu::always_inline]] KeyView(const T& key) { // NOLINT: it stands for its argument
-        static_assert(KeyStoredAsBytes<T>,
-                      "kvilt: a store's own keys are strings of bytes: keep keys of other types in a kvilt::Map<Key, "
-                      "Value>, or encode each with kvilt::key<Type>(x).");
+        static_assert(KeyStoredAsBytes<T>, "kvilt: a store's own keys are byte strings. Use a kvilt::Map<Key, Value> "
+                                           "for keys of other types, or encode each key with kvilt::key<Type>(x).");
         if constexpr (KeyStoredAsBytes<T>) bytes_ = key;
     }
     /// Returns the key's bytes.

@@ -22,7 +22,7 @@ namespace clocks {
 
 /// Options for a hybrid logical clock.
 struct Options {
-    /// How far a new write's timestamp may be ahead of a node's clock, from zero to #drift_limit.
+    /// How far a new write's timestamp may be ahead of a node's clock, from zero to `drift_limit`.
     ///
     /// A node rejects a write with Errc::clock_ahead if its timestamp is further than this ahead of both the wall clock
     /// and every timestamp that the node has seen. A higher limit tolerates more clock skew, but lets a node with a
@@ -35,7 +35,7 @@ inline constexpr std::chrono::microseconds drift_limit = 24h;
 
 /// Checks the options of a clock.
 ///
-/// @retval Errc::invalid_option `drift_max` is negative or exceeds #drift_limit.
+/// @retval Errc::invalid_option `drift_max` is negative or exceeds `drift_limit`.
 inline Result<void> validate_options(const Options& options) {
     if (options.drift_max.count() < 0) return failure(Errc::invalid_option, "open", "drift_max must not be negative");
     if (options.drift_max.count() <= drift_limit.count()) return {};
@@ -103,11 +103,11 @@ public:
 
 private:
     std::unexpected<Error> too_far_ahead(std::uint64_t by_us) const {
-        return failure(
-            Errc::clock_ahead, "observe time",
-            "a stamp is " + std::to_string(by_us) + " us ahead of this node's clock, and drift_max is " +
-                std::to_string(drift_us_max_) +
-                " us; correct the clocks of the nodes, then call repair(): all nodes continue from the latest stamp");
+        return failure(Errc::clock_ahead, "observe time",
+                       "a timestamp is " + std::to_string(by_us) + " us ahead of this node's clock, and drift_max is " +
+                           std::to_string(drift_us_max_) +
+                           " us; correct the clocks of the nodes, then call repair() so that all nodes continue from "
+                           "the latest timestamp");
     }
 
     std::uint64_t drift_us_max_;

@@ -109,8 +109,8 @@ public:
     /// Testing an Answer as a condition is a compile-time error. Use `value()` or `has_value()` instead.
     explicit operator bool() const noexcept {
         static_assert(std::is_void_v<T>,
-                      "kvilt: as a condition, this result could mean either yes or that the call has succeeded: write "
-                      ".value() for the answer, which throws on an error, or .has_value() for success.");
+                      "kvilt: testing this result as a bool is ambiguous. Write .value() for the answer (it throws on "
+                      "an error), or .has_value() to check that the call succeeded.");
         return false;
     }
 
@@ -133,8 +133,8 @@ public:
     T value_or(U&& fallback) && {
         using Given = std::remove_cvref_t<U>;
         static_assert(std::is_arithmetic_v<T> || std::same_as<Given, T> || std::same_as<Given, std::nullopt_t>,
-                      "kvilt: value_or() of this result replaces an error, not an absent value: write "
-                      ".value().value_or(x) for a default, or .value_or(std::nullopt) to take an error for absence.");
+                      "kvilt: value_or() on this result replaces an error, not a missing value. Write "
+                      ".value().value_or(x) for a default, or .value_or(std::nullopt) to treat errors as missing.");
         return static_cast<Base&&>(*this).value_or(std::forward<U>(fallback));
     }
 };

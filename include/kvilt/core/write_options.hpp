@@ -14,8 +14,8 @@ struct NeedsExpiry {
     template <class Time>
     constexpr NeedsExpiry(const Time&) { // NOLINT: it must take any time
         static_assert(std::is_void_v<Time>,
-                      "kvilt: only values in a store with conflict::Expiring, and in its maps and tables, can expire. "
-                      "Include <kvilt/expiry.hpp> and add this policy to the store.");
+                      "kvilt: this write cannot have a TTL. TTLs apply to puts in a store with conflict::Expiring: "
+                      "include <kvilt/expiry.hpp> and add that policy to the store.");
     }
 };
 

@@ -50,8 +50,8 @@ class BasicDatabase : public Reads<BasicDatabase<listed...>>,
                       public Writes<BasicDatabase<listed...>>,
                       public Maintenance<BasicDatabase<listed...>> {
     static_assert((!detail::never_erased.has(listed) && ...),
-                  "kvilt: a BasicDatabase offers no consistency levels, siblings, metrics or calls of a single remote "
-                  "engine, so remove that capability from its list and make such calls on the store itself.");
+                  "kvilt: a BasicDatabase cannot offer consistency levels, siblings, metrics or engine-specific "
+                  "operations. Remove that capability from the list, and use the concrete store for those calls.");
     using Backend = detail::ErasedBackend<listed...>;
     using Owner = detail::BackendOwner<Backend, true>;
 
@@ -147,12 +147,14 @@ public:
 static_assert(std::same_as<detail::BackendIn<Database>, detail::DatabaseBackend>);
 
 #ifdef KVILT_SEPARATE_COMPILATION
+/// @cond
 // Instantiated once in kvilt::compiled, instead of in every file that uses a Database.
 extern template class detail::BackendOwner<detail::DatabaseBackend, true>;
 extern template class detail::BackendRef<detail::DatabaseBackend>;
 extern template class detail::BackendRef<detail::DatabaseTransaction>;
 extern template class detail::ErasedTransaction<detail::DatabaseBackend>;
 extern template void detail::BackendOwner<detail::DatabaseTransaction>::reset() noexcept;
+/// @endcond
 #endif
 
 } // namespace kvilt

@@ -79,8 +79,8 @@ public:
     /// @return The commit, or an empty optional if the wait timed out.
     /// @retval other The same codes as next(): Errc::gap, Errc::read_only, Errc::io, Errc::closed.
     [[nodiscard]] Answer<std::optional<Commit>> next(Duration wait_at_most) {
-        static_assert(P::Threads::many, "kvilt: only one thread may use this store, so no change can come while it "
-                                        "waits. Call next() without a time, or use threads::Many.");
+        static_assert(P::Threads::many, "kvilt: this store is single-threaded, so no commit can arrive while next() "
+                                        "waits. Call next() without a timeout, or use threads::Many.");
         constexpr std::uint64_t pause_us_max = 2'000;
         KVILT_TRY(backend_.check());
         Clock& clock = *backend_->engine_at(0).disk().environment.clock;
@@ -148,7 +148,7 @@ private:
     }
 
     static std::unexpected<Error> damaged_batch() {
-        return engine::history_gap("a batch over several shards is damaged");
+        return engine::history_gap("a batch that spans shards is damaged");
     }
 
     static Bytes descriptor_of(const Frame& part) noexcept { return first(part.records).value(); }

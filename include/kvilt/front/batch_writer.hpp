@@ -47,8 +47,8 @@ public:
     Result<void> put(KeyView key, const Value& value, const typename S::PutOptions& options = {}) {
         static_assert(
             Provides<std::remove_reference_t<decltype(detail::BackendAccess::backend(store_))>, Capability::deadlines>,
-            "kvilt: batch.in(store) is for puts with a TTL, which the batches of this store do not have: "
-            "call batch.put(key, value), or add the policy conflict::Expiring.");
+            "kvilt: batch.in(store) adds puts with a TTL, which this store's batches do not support. Call "
+            "batch.put(key, value), or add the policy conflict::Expiring.");
         return detail::refuse_on_error(batch_, [&]() -> Result<void> {
             KVILT_TRY(detail::BackendAccess::check(store_));
             KVILT_TRY(check_no_row_key(key));

@@ -42,7 +42,7 @@ public:
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> compact() {
         static_assert(offers(Capability::embedded),
-                      "kvilt: the data of this store is on servers, so compact it with their own tools.");
+                      "kvilt: a remote store cannot be compacted from the client. Use the server's own tools.");
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (offers(Capability::embedded)) return detail::BackendAccess::backend(self()).compact();
     }
@@ -61,8 +61,8 @@ public:
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> checkpoint(const std::string& directory) {
         static_assert(offers(Capability::checkpoints),
-                      "kvilt: only a store with files and without replicas has checkpoints: see <kvilt/backup.hpp> for "
-                      "a ring, and <kvilt/copy.hpp> for any store.");
+                      "kvilt: checkpoint() needs an on-disk store without replication. Use <kvilt/backup.hpp> for a "
+                      "ring, or <kvilt/copy.hpp> for any store.");
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (offers(Capability::checkpoints))
             return detail::BackendAccess::backend(self()).checkpoint(directory);
@@ -76,7 +76,7 @@ public:
     /// @retval Errc::io A file could not be read.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<std::uint64_t> verify() const {
-        static_assert(offers(Capability::files), "kvilt: this store keeps no files here, so it has none to verify.");
+        static_assert(offers(Capability::files), "kvilt: this store has no local files to verify.");
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (offers(Capability::files)) return detail::BackendAccess::backend(self()).verify();
     }
@@ -94,8 +94,7 @@ public:
     /// @retval Errc::not_found The store's files were deleted while it was open.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> resume() {
-        static_assert(offers(Capability::files),
-                      "kvilt: this store keeps no files here, so no failed write makes it read-only.");
+        static_assert(offers(Capability::files), "kvilt: this store has no local files, so it never needs resume().");
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (offers(Capability::files)) return detail::BackendAccess::backend(self()).resume();
     }

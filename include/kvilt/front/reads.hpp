@@ -39,14 +39,14 @@ template <class B, ReadLevel Level>
 constexpr ConsistencyLevel level_of([[maybe_unused]] Level level) noexcept {
     constexpr bool has_levels = Provides<B, Capability::consistency_levels>;
     static_assert(has_levels || std::same_as<Level, NoOptions>,
-                  "kvilt: reads have no consistency levels here, because they ask no replicas: omit the level.");
+                  "kvilt: only reads from replicas have a consistency level. Omit the level.");
     if constexpr (!has_levels || std::same_as<Level, NoOptions>) {
         return ConsistencyLevel::standard;
     } else if constexpr (std::same_as<Level, ReadOptions>) {
         return level.level;
     } else {
-        static_assert(B::offers(Level::value), "kvilt: this store does not offer this consistency level: "
-                                               "docs/reference/consistency.md lists the levels of each.");
+        static_assert(B::offers(Level::value), "kvilt: this store does not offer this consistency level. See "
+                                               "docs/reference/consistency.md for the supported levels.");
         return Level::value;
     }
 }
@@ -215,8 +215,8 @@ public:
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<RemainingTtl> ttl(KeyView key, Level level = {}) const {
         constexpr bool expires = Provides<detail::BackendIn<Self>, Capability::expires>;
-        static_assert(expires, "kvilt: the values of this store have no TTL: include <kvilt/expiry.hpp>, and add "
-                               "conflict::Expiring to the store, or conflict::ExpiringLastWriteWins to a ring.");
+        static_assert(expires, "kvilt: this store does not support TTLs. Include <kvilt/expiry.hpp> and add "
+                               "conflict::Expiring, or conflict::ExpiringLastWriteWins on a ring.");
         KVILT_TRY(check_readable(key));
         if constexpr (expires) return backend().ttl(key, read_at(level));
     }
@@ -238,9 +238,8 @@ public:
     [[nodiscard]] auto scan(Range range = all(), Level level = {}) const {
         constexpr bool ordered =
             Provides<detail::BackendIn<Self>, Capability::ordered_keys, Capability::ordered_placement>;
-        static_assert(ordered, "kvilt: there are no scans here, because a scan needs all keys in order: scan a store "
-                               "with memtable::Art (and partition::ScatterGather if its shards are hashed) or on "
-                               "remote::Etcd.");
+        static_assert(ordered, "kvilt: scan() needs ordered keys. Use memtable::Art (with partition::ScatterGather if "
+                               "the shards are hashed) or remote::Etcd.");
         detail::BackendAccess::check_usable(self()).value();
         if constexpr (ordered)
             return detail::make_scan_range<Key, Value>(detail::BackendAccess::lifetime(self()), [&] {
@@ -274,8 +273,8 @@ public:
     [[nodiscard]] auto snapshot() const {
         using B = detail::BackendIn<Derived>;
         static_assert(Provides<B, Capability::snapshots>,
-                      "kvilt: this store has no snapshots, because it keeps no older versions of its values or spreads "
-                      "them over replicas: read what belongs together from one value, or choose another store.");
+                      "kvilt: this store has no snapshots, because it is replicated or keeps no old versions. Keep "
+                      "related data in a single value, or use a different store.");
         detail::BackendAccess::check_usable(self()).value();
         if constexpr (Provides<B, Capability::snapshots>) return Snapshot<B>(detail::BackendAccess::ref(self()));
     }

@@ -81,7 +81,7 @@ public:
     [[nodiscard]] typename Self::PutResult put(KeyView key, const Value& value, LevelTag<level> tag) {
         using B = detail::BackendIn<Self>;
         constexpr bool ring = !std::same_as<typename Self::PutResult, Result<void>>;
-        static_assert(ring, "kvilt: only the writes of a ring have consistency levels: omit the level.");
+        static_assert(ring, "kvilt: only writes to a ring have a consistency level. Omit the level.");
         if constexpr (ring) return put(key, value, {.level = detail::level_of<B>(tag)});
     }
 
@@ -135,7 +135,7 @@ public:
                                                const typename Self::PutOptions& options = {}) {
         static_assert(!std::is_arithmetic_v<Expected> || !std::is_arithmetic_v<Value> || std::same_as<Expected, Value>,
                       "kvilt: these two numbers have different types, so compare_and_set() would change the type of "
-                      "the stored value: give both the type that it was put as.");
+                      "the stored value. Pass both as the stored type.");
         const ValueBytes<Expected> current(expected);
         const ValueBytes<Value> next(desired);
         Answer<bool> written = write(key, Bytes(next), Equals{Bytes(current)}, options);
@@ -161,8 +161,9 @@ public:
     [[nodiscard]] Result<void> apply(const AnyBatch& batch, const WriteOptions& options = {}) {
         constexpr bool commits = Provides < detail::BackendIn<Derived>,
                        std::derived_from<AnyBatch, Batch> ? Capability::batches : Capability::tagged_batches > ;
-        static_assert(commits, "kvilt: this store cannot commit such a batch, because its keys may be on several nodes "
-                               "or servers: write them one by one, or on Redis use a remote::TaggedBatch.");
+        static_assert(commits,
+                      "kvilt: this store cannot apply this batch atomically, because its keys may be on different "
+                      "nodes or servers. Write them one by one, or on Redis use a remote::TaggedBatch.");
         if constexpr (!commits)
             return {};
         else if constexpr (in_transaction())
@@ -183,8 +184,8 @@ public:
     ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> erase_range(const Range& range, const WriteOptions& options = {}) {
         constexpr bool erases = Provides<detail::BackendIn<Derived>, Capability::range_erase>;
-        static_assert(erases, "kvilt: this store cannot erase a range of keys, which needs table::Lsm or memtable::Art "
-                              "without replicas, or remote::Etcd: erase the keys one by one.");
+        static_assert(erases, "kvilt: this store cannot erase a range of keys. That needs remote::Etcd, or table::Lsm "
+                              "or memtable::Art without replication. Erase the keys one by one instead.");
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (!erases)
             return {};
@@ -227,8 +228,8 @@ private:
     [[gnu::always_inline]] auto write(Bytes key, const Value& value, Condition condition, const Options& options) {
         constexpr bool possible =
             std::same_as<Condition, Always> || Provides<detail::BackendIn<Derived>, Capability::conditional_writes>;
-        static_assert(possible, "kvilt: a store with replicas has no conditional writes, because no node sees all "
-                                "writes of a key first: put with the context of fetch(), or use remote::Etcd.");
+        static_assert(possible, "kvilt: a replicated store has no conditional writes, because no single node checks "
+                                "every write to a key. Pass the context from fetch() to put(), or use remote::Etcd.");
         if constexpr (!possible)
             return Result<bool>();
         else if constexpr (in_transaction())

@@ -67,26 +67,26 @@ KVILT_DECL void Metrics::write_latencies(detail::PrometheusText& text) const {
     const auto all = [&](std::string_view label, const auto& names, const auto& histograms) {
         for (std::size_t n = 0; n < names.size(); ++n) text.histogram(label, names[n], histograms[n]);
     };
-    text.begin("call_duration_seconds", "histogram", "How long calls of the store have taken.");
+    text.begin("call_duration_seconds", "histogram", "Latency of store operations.");
     all("call", call_names, calls);
-    text.begin("wait_duration_seconds", "histogram", "How long calls had to wait, by cause.");
+    text.begin("wait_duration_seconds", "histogram", "Duration of stalls, by cause.");
     all("cause", stall_names, waits);
-    text.begin("task_duration_seconds", "histogram", "How long threads have worked on each background task.");
+    text.begin("task_duration_seconds", "histogram", "Time spent on background tasks, by task.");
     all("task", task_names, tasks);
 }
 
 KVILT_DECL void Metrics::write_counts(detail::PrometheusText& text) const {
-    text.begin("task_written_bytes_total", "counter", "Bytes that background tasks have written to tables.");
+    text.begin("task_written_bytes_total", "counter", "Bytes written to SSTables by background tasks.");
     for (std::size_t n = 0; n < task_names.size(); ++n) text.count({{"task", task_names[n]}}, task_bytes[n]);
-    text.begin("errors_total", "counter", "Errors of calls and of background tasks, by kind.");
+    text.begin("errors_total", "counter", "Errors from operations and background tasks, by kind.");
     for (std::size_t code = 1; code < error_codes; ++code)
         text.count({{"kind", name_of(static_cast<Errc>(code))}}, errors[code]);
-    text.begin("table_searches_total", "counter", "Searches of get in single tables; filters let it skip some.");
+    text.begin("table_searches_total", "counter", "Point lookups in individual SSTables, by outcome.");
     for (std::size_t n = 0; n < search_names.size(); ++n) text.count({{"result", search_names[n]}}, searches[n]);
-    text.begin("cache_lookups_total", "counter", "Look-ups in the block cache.");
+    text.begin("cache_lookups_total", "counter", "Block cache lookups.");
     text.count({{"result", "hit"}}, stats.cache_hits);
     text.count({{"result", "miss"}}, stats.cache_misses);
-    text.begin("lost_events_total", "counter", "Events that the hook was too slow to take.");
+    text.begin("lost_events_total", "counter", "Events dropped because the hook was too slow.");
     text.count({}, lost_events);
     text.begin("oldest_snapshot_age_seconds", "gauge", "Age of the oldest snapshot or scan; 0 if there is none.");
     text.sample({}, detail::PrometheusText::seconds(oldest_snapshot_age));
@@ -102,22 +102,22 @@ KVILT_DECL void Metrics::write_sizes(detail::PrometheusText& text) const {
     const auto gauge = [&](std::string_view name, std::string_view help, auto value) {
         each(name, "gauge", help, [&](const Stats& of) { return of.*value; });
     };
-    gauge("writable", "1, or 0 if the store is read-only.", &Stats::writable);
-    gauge("memtable_bytes", "Memory of the indexes of the memtables.", &Stats::memtable_bytes);
+    gauge("writable", "1 if the store accepts writes, 0 if it is read-only.", &Stats::writable);
+    gauge("memtable_bytes", "Memory used by memtable indexes.", &Stats::memtable_bytes);
     gauge("memtable_keys", "Keys in the memtables.", &Stats::memtable_keys);
-    gauge("frozen_memtables", "Memtables that wait to be flushed.", &Stats::frozen_memtables);
-    gauge("log_memory_bytes", "Memory of the log.", &Stats::log_bytes);
-    gauge("log_disk_bytes", "Size of the log on disk.", &Stats::log_disk_bytes);
-    gauge("snapshot_bytes", "Memory of old versions that snapshots see.", &Stats::snapshot_bytes);
-    gauge("snapshots", "Snapshots and scans.", &Stats::snapshots);
-    gauge("tables", "Table files.", &Stats::tables);
-    gauge("runs", "Sorted runs of tables, each of which a read may have to search.", &Stats::runs);
-    gauge("table_bytes", "Size of all tables on disk.", &Stats::table_bytes);
-    gauge("table_entries", "Entries of all tables, with old versions.", &Stats::table_entries);
-    gauge("table_tombstones", "Entries of erased keys in the tables.", &Stats::table_tombstones);
-    gauge("compaction_debt_bytes", "Bytes that compactions should still rewrite.", &Stats::compaction_debt_bytes);
-    gauge("cache_bytes", "Memory of the block cache.", &Stats::cache_bytes);
-    each("cleaned_segments_total", "counter", "Segments of the log that the cleaner has emptied.",
+    gauge("frozen_memtables", "Memtables waiting to be flushed.", &Stats::frozen_memtables);
+    gauge("log_memory_bytes", "Memory used by the log.", &Stats::log_bytes);
+    gauge("log_disk_bytes", "Size of the write-ahead log on disk.", &Stats::log_disk_bytes);
+    gauge("snapshot_bytes", "Memory used by old versions that snapshots can see.", &Stats::snapshot_bytes);
+    gauge("snapshots", "Open snapshots and scans.", &Stats::snapshots);
+    gauge("tables", "SSTable files.", &Stats::tables);
+    gauge("runs", "Sorted runs, each of which a read may have to search.", &Stats::runs);
+    gauge("table_bytes", "Total size of the SSTables on disk.", &Stats::table_bytes);
+    gauge("table_entries", "Entries in the SSTables, including old versions.", &Stats::table_entries);
+    gauge("table_tombstones", "Tombstones in the SSTables.", &Stats::table_tombstones);
+    gauge("compaction_debt_bytes", "Bytes that compaction must rewrite to catch up.", &Stats::compaction_debt_bytes);
+    gauge("cache_bytes", "Memory used by the block cache.", &Stats::cache_bytes);
+    each("cleaned_segments_total", "counter", "Log segments reclaimed by log cleaning.",
          [](const Stats& of) { return of.cleaned_segments; });
 }
 

@@ -73,7 +73,7 @@ struct SalvageReport {
         text += losses.empty() ? ", and nothing is lost\n" : "; these keys are lost or may be stale:\n";
         for (const SalvageLoss& loss : losses) text += loss.message() + "\n";
         for (const std::string& table : reindexed_tables)
-            text += "the indexes of table " + table + " are built again when the program opens it\n";
+            text += "the indexes of table " + table + " will be rebuilt when the program opens it\n";
         return text;
     }
 };

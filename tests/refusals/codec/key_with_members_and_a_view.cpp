@@ -1,4 +1,4 @@
-// expect: kvilt: this struct has several members and also converts to std::string_view, so it is unclear
+// expect: kvilt: this struct has several fields and also converts to std::string_view
 #include <kvilt/codec/key_codec.hpp>
 
 using namespace kvilt;

@@ -1,4 +1,4 @@
-// expect: kvilt: a store's own keys are strings of bytes
+// expect: kvilt: a store's own keys are byte strings
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/core/batch.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: a function that converts older values has one argument, whose type it names
+// expect: kvilt: a conversion function must take one parameter of an explicit type
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: the old and the new type of the values have the same members
+// expect: kvilt: the old and new value types have the same fields
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 

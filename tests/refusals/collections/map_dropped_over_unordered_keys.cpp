@@ -1,4 +1,4 @@
-// expect: kvilt: this store keeps its keys in no order, so it cannot find the pairs of one map
+// expect: kvilt: drop_map() needs ordered keys to find a map's entries
 #include <kvilt/map.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>

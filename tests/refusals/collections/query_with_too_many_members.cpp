@@ -1,4 +1,4 @@
-// expect: kvilt: the key has fewer members than this query names.
+// expect: kvilt: this query specifies more fields than the key has
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: an evicting memtable forgets records
+// expect: kvilt: an evicting memtable cannot be combined with a log or SSTables
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/detail/compose/rules.hpp>

@@ -1,4 +1,4 @@
-// expect: kvilt: an evicting memtable forgets records
+// expect: kvilt: an evicting memtable cannot be combined with a log or SSTables
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/store.hpp>

@@ -1,4 +1,4 @@
-// expect: kvilt: a replica that loses acknowledged writes in a crash
+// expect: kvilt: this log can lose acknowledged writes in a crash
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/detail/compose/rules.hpp>

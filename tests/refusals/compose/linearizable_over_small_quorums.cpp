@@ -1,4 +1,4 @@
-// expect: kvilt: linearizable reads and writes must share a replica
+// expect: kvilt: linearizable quorums must overlap
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/detail/compose/rules.hpp>

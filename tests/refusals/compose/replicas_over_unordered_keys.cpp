@@ -1,4 +1,4 @@
-// expect: kvilt: replicas are compared and repaired in the order of their keys
+// expect: kvilt: anti-entropy repair compares replicas in key order
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/detail/compose/rules.hpp>

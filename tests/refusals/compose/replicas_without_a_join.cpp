@@ -1,4 +1,4 @@
-// expect: kvilt: replicas that accept writes on their own diverge
+// expect: kvilt: leaderless replicas can diverge
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/detail/compose/rules.hpp>

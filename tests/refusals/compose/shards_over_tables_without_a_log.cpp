@@ -1,4 +1,4 @@
-// expect: kvilt: without a log each shard flushes at its own time
+// expect: kvilt: without a write-ahead log, shards flush independently
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/detail/compose/rules.hpp>

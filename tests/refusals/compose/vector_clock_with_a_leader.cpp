@@ -1,4 +1,4 @@
-// expect: kvilt: a leader puts the writes of a key in one order
+// expect: kvilt: a leader already orders the writes to each key
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/detail/compose/rules.hpp>

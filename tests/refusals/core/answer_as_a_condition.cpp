@@ -1,4 +1,4 @@
-// expect: kvilt: as a condition, this result could mean either
+// expect: kvilt: testing this result as a bool is ambiguous
 #include <kvilt/core/result.hpp>
 
 using namespace kvilt;

@@ -1,4 +1,4 @@
-// expect: kvilt: a database has no backups
+// expect: kvilt: Backups cannot back up a Database
 #include <kvilt/backup.hpp>
 #include <kvilt/database/handle.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: a database has no bulk load
+// expect: kvilt: a Database does not support bulk loads
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/database/handle.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: a database has no change feed
+// expect: kvilt: a Database has no change feed
 #include <kvilt/changes.hpp>
 #include <kvilt/database/handle.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: this store keeps its keys in no order, so verify() cannot find the rows
+// expect: kvilt: verify() needs ordered keys to find a table's rows
 #include <kvilt/database/handle.hpp>
 #include <kvilt/table.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: this composition cannot let values expire on replicas
+// expect: kvilt: these policies do not support TTLs on replicated data
 #include <kvilt/expiry.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/ring.hpp>

@@ -1,4 +1,4 @@
-// expect: kvilt: only values in a store with conflict::Expiring, and in its maps and tables, can expire
+// expect: kvilt: this write cannot have a TTL
 #include <kvilt/store.hpp>
 
 #include <chrono>

@@ -1,4 +1,4 @@
-// expect: kvilt: a store with replicas has no change feed
+// expect: kvilt: a replicated store has no change feed
 #include <kvilt/changes.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/presets.hpp>

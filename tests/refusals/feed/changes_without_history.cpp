@@ -1,4 +1,4 @@
-// expect: kvilt: the log of this store keeps no history for subscribers. Use log::WithHistory<log::Mapped>.
+// expect: kvilt: this store's log keeps no history for subscribers
 #include <kvilt/changes.hpp>
 #include <kvilt/kvilt.hpp>
 

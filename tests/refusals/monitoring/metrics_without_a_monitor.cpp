@@ -1,4 +1,4 @@
-// expect: kvilt: this store measures nothing
+// expect: kvilt: this store does not collect metrics
 #include <kvilt/monitoring.hpp>
 
 using namespace kvilt;

@@ -1,4 +1,4 @@
-// expect: kvilt: a store with replicas has no monitor
+// expect: kvilt: a replicated store cannot be Monitored
 #include <kvilt/monitoring.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/presets.hpp>

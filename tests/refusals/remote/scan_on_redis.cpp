@@ -1,4 +1,4 @@
-// expect: kvilt: there are no scans here
+// expect: kvilt: scan() needs ordered keys
 #include <kvilt/redis.hpp>
 
 using namespace kvilt;

@@ -1,4 +1,4 @@
-// expect: kvilt: reads have no consistency levels here
+// expect: kvilt: only reads from replicas have a consistency level
 #include <kvilt/store.hpp>
 
 using namespace kvilt;

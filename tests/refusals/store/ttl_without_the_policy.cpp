@@ -1,4 +1,4 @@
-// expect: kvilt: the values of this store have no TTL
+// expect: kvilt: this store does not support TTLs
 #include <kvilt/store.hpp>
 
 using namespace kvilt;

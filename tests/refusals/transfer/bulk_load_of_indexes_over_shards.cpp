@@ -1,4 +1,4 @@
-// expect: kvilt: over shards a bulk load is not atomic
+// expect: kvilt: a bulk load is not atomic across shards
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/partition/hash_mod.hpp>

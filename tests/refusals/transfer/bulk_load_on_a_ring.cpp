@@ -1,4 +1,4 @@
-// expect: kvilt: a store with replicas has no bulk load
+// expect: kvilt: a replicated store does not support bulk loads
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/presets.hpp>

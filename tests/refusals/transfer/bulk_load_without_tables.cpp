@@ -1,4 +1,4 @@
-// expect: kvilt: a bulk load writes tables, and this store has none
+// expect: kvilt: a bulk load writes SSTables
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>

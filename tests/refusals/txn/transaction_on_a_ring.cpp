@@ -1,4 +1,4 @@
-// expect: kvilt: a store with replicas has no transactions
+// expect: kvilt: a replicated store has no transactions
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/presets.hpp>
 #include <kvilt/transaction.hpp>

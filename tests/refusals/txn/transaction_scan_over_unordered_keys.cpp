@@ -1,4 +1,4 @@
-// expect: kvilt: there are no scans here
+// expect: kvilt: scan() needs ordered keys
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/transaction.hpp>

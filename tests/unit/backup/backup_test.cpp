@@ -219,10 +219,10 @@ TEST_CASE("damage in a shared file is reported with all backups that have it, an
     const std::string last = paths_in(world, "backups/000003", "table-").back();
     world.flip(shared, 1000, 1).value();
     check_refused(backups.restore("copy", 2), Errc::corruption,
-                  "backups/000002/table-000002 is damaged or missing, so the backups 1, 2, 3 cannot be restored");
+                  "backups/000002/table-000002 is damaged or missing, so backups 1, 2, 3 cannot be restored");
     CHECK(world.files().list("copy").value().empty());
     world.flip(last, 100, 1).value();
-    check_refused(backups.verify(), Errc::corruption, "so the backups 1, 2, 3 cannot be restored; ");
+    check_refused(backups.verify(), Errc::corruption, "so backups 1, 2, 3 cannot be restored; ");
     check_refused(backups.verify(), Errc::corruption, "so backup 3 cannot be restored");
     backups.add(store).value();
     CHECK(restored<Tree>(backups, world, 4) == content);
@@ -281,7 +281,7 @@ TEST_CASE("a backup is no store, and a directory with other files is no place fo
     Tree store = Tree::open("store", {}, world.environment()).value();
     store.put("a", "1").value();
     check_refused(Backups("store/backups", world.environment()).add(store), Errc::invalid_argument,
-                  "is in the store itself");
+                  "is inside the store's own directory");
     Backups backups("backups", world.environment());
     backups.add(store).value();
     check_refused(Tree::open("backups/000001", {}, world.environment()), Errc::incompatible,

@@ -48,9 +48,10 @@ TEST_CASE_TEMPLATE("a time beyond the allowed clock drift is refused and changes
     CHECK(clock.now(1'000) == 1'000 << 12);
     const auto refused = clock.observe(1'101 << 12, 1'000);
     REQUIRE_FALSE(refused);
-    CHECK(refused.error().message() ==
-          "observe time: clock ahead: a stamp is 101 us ahead of this node's clock, and drift_max is 100 us; correct "
-          "the clocks of the nodes, then call repair(): all nodes continue from the latest stamp");
+    CHECK(
+        refused.error().message() ==
+        "observe time: clock ahead: a timestamp is 101 us ahead of this node's clock, and drift_max is 100 us; correct "
+        "the clocks of the nodes, then call repair() so that all nodes continue from the latest timestamp");
     CHECK_FALSE(clock.observe(std::numeric_limits<std::uint64_t>::max(), 1'000));
     CHECK(clock.last() == 1'000 << 12);
     CHECK(clock.observe(1'101 << 12, 1'001));

@@ -1,4 +1,4 @@
-// expect: kvilt: this query already names all members of the key, so no condition can follow
+// expect: kvilt: this query already specifies every key field
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 

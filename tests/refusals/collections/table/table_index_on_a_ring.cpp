@@ -1,4 +1,4 @@
-// expect: kvilt: the tables of a ring have no indexes, because a ring has no commit over several keys
+// expect: kvilt: tables on a ring cannot have indexes
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/presets.hpp>
 #include <kvilt/table.hpp>

@@ -1,4 +1,4 @@
-// expect: kvilt: this store keeps its keys in no order, so its tables have no indexes
+// expect: kvilt: secondary indexes need ordered keys
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>

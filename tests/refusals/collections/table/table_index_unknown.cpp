@@ -1,4 +1,4 @@
-// expect: kvilt: no index of this table begins with these members
+// expect: kvilt: this table has no index that starts with these fields
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 

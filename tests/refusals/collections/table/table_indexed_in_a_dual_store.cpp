@@ -1,4 +1,4 @@
-// expect: kvilt: this store cannot commit a row together with its index entries
+// expect: kvilt: this store cannot write a row and its index entries atomically
 #include <kvilt/dual_store.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/table.hpp>

@@ -1,4 +1,4 @@
-// expect: kvilt: a member of this primary key cannot be part of a key
+// expect: kvilt: a field of this primary key has an unsupported type
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: a primary key consists of members of the row
+// expect: kvilt: a primary key must consist of fields of the row
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 

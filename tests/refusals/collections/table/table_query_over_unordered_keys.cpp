@@ -1,4 +1,4 @@
-// expect: kvilt: this store keeps its keys in no order, so its tables have no queries
+// expect: kvilt: table queries need ordered keys
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>

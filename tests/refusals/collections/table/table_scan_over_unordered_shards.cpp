@@ -1,4 +1,4 @@
-// expect: kvilt: this store keeps its partitions in no order, so its tables have queries, but no scan
+// expect: kvilt: this store's partitions are unordered
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
