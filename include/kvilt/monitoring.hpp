@@ -39,7 +39,7 @@ struct MonitoredBackendOf<P, Backend> {
 
 /// The store type `S` with monitoring enabled. It records Metrics and can pass each Event to a hook.
 ///
-/// A monitored store uses the same files as `S`, so you can turn monitoring on or off at any time. Pass the hook as the
+/// A monitored store uses the same files as `S`, so you can add or remove monitoring between runs. Pass the hook as the
 /// option `{.on_event = hook}`, unless a default-constructed `Hook` is what you need.
 ///
 /// **How the hook is called.** The hook runs on the thread where the event occurred, at the end of an operation or a

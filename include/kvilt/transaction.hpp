@@ -98,8 +98,8 @@ public:
     ///
     /// It is safe to ignore the result: if the call fails, transact() commits nothing and returns the error.
     ///
-    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, the value exceeds 1
-    ///     GiB, or the transaction's writes exceed 2 GiB.
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, the value exceeds
+    ///     1 GiB, or the transaction's writes exceed 2 GiB.
     /// @retval other The first use of a TTL updates the manifest, which can fail with Errc::read_only, Errc::full or
     ///     Errc::io.
     template <class Value>

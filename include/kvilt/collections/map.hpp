@@ -26,7 +26,7 @@ namespace kvilt {
 ///
 ///     auto links = kvilt::Map<std::string, Link>::open(store, "links").value();
 ///
-/// Each map has its own key space, separate from other collections and from the store's own keys. Every write is
+/// Each map has its own key space, separate from other collections and from the store's own keys. Writes to a key are
 /// atomic. To use a map in a transaction, a snapshot or a batch, call `t.in(links)`, `snapshot.in(links)` or
 /// `batch.in(links)`.
 ///
@@ -136,7 +136,8 @@ public:
     ///
     /// @retval Errc::invalid_argument The key is outside the range of `Key`, or `options.context` was not read from
     ///     this key.
-    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::conflict On a ring, `options.context` is missing or out of date (conflict::Version), or refers to
+    ///     a write that never happened (vector clocks). Fetch the key again.
     /// @retval Errc::siblings On a ring with vector clocks, the key already has the maximum number of siblings.
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
     /// @retval Errc::closed The store is closed.
@@ -213,7 +214,8 @@ public:
 
     /// Removes `key` and its value. Erasing a key that does not exist is not an error.
     ///
-    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::conflict On a ring with conflict::Version or vector clocks, `options.context` is missing or does
+    ///     not match the stored version. Fetch the key again.
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,

@@ -136,7 +136,8 @@ public:
     /// If the table has indexes, the old row is read first so that its index entries can be removed.
     ///
     /// @retval Errc::exists The row would violate a unique index.
-    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::conflict On a ring, `options.context` is missing or out of date (conflict::Version), or refers to
+    ///     a write that never happened (vector clocks). Fetch the key again.
     /// @retval Errc::siblings On a ring with vector clocks, the key already has the maximum number of siblings.
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
     /// @retval Errc::closed The store is closed.
@@ -211,7 +212,8 @@ public:
 
     /// Removes a row and its index entries. Erasing a row that does not exist is not an error.
     ///
-    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::conflict On a ring with conflict::Version or vector clocks, `options.context` is missing or does
+    ///     not match the stored version. Fetch the key again.
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,

@@ -50,7 +50,7 @@ public:
     /// Writes a consistent point-in-time copy of the store to `directory`, which must be empty or not yet exist.
     ///
     /// The checkpoint can be opened as an independent store with the same policies. With table::Lsm, the memtables are
-    /// flushed first and the SSTables are hard-linked.
+    /// flushed first and the SSTables are hard-linked, or copied if linking fails.
     ///
     /// @retval Errc::exists `directory` is not empty.
     /// @retval Errc::read_only The memtables need to be flushed, but the store is read-only.

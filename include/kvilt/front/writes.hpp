@@ -51,10 +51,11 @@ public:
     /// If the store supports TTLs, `options` can set one. Otherwise the new value never expires, even if the old value
     /// had a TTL.
     ///
-    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds 1
-    ///     GiB. On a ring, also if `options.context` was not read from this key or the consistency level is
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds
+    ///     1 GiB. On a ring, also if `options.context` was not read from this key or the consistency level is
     ///     unsupported.
-    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::conflict On a ring, `options.context` is missing or out of date (conflict::Version), or refers to
+    ///     a write that never happened (vector clocks). Fetch the key again.
     /// @retval Errc::siblings On a ring with vector clocks, the key already has the maximum number of siblings.
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
     /// @retval Errc::closed The store is closed.
@@ -89,7 +90,8 @@ public:
     ///
     /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables. On a ring, also if
     ///     `options.context` was not read from this key or the consistency level is unsupported.
-    /// @retval Errc::conflict On a ring with conflict::Version, `options.context` is out of date.
+    /// @retval Errc::conflict On a ring with conflict::Version or vector clocks, `options.context` is missing or does
+    ///     not match the stored version. Fetch the key again.
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
@@ -104,8 +106,8 @@ public:
     /// Costs one point lookup, plus one write on success.
     ///
     /// @return true if the value was stored; false if the key already exists.
-    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds 1
-    ///     GiB.
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds
+    ///     1 GiB.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
@@ -125,8 +127,8 @@ public:
     ///
     /// @return true if the value was replaced; false if the key is absent or holds a different value.
     /// @retval Errc::incompatible The value was stored as a type other than `Expected`, so it can never match.
-    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds 1
-    ///     GiB.
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds
+    ///     1 GiB.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
@@ -265,7 +267,7 @@ private:
                                                   [[maybe_unused]] const Options& options) {
         using Codec = ValueCodec<Expected>;
         if constexpr (requires { requires Codec::unnamed_schema != Codec::schema; }) {
-            std::string older(expected); // kvilt 0.6 gave a variant with named alternatives another schema hash
+            std::string older(expected); // kvilt 0.6 hashed variants with named alternatives differently
             coding::store(older.data(), Codec::unnamed_schema);
             Result<bool> written = write(key, desired, Equals{Bytes(older)}, options);
             if (!written || *written) return written;
