@@ -54,22 +54,23 @@ struct Reason {
 
 inline constexpr Reason read_only{'a', "A snapshot is read-only."};
 inline constexpr Reason in_transaction{
-    'b', "A transaction is already running, and its commit is synced as a whole, with `{.sync = true}`."};
+    'b', "The transaction is already running. To sync its commit, pass `{.sync = true}` to `transact`."};
 inline constexpr Reason no_common_order{
-    'c', "The nodes of a ring share no order of commits, so no read or write of several keys is atomic."};
+    'c', "A ring has no global commit order, so multi-key reads and writes are not atomic."};
 inline constexpr Reason no_arbiter{
-    'd', "No node sees all writes of a key first. To detect a concurrent write, put with the context of `fetch()`."};
+    'd', "No single node orders a key's writes. To detect a concurrent write, put with the context from `fetch()`."};
 inline constexpr Reason no_ttl_policy{
-    'e', "The conflict policy keeps no deadlines. `conflict::ExpiringLastWriteWins` does."};
+    'e', "This conflict policy does not support TTLs; `conflict::ExpiringLastWriteWins` does."};
 inline constexpr Reason one_key_at_a_time{
-    'f', "The second store gets one key at a time, so a write of several keys would not be atomic there."};
+    'f', "The second store is updated one key at a time, so a multi-key write would not be atomic there."};
 inline constexpr Reason client_of_keys{
-    'g', "A client chooses a coordinator, or remembers versions, for single keys. For the rest, call its store."};
+    'g', "Clients and sessions handle single-key operations only. Call the store for everything else."};
 inline constexpr Reason hashed_servers{
-    'h', "Redis hashes keys to servers and keeps no older versions. `apply` takes a `remote::TaggedBatch` instead."};
-inline constexpr Reason volatile_servers{'i', "Whether Redis syncs is a setting of its servers, not of a request."};
+    'h', "Redis hashes keys across servers and keeps no old versions. `apply` takes a `remote::TaggedBatch`."};
+inline constexpr Reason volatile_servers{'i', "Redis configures syncing per server, not per request."};
 inline constexpr Reason no_leader_condition{
-    'j', "The leader orders writes but evaluates no condition. To detect a concurrent write, use `conflict::Version`."};
+    'j',
+    "The leader orders writes but evaluates no conditions. To detect a concurrent write, use `conflict::Version`."};
 
 // A front end lacks `operation` for this reason.
 struct Hole {
