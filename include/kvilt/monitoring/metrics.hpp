@@ -21,7 +21,12 @@ namespace kvilt {
 inline constexpr std::array<std::string_view, 4> task_names{"flush", "compaction", "cleaning", "load"};
 
 /// The size of Metrics::errors, which is indexed by Errc value.
-inline constexpr std::size_t error_codes = static_cast<std::size_t>(Errc::clock_ahead) + 1;
+inline constexpr std::size_t error_codes = [] {
+    // The compiler checks that name_of() handles every code, so a new code is counted here too.
+    std::size_t code = 1;
+    while (std::string_view(name_of(static_cast<Errc>(code))) != name_of(Errc{})) ++code;
+    return code;
+}();
 
 namespace detail {
 
@@ -101,7 +106,7 @@ struct Metrics {
     const Histogram& operator[](Task task) const noexcept { return tasks[static_cast<std::size_t>(task)]; }
     /// Returns the number of SSTable lookups with the given outcome.
     std::uint64_t operator[](TableSearch result) const noexcept { return searches[static_cast<std::size_t>(result)]; }
-    /// Returns the number of errors with the given code. Errc::gap is not counted and must not be passed.
+    /// Returns the number of errors with the given code.
     std::uint64_t operator[](Errc code) const noexcept { return errors[static_cast<std::size_t>(code)]; }
 
     /// Formats the latencies in microseconds, with one line for each kind of operation, stall and task that occurred.

@@ -407,6 +407,8 @@ TEST_CASE("the text for Prometheus has all metrics in its form") {
           doctest::Approx(static_cast<double>(metrics[StoreCall::put].sum.count()) / 1e9));
     CHECK(samples.at("kvilt_wait_duration_seconds_count{cause=\"sync\"}") > 0);
     CHECK(samples.at("kvilt_errors_total{kind=\"corruption\"}") == 0);
+    CHECK(samples.contains(std::string("kvilt_errors_total{kind=\"") + name_of(Errc::gap) + "\"}"));
+    static_assert(static_cast<std::size_t>(Errc::gap) < error_codes);
     CHECK(samples.at("kvilt_memtable_keys{shard=\"0\"}") == static_cast<double>(metrics.shards[0].memtable_keys));
     CHECK(samples.at("kvilt_writable{shard=\"1\"}") == 1);
 }
