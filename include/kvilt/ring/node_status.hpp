@@ -23,7 +23,7 @@ struct NodeStatus {
     std::uint64_t memtable_keys = 0;     ///< The number of keys in its memtables, including tombstones.
     std::uint64_t disk_bytes = 0;        ///< The disk space that the node uses, in bytes.
     std::uint64_t memory_bytes = 0;      ///< The memory that the node uses, in bytes.
-    std::uint64_t hints = 0;             ///< The number of hints that it is storing for other nodes.
+    std::uint64_t hints = 0;             ///< The number of hints stored for other nodes.
     std::uint64_t hint_bytes = 0;        ///< The total size of those hints, in bytes.
     std::uint64_t hints_dropped = 0;     ///< Hints rejected because `hint_bytes_max` was reached.
     std::uint64_t superseded_writes = 0; ///< Writes discarded because a newer version was already stored.
