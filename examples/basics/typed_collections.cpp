@@ -1,0 +1,66 @@
+// The everyday operations on maps, tables, TTLs and transactions, in the form that the guides quote.
+#include <kvilt/kvilt.hpp>
+
+#include "../expect.hpp"
+#include <filesystem>
+#include <iostream>
+
+using namespace std::chrono_literals;
+
+struct Link {
+    std::string url;
+    std::uint64_t hits = 0;
+};
+
+void use_a_map(kvilt::Database& db) {
+    auto links = kvilt::Map<std::string, Link>::open(db, "links").value();
+
+    links.put("docs", {"https://example.org/docs"}).value();
+    const std::optional<Link> docs = links.get("docs").value(); // empty if the key is absent
+    for (const auto& [name, link] : links.scan()) std::cout << name << ' ' << link.url << '\n';
+    links.erase("docs").value();
+    expect(docs && !links.contains("docs").value(), "a map stores and erases structs");
+
+    auto views = kvilt::Map<std::string, int>::open(db, "views").value();
+    views.update("/", [](std::optional<int>& count) { count = count.value_or(0) + 1; }).value();
+    expect(views.get("/").value() == 1, "update() can create a missing value");
+}
+
+void use_a_ttl(kvilt::Database& db) {
+    auto tokens = kvilt::Map<std::string, std::string>::open(db, "tokens").value();
+
+    tokens.put("ann", "k3x", {.expires_in = 30min}).value();
+    tokens.put("bob", "a7b", {.expires_at = std::chrono::system_clock::now() + 24h}).value();
+
+    const std::optional<std::chrono::microseconds> remaining = tokens.ttl("ann").value();
+    expect(remaining && *remaining <= 30min, "ttl() returns the remaining time");
+
+    tokens.update("ann", [](std::string&) {}, {.expires_in = kvilt::forever}).value();
+    expect(tokens.ttl("ann").value() == kvilt::forever, "an update can remove the TTL");
+}
+
+enum class Declined { insufficient_funds };
+
+void abort_a_transaction(kvilt::Database& db) {
+    auto balances = kvilt::Map<std::string, int>::open(db, "balances").value();
+
+    const auto paid = kvilt::transact(db, [&](auto& t) -> std::expected<void, Declined> {
+        const int balance = t.in(balances).get("ann").value().value_or(0);
+        if (balance < 20) return std::unexpected(Declined::insufficient_funds); // rolls back
+        t.in(balances).put("ann", balance - 20);
+        return {};
+    });
+    if (!paid) {
+        const auto* error = std::get_if<kvilt::Error>(&paid.error());
+        std::cout << (error != nullptr ? error->message() : "payment declined") << '\n';
+    }
+    expect(!paid && std::holds_alternative<Declined>(paid.error()), "a transaction can abort with a custom error");
+}
+
+int main() {
+    std::filesystem::remove_all("site"); // left over from an earlier run
+    auto db = kvilt::Database::open("site").value();
+    use_a_map(db);
+    use_a_ttl(db);
+    abort_a_transaction(db);
+}
