@@ -1,4 +1,4 @@
-// The everyday operations on maps, tables, TTLs and transactions, in the form that the guides quote.
+// The everyday operations on plain keys, maps, TTLs and transactions, in the form that the guides quote.
 #include <kvilt/kvilt.hpp>
 
 #include "../expect.hpp"
@@ -11,6 +11,16 @@ struct Link {
     std::string url;
     std::uint64_t hits = 0;
 };
+
+void use_plain_keys(kvilt::Database& db) {
+    db.put("user/ann", "Ann Smith").value();
+    const std::optional<std::string> name = db.get("user/ann").value();
+    db.erase("user/ann").value();
+    expect(name == "Ann Smith" && !db.contains("user/ann").value(), "a plain key can be written, read and erased");
+
+    db.put("user/bob", "Bob Jones").value();
+    for (auto [key, value] : db.scan(kvilt::prefix("user/"))) std::cout << key << " = " << value << '\n';
+}
 
 void use_a_map(kvilt::Database& db) {
     auto links = kvilt::Map<std::string, Link>::open(db, "links").value();
@@ -35,7 +45,7 @@ void use_a_ttl(kvilt::Database& db) {
     const std::optional<std::chrono::microseconds> remaining = tokens.ttl("ann").value();
     expect(remaining && *remaining <= 30min, "ttl() returns the remaining time");
 
-    tokens.update("ann", [](std::string&) {}, {.expires_in = kvilt::forever}).value();
+    tokens.update("ann", [](std::string& /*unchanged*/) {}, {.expires_in = kvilt::forever}).value();
     expect(tokens.ttl("ann").value() == kvilt::forever, "an update can remove the TTL");
 }
 
@@ -60,6 +70,7 @@ void abort_a_transaction(kvilt::Database& db) {
 int main() {
     std::filesystem::remove_all("site"); // left over from an earlier run
     auto db = kvilt::Database::open("site").value();
+    use_plain_keys(db);
     use_a_map(db);
     use_a_ttl(db);
     abort_a_transaction(db);
