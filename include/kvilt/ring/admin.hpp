@@ -156,7 +156,7 @@ public:
     ///   replica; in both cases the node's files are left intact. Also returned if a node stops responding during the
     ///   rebuild.
     /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
-    /// @retval Errc::locked Another store has the directory open. The files in it have already been deleted.
+    /// @retval Errc::locked Another store has the node's directory open. Nothing in that directory is deleted.
     /// @retval Errc::io A system call failed on one of the nodes.
     /// @retval Errc::full A node ran out of space.
     /// @retval Errc::corruption A node's data is damaged.
@@ -171,7 +171,7 @@ public:
     /// @retval Errc::invalid_argument One of the nodes is not in the ring.
     /// @retval Errc::unavailable Another node is down and must be started first, or a node stopped responding.
     /// @retval Errc::incompatible A directory belongs to another node, ring or composition.
-    /// @retval Errc::locked Another store has the directory open. The files in it have already been deleted.
+    /// @retval Errc::locked Another store has the node's directory open. Nothing in that directory is deleted.
     /// @retval Errc::io A system call failed on one of the nodes.
     /// @retval Errc::full A node ran out of space.
     /// @retval Errc::corruption A node's data is damaged.

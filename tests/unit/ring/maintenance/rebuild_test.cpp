@@ -167,3 +167,21 @@ TEST_CASE_TEMPLATE("a scan at level one needs only one replica of each key", Sto
     CHECK(pairs == keys);
     CHECK(store.scan(all(), [&](Bytes, Bytes) {}).error() == Errc::unavailable);
 }
+
+TEST_CASE("rebuild deletes nothing in a directory that another store has open") {
+    MemoryWorld world;
+    auto store = Strict::open("ring", small<Strict>(3), world.environment()).value();
+    for (int n = 0; n < keys; ++n) store.put(key(n), value(n)).value();
+    store.cluster().stop(NodeId{0}).value();
+
+    auto lock = world.files().lock("ring/node-0", LockMode::shared).value();
+    const auto files = world.files().list("ring/node-0").value();
+    const auto rebuilt = store.cluster().rebuild(NodeId{0});
+    REQUIRE_FALSE(rebuilt.has_value());
+    CHECK(rebuilt.error() == Errc::locked);
+    CHECK(world.files().list("ring/node-0").value() == files);
+
+    lock.reset();
+    store.cluster().start(NodeId{0}).value();
+    CHECK(found(store, keys, ConsistencyLevel::all) == keys);
+}

@@ -172,7 +172,8 @@ private:
                                name_of(lost_.front()) + " first");
         if (node_slot.is_running()) return node_slot.detach();
         auto revived = cluster_.open_existing(node);
-        if (revived || revived.error() == Errc::incompatible) return revived; // then the files belong to another node
+        // Files that belong to another node, or that another store has open, are not lost.
+        if (revived || revived.error() == Errc::incompatible || revived.error() == Errc::locked) return revived;
         return std::unique_ptr<Node>();
     }
 

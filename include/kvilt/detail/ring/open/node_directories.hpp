@@ -84,7 +84,8 @@ public:
     // mounted.
     KVILT_DECL Result<void> check_parent(NodeId node) const;
 
-    // Other files and directories stay: a node may be at the root of a disk.
+    // Other files and directories stay: a node may be at the root of a disk. Returns Errc::locked, and removes nothing,
+    // if another store has the directory open.
     KVILT_DECL Result<void> remove_files(NodeId node) const;
     // The same for a node that has left. It leaves a file that names the present members.
     KVILT_DECL Result<void> remove_files(NodeId node, const MemberTable& table) const;

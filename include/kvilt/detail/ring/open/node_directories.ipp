@@ -65,6 +65,9 @@ KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node) const {
     KVILT_TRY_ASSIGN(there, files_->exists(of(node)));
     if (!there) return {};
     KVILT_TRY(owner(node).check());
+    // Other failures to lock are ignored: on a full disk, the lock file may not fit until these files are gone.
+    const auto lock = files_->lock(of(node), LockMode::exclusive);
+    if (!lock && lock.error() == Errc::locked) return std::unexpected(lock.error());
     KVILT_TRY_ASSIGN(names, files_->list(of(node)));
     for (const std::string& name : names)
         if (is_file_of_node(name)) KVILT_TRY(files_->remove(of(node) + "/" + name));
