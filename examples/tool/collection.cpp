@@ -59,7 +59,7 @@ kvilt::Result<std::vector<Collection>> Collection::all_of(const Store& store) {
         std::rotate(newest.base() - 1, newest.base(), entry.schemas.end());
         one.value = entry.schemas.back().shape;
         for (const catalogue::CatalogueSchema& schema : entry.schemas) {
-            KVILT_TRY_ASSIGN(tree, kvilt::typed::ShapeTree::parse(schema.shape));
+            KVILT_TRY_ASSIGN(tree, kvilt::typed::SchemaTree::parse(schema.shape));
             one.value_types_.insert(one.value_types_.begin(),
                                     {catalogue::tag_of(schema.shape, schema.migration), std::move(tree)});
             if (&schema != &entry.schemas.back()) one.older_values.push_back(schema.shape);
@@ -70,7 +70,7 @@ kvilt::Result<std::vector<Collection>> Collection::all_of(const Store& store) {
         for (const auto& index : entry.indexes)
             one.indexes.push_back({index.members, index.unique, index.state == catalogue::IndexState::readable,
                                    catalogue::row_prefix(index.number, kvilt::table_marker)});
-        KVILT_TRY_ASSIGN(key_type, kvilt::typed::ShapeTree::parse(one.key));
+        KVILT_TRY_ASSIGN(key_type, kvilt::typed::SchemaTree::parse(one.key));
         one.key_type_ = std::move(key_type);
     }
     std::sort(all.begin(), all.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
@@ -120,7 +120,7 @@ bool Collection::show_value(kvilt::Bytes bytes, std::string& to) const {
     const auto row = catalogue::TaggedRow::parse(bytes);
     if (!row) return false;
     if (!row->shape.empty()) {
-        const auto merged = kvilt::typed::ShapeTree::parse(std::string(row->shape));
+        const auto merged = kvilt::typed::SchemaTree::parse(std::string(row->shape));
         return merged && JsonWriter<ValueParts>(row->body).write(merged->root(), to);
     }
     const auto type = std::find_if(value_types_.begin(), value_types_.end(),
@@ -129,7 +129,7 @@ bool Collection::show_value(kvilt::Bytes bytes, std::string& to) const {
 }
 
 kvilt::Result<kvilt::Range> Collection::range_of(const std::string& text) const {
-    const ShapePart& type = key_type_.root();
+    const SchemaPart& type = key_type_.root();
     const bool one_member = is_table(*this) && type.type->parts.size() == 1;
     const bool as_it_is = is_bytes(one_member ? type.type->parts[0] : type);
     std::string bytes = prefix;

@@ -2,7 +2,7 @@
 // docs/formats/maps.md
 #pragma once
 
-#include <kvilt/detail/codec/shape_tree.hpp>
+#include <kvilt/detail/codec/schema_tree.hpp>
 
 #include "store.hpp"
 
@@ -58,13 +58,13 @@ public:
 private:
     struct Shape {
         std::uint32_t schema; // with which values of this type begin
-        kvilt::typed::ShapeTree type;
+        kvilt::typed::SchemaTree type;
     };
 
     bool show_key(kvilt::Bytes bytes, std::string& to) const;
     bool show_value(kvilt::Bytes bytes, std::string& to) const;
 
-    kvilt::typed::ShapeTree key_type_{};
+    kvilt::typed::SchemaTree key_type_{};
     std::vector<Shape> value_types_{}; // the present one first
 };
 

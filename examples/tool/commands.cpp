@@ -35,7 +35,7 @@ Result<void> for_each_own(const Store& store, const Visit& visit) {
     bool more = true;
     const auto visit_more = [&](Bytes key, Bytes value) { return more = visit(key, value); };
     KVILT_TRY(for_each(store, {.to = std::string(kvilt::row_marker)}, visit_more));
-    if (more) KVILT_TRY(for_each(store, {.from = std::string(kvilt::behind_rows)}, visit_more));
+    if (more) KVILT_TRY(for_each(store, {.from = std::string(kvilt::rows_end)}, visit_more));
     return {};
 }
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/codec/shape_names.hpp>
+#include <kvilt/detail/codec/schema_names.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
 #include "json.hpp"
@@ -14,17 +14,17 @@
 
 namespace tool {
 
-using kvilt::typed::ShapeNode;
-using kvilt::typed::ShapePart;
+using kvilt::typed::SchemaNode;
+using kvilt::typed::SchemaPart;
 
 // Whether it is stored as its bytes, if it is a whole key or value.
-inline bool is_bytes(const ShapePart& type) {
-    return type.type->kind == ShapeNode::Kind::string || type.type->kind == ShapeNode::Kind::user;
+inline bool is_bytes(const SchemaPart& type) {
+    return type.type->kind == SchemaNode::Kind::string || type.type->kind == SchemaNode::Kind::user;
 }
 
 // Appends the parts of a value.
 struct ValueFormat {
-    static void number(std::string& to, const ShapeNode& type, std::uint64_t bits) {
+    static void number(std::string& to, const SchemaNode& type, std::uint64_t bits) {
         to.append(reinterpret_cast<const char*>(&bits), type.bytes_min);
     }
     static void string(std::string& to, kvilt::Bytes bytes) { kvilt::coding::append_length_prefixed(to, bytes); }
@@ -35,9 +35,9 @@ struct ValueFormat {
 
 // The same of a key.
 struct KeyFormat {
-    static void number(std::string& to, const ShapeNode& type, std::uint64_t bits) {
+    static void number(std::string& to, const SchemaNode& type, std::uint64_t bits) {
         const std::uint64_t sign = std::uint64_t{1} << (8 * type.bytes_min - 1);
-        if (type.kind == ShapeNode::Kind::real) {
+        if (type.kind == SchemaNode::Kind::real) {
             const std::uint64_t all = sign | (sign - 1);
             const std::uint64_t infinity = type.bytes_min == 4 ? 0x7f80'0000 : 0x7ff0'0000'0000'0000;
             if ((bits & ~sign) > infinity)
@@ -66,13 +66,13 @@ struct KeyFormat {
 // Appends values to `to`. If one has not the type, returns a sentence that names the place and what is wanted there.
 template <class Format>
 class JsonReader {
-    using Kind = ShapeNode::Kind;
+    using Kind = SchemaNode::Kind;
     using Refusal = std::optional<std::string>;
 
 public:
     explicit JsonReader(std::string& to) : to_(to) {}
 
-    Refusal read(const Json& from, const ShapePart& type) { return part(from, type); }
+    Refusal read(const Json& from, const SchemaPart& type) { return part(from, type); }
 
 private:
     static Refusal expected(const std::string& what, const Json& from) {
@@ -93,8 +93,8 @@ private:
         return "must be " + what + ", and not " + found();
     }
 
-    Refusal part(const Json& from, const ShapePart& type) {
-        const ShapeNode& node = *type.type;
+    Refusal part(const Json& from, const SchemaPart& type) {
+        const SchemaNode& node = *type.type;
         switch (node.kind) {
         case Kind::boolean:
             if (from.kind != Json::Kind::boolean) return expected("true or false", from);
@@ -130,8 +130,8 @@ private:
         }
     }
 
-    Refusal integer(const Json& from, const ShapePart& type) {
-        const ShapeNode& node = *type.type;
+    Refusal integer(const Json& from, const SchemaPart& type) {
+        const SchemaNode& node = *type.type;
         const std::size_t unused = 64 - 8 * node.bytes_min;
         const char* const begin = from.text.data();
         const char* const end = begin + from.text.size();
@@ -152,7 +152,7 @@ private:
         return {};
     }
 
-    Refusal real(const Json& from, const ShapePart& type) {
+    Refusal real(const Json& from, const SchemaPart& type) {
         const auto parse = [&]<class T, class Bits>(T number, Bits) -> Refusal {
             using Limits = std::numeric_limits<T>;
             const char* const end = from.text.data() + from.text.size();
@@ -171,7 +171,7 @@ private:
         return type.type->bytes_min == 4 ? parse(float{}, std::uint32_t{}) : parse(double{}, std::uint64_t{});
     }
 
-    Refusal optional(const Json& from, const ShapeNode& node) {
+    Refusal optional(const Json& from, const SchemaNode& node) {
         to_.push_back(from.kind == Json::Kind::null ? '\0' : '\1');
         if (from.kind == Json::Kind::null) return {};
         if (node.parts[0].type->kind != Kind::optional) return part(from, node.parts[0]);
@@ -179,7 +179,7 @@ private:
         return part(from.items[0], node.parts[0]);
     }
 
-    Refusal variant(const Json& from, const ShapeNode& node) {
+    Refusal variant(const Json& from, const SchemaNode& node) {
         if (from.kind == Json::Kind::object && from.items.size() == 1)
             for (std::size_t n = 0; n < node.parts.size(); ++n)
                 if (from.names[0] == std::to_string(n)) {
@@ -192,13 +192,13 @@ private:
     }
 
     // An array of the members is good, too.
-    Refusal structure(const Json& from, const ShapeNode& node) {
+    Refusal structure(const Json& from, const SchemaNode& node) {
         if (from.kind == Json::Kind::array && from.items.size() == node.parts.size()) return fixed(from, node);
         if (from.kind != Json::Kind::object) return expected("an object", from);
         for (const std::string& name : from.names)
             if (std::none_of(node.parts.begin(), node.parts.end(), [&](const auto& one) { return one.name == name; }))
                 return "must have no member " + name;
-        for (const ShapePart& member : node.parts) {
+        for (const SchemaPart& member : node.parts) {
             const auto name = std::find(from.names.begin(), from.names.end(), member.name);
             if (name == from.names.end()) return "must have a member " + std::string(member.name);
             const Json& value = from.items[static_cast<std::size_t>(name - from.names.begin())];
@@ -208,7 +208,7 @@ private:
         return {};
     }
 
-    Refusal fixed(const Json& from, const ShapeNode& node) {
+    Refusal fixed(const Json& from, const SchemaNode& node) {
         const std::uint64_t count = node.kind == Kind::array ? node.count : node.parts.size();
         if (from.kind != Json::Kind::array || from.items.size() != count)
             return expected("an array of " + std::to_string(count), from);
@@ -219,7 +219,7 @@ private:
     }
 
     // A sequence, set or map. Two equal elements of a set, or keys of a map, could not be read.
-    Refusal container(const Json& from, const ShapeNode& node) {
+    Refusal container(const Json& from, const SchemaNode& node) {
         const bool map = node.kind == Kind::map;
         const bool object = map && node.parts[0].type->kind == Kind::string;
         if (from.kind != (object ? Json::Kind::object : Json::Kind::array))

@@ -59,7 +59,7 @@ Result<void> write_row(Store& store, const Collection& collection, const Json& j
         KVILT_TRY_ASSIGN(other, value_of(store, entry.key));
         if (other && *other != entry.value)
             return refuse_import(Errc::exists, "another row has the same " + collection.indexes[n].members +
-                                                   ", and the index on it is unique");
+                                                   ", which has a unique index");
     }
     std::vector<Pair> put = std::move(made.entries);
     put.push_back(std::move(made.row));

@@ -21,13 +21,13 @@ struct MemberKey {
     bool has_empty = false; // whether a member is an empty optional
 };
 
-std::optional<std::string> append_members(MemberKey& to, const Json& row, const ShapePart& members) {
-    for (const ShapePart& member : members.type->parts) {
+std::optional<std::string> append_members(MemberKey& to, const Json& row, const SchemaPart& members) {
+    for (const SchemaPart& member : members.type->parts) {
         const Json* const value = member_of(row, member.name);
         if (value == nullptr) return "must have a member " + std::string(member.name);
         if (auto refusal = JsonReader<KeyFormat>(to.bytes).read(*value, member)) return refusal;
         if (to.placed == 0) to.placed = to.bytes.size();
-        to.has_empty |= member.type->kind == ShapeNode::Kind::optional && value->kind == Json::Kind::null;
+        to.has_empty |= member.type->kind == SchemaNode::Kind::optional && value->kind == Json::Kind::null;
     }
     return {};
 }
@@ -93,7 +93,7 @@ kvilt::Result<StoredRow> Collection::read(const Json& row) const {
         made.row.key = std::move(members.bytes);
     }
     for (const IndexOfTable& index : indexes) {
-        KVILT_TRY_ASSIGN(shape, kvilt::typed::ShapeTree::parse(index.members));
+        KVILT_TRY_ASSIGN(shape, kvilt::typed::SchemaTree::parse(index.members));
         MemberKey members{index.prefix};
         if (const auto refusal = append_members(members, row, shape.root())) return refuse("the row", *refusal);
         made.entries.push_back(entry_of(index, std::move(members), kvilt::Bytes(made.row.key).substr(prefix.size())));

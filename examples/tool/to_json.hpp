@@ -2,7 +2,7 @@
 // becomes what. docs/formats/typed.md
 #pragma once
 
-#include <kvilt/detail/codec/shape_tree.hpp>
+#include <kvilt/detail/codec/schema_tree.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
 #include "json.hpp"
@@ -13,8 +13,8 @@
 
 namespace tool {
 
-using kvilt::typed::ShapeNode;
-using kvilt::typed::ShapePart;
+using kvilt::typed::SchemaNode;
+using kvilt::typed::SchemaPart;
 
 // The parts of a stored value, one after the other.
 class ValueParts {
@@ -22,7 +22,7 @@ public:
     explicit ValueParts(kvilt::Bytes bytes) : from_(bytes) {}
 
     // The bits of a number that takes so many bytes.
-    std::uint64_t number(const ShapeNode& type) {
+    std::uint64_t number(const SchemaNode& type) {
         std::uint64_t bits = 0;
         const kvilt::Bytes stored = from_.bytes(type.bytes_min);
         stored.copy(reinterpret_cast<char*>(&bits), sizeof bits);
@@ -53,11 +53,11 @@ class KeyParts {
 public:
     explicit KeyParts(kvilt::Bytes bytes) : from_(bytes) {}
 
-    std::uint64_t number(const ShapeNode& type) {
+    std::uint64_t number(const SchemaNode& type) {
         const std::uint64_t sign = std::uint64_t{1} << (8 * type.bytes_min - 1);
         std::uint64_t bits = 0;
         for (const char byte : from_.bytes(type.bytes_min)) bits = bits << 8 | static_cast<std::uint8_t>(byte);
-        if (type.kind == ShapeNode::Kind::real) return (bits & sign) != 0 ? bits ^ sign : ~bits & (sign | (sign - 1));
+        if (type.kind == SchemaNode::Kind::real) return (bits & sign) != 0 ? bits ^ sign : ~bits & (sign | (sign - 1));
         return type.is_signed ? bits ^ sign : bits;
     }
     bool string(std::string& to) {
@@ -92,17 +92,17 @@ private:
 // Safe for any bytes and shapes. Each function returns false if the bytes are no value of the type.
 template <class Parts>
 class JsonWriter {
-    using Kind = ShapeNode::Kind;
+    using Kind = SchemaNode::Kind;
 
 public:
     explicit JsonWriter(kvilt::Bytes bytes) : parts_(bytes), work_left_(10'000 + 1'000 * std::uint64_t{bytes.size()}) {}
 
-    bool write(const ShapePart& type, std::string& to) { return part(type, to) && parts_.done(); }
+    bool write(const SchemaPart& type, std::string& to) { return part(type, to) && parts_.done(); }
 
 private:
     static constexpr std::size_t levels_max = 1'024; // so many fit on a stack
 
-    bool part(const ShapePart& type, std::string& to) {
+    bool part(const SchemaPart& type, std::string& to) {
         if (work_left_ == 0 || ++levels_ > levels_max) return false; // damaged: so many parts take more bytes
         --work_left_;
         const bool good = any(*type.type, to);
@@ -110,7 +110,7 @@ private:
         return good && parts_.ok();
     }
 
-    bool any(const ShapeNode& type, std::string& to) {
+    bool any(const SchemaNode& type, std::string& to) {
         switch (type.kind) {
         case Kind::boolean: {
             const std::uint64_t bits = parts_.number(type);
@@ -149,7 +149,7 @@ private:
         }
     }
 
-    void integer(const ShapeNode& type, std::string& to) {
+    void integer(const SchemaNode& type, std::string& to) {
         const std::uint64_t bits = parts_.number(type);
         const std::size_t unused = 64 - 8 * type.bytes_min;
         to +=
@@ -157,7 +157,7 @@ private:
     }
 
     // The shortest text that is read as the same number.
-    void real(const ShapeNode& type, std::string& to) {
+    void real(const SchemaNode& type, std::string& to) {
         const std::uint64_t bits = parts_.number(type);
         const auto append = [&](auto number) {
             if (std::isnan(number)) {
@@ -176,7 +176,7 @@ private:
     }
 
     // An optional in an optional is an array, so that one can tell which of the two is empty.
-    bool optional(const ShapeNode& type, std::string& to) {
+    bool optional(const SchemaNode& type, std::string& to) {
         const std::uint8_t present = parts_.flag();
         if (present == 0) to += "null";
         if (present != 1) return present == 0;
@@ -187,7 +187,7 @@ private:
         return true;
     }
 
-    bool variant(const ShapeNode& type, std::string& to) {
+    bool variant(const SchemaNode& type, std::string& to) {
         const std::uint64_t index = parts_.alternative();
         if (index >= type.parts.size()) return false;
         to.append("{\"").append(std::to_string(index)).append("\":");
@@ -197,7 +197,7 @@ private:
     }
 
     // An object if the keys are strings, else an array of pairs.
-    bool map(const ShapeNode& type, std::string& to) {
+    bool map(const SchemaNode& type, std::string& to) {
         const bool object = type.parts[0].type->kind == Kind::string;
         to.push_back(object ? '{' : '[');
         const std::size_t begin = to.size();
@@ -214,11 +214,11 @@ private:
         return good;
     }
 
-    bool several(const ShapeNode& type, std::string& to) {
+    bool several(const SchemaNode& type, std::string& to) {
         const bool object = type.kind == Kind::structure;
         to.push_back(object ? '{' : '[');
         const std::size_t begin = to.size();
-        const auto next = [&](const ShapePart& one) {
+        const auto next = [&](const SchemaPart& one) {
             if (to.size() > begin) to.push_back(',');
             if (object) {
                 append_json_string(to, one.name);
@@ -232,7 +232,7 @@ private:
         else if (type.kind == Kind::array)
             for (std::uint64_t n = 0; good && n < type.count; ++n) good = next(type.parts[0]);
         else
-            for (const ShapePart& one : type.parts) good = good && next(one);
+            for (const SchemaPart& one : type.parts) good = good && next(one);
         to.push_back(object ? '}' : ']');
         return good;
     }

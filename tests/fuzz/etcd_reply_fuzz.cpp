@@ -87,7 +87,7 @@ void check_watch(Bytes message) {
     if (!reply) return;
     expect(reply->header.revision >= 0, "a revision is not negative");
     if (outcome_of(GRPC_STATUS_UNKNOWN, reply->reason) == Outcome::refused)
-        expect(refusal("follow store", reply->reason).error() != Errc::unknown, "a refusal is definite");
+        expect(rejection("follow store", reply->reason).error() != Errc::unknown, "a refusal is definite");
 }
 
 void check_cluster(Bytes message) {

@@ -72,7 +72,7 @@ void check_types(const Reply& reply) {
     for (auto type = ReplyType::ok; type <= ReplyType::page_of_scan; type = ReplyType(static_cast<int>(type) + 1))
         has_some_type = has_type(reply, type) || has_some_type;
     expect(!reply.is_error() || !has_some_type, "an error is no result");
-    expect(reply.is_error() || cure_of(reply) == Cure::none, "only errors are retried");
+    expect(reply.is_error() || retry_action_of(reply) == RetryAction::none, "only errors are retried");
     if (reply.is_error()) expect(!server_failure("put", reply).error().subject.contains(", with args"), "no arguments");
     if (has_type(reply, ReplyType::value))
         expect(reply.type == Reply::Type::text || reply.text.empty(), "nil is empty");

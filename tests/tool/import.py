@@ -76,7 +76,7 @@ def check_own_keys(tool, golden):
         code, out, err = run(sys.executable, "-B", golden / "reader.py", name)
         need(code == 0 and "\nnew\t\\xff\n" in out and out.startswith("\t\n"), f"{name} then has {out}{err}")
     code, _, err = run(tool, "import", "tree", "-", rows=[{"key": "\udcffkvilt:m\1", "value": ""}])
-    need(code == 1 and "belong to maps and tables" in err, f"a key of a map is no own key, but: {err}")
+    need(code == 1 and "reserved for maps and tables" in err, f"a key of a map is no own key, but: {err}")
 
 
 def check_shards(tool, golden):

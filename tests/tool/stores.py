@@ -105,7 +105,7 @@ def check_refusals(tool, stores):
     need(code == 0 and [json.loads(line) for line in out.splitlines()] == before[1], f"beside a program: {err}")
     need("LOCK is held by another process, so this is what it has written to its files until now" in err, err)
     code, out, err = run(tool, "import", tree, "-")
-    need((code, out) == (1, "") and "LOCK is held by another process: close it there" in err, err)
+    need((code, out) == (1, "") and "LOCK is held by another process: close the store in that process" in err, err)
     os.close(lock)
     need(files(tree) == before[0], "the tool has changed a store that a program has open")
     table = tree / "table-000002"

@@ -34,7 +34,7 @@ consteval std::uint32_t unnamed_schema_of() noexcept {
 // Returns the schema of T as text, such as "{owner:string,cents:i64,}".
 template <BuiltInValue T>
 std::string shape_of() {
-    ShapeText shape;
+    SchemaText shape;
     ValuePart<T>::shape(shape);
     return std::move(shape.text);
 }

@@ -5,7 +5,7 @@
 #include <kvilt/collections/conversion.hpp>
 #include <kvilt/collections/query.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
-#include <kvilt/detail/codec/shapes.hpp>
+#include <kvilt/detail/codec/schema_text.hpp>
 #include <kvilt/detail/collections/erase_query.hpp>
 #include <kvilt/detail/collections/map_rows.hpp>
 #include <kvilt/detail/collections/row_changes.hpp>

@@ -401,8 +401,8 @@ public:
                       "Use an ordered memtable, and wrap a hashing partition policy, as in "
                       "partition::ScatterGather<partition::Ring<>>.");
         return detail::make_scan_range<void, Row>(backend_.lifetime(), [this] {
-            return collections::PresentCursor(collections::scan_all(*backend_, prefix(indexes().rows()), at_.at()),
-                                              collection_);
+            return collections::UpgradingCursor(collections::scan_all(*backend_, prefix(indexes().rows()), at_.at()),
+                                                collection_);
         });
     }
 

@@ -1,4 +1,4 @@
-// Part of kvilt::compiled: the catalogue, schema changes, and all else of maps and tables that depends on no type.
+// Part of kvilt::compiled: the catalogue, schema changes, and the other type-independent parts of maps and tables.
 #include <kvilt/database/handle.hpp>
 #include <kvilt/detail/codec/value_type.ipp>
 #include <kvilt/detail/collections/change_value.hpp>
@@ -36,6 +36,6 @@ template Result<void> put_over<Database>(detail::DatabaseBackend&, const Collect
 
 } // namespace kvilt::collections
 
-template class kvilt::collections::PresentCursor<kvilt::detail::ErasedCursor>;
+template class kvilt::collections::UpgradingCursor<kvilt::detail::ErasedCursor>;
 template class kvilt::detail::Lease<kvilt::collections::DatabaseMapCursor>;
 template class kvilt::detail::LeasedCursor<kvilt::collections::DatabaseMapCursor>;

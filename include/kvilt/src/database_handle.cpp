@@ -1,4 +1,4 @@
-// Part of kvilt::compiled: the handle of a Database. Unlike database.cpp, it links no engine into a program.
+// Part of kvilt::compiled: the Database handle. Unlike database.cpp, it does not link an engine into the program.
 #include <kvilt/database/handle.hpp>
 
 namespace kvilt {

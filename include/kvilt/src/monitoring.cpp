@@ -1,2 +1,2 @@
-// Part of kvilt::compiled: the text forms of metrics and statistics.
+// Part of kvilt::compiled: text formatting of metrics and statistics.
 #include <kvilt/monitoring/metrics.ipp>

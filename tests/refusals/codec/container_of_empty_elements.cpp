@@ -1,4 +1,4 @@
-// expect: kvilt: the elements of a container must take at least a byte each.
+// expect: kvilt: each element of a container must encode to at least one byte.
 #include <kvilt/codec/value_codec.hpp>
 
 #include <vector>

@@ -1,4 +1,4 @@
-// expect: this member of the struct has a type that cannot be stored
+// expect: this field of the struct has a type that cannot be stored
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/core/batch.hpp>
 

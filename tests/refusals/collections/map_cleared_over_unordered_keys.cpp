@@ -1,4 +1,4 @@
-// expect: kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection
+// expect: kvilt: the keys of this store are unordered, so it cannot find the rows of a single collection
 #include <kvilt/map.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>

@@ -1,4 +1,4 @@
-// expect: kvilt: a cache has no maps
+// expect: kvilt: a cache cannot hold maps
 #include <kvilt/map.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/store.hpp>

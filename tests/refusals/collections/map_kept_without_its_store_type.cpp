@@ -1,4 +1,4 @@
-// expect: kvilt: this map or table was opened in another type of store
+// expect: kvilt: this map or table was opened in a different type of store
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: every value of a store with conflict::Crdt is a counter or a set
+// expect: kvilt: every value in a store with conflict::Crdt is a counter or a set
 #include <kvilt/map.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/crdt.hpp>

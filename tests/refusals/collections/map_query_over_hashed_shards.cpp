@@ -1,4 +1,4 @@
-// expect: kvilt: this store spreads its keys by hash, so its maps have no scans or queries
+// expect: kvilt: this store partitions its keys by hash, so its maps do not support scans or queries
 #include <kvilt/map.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/store.hpp>

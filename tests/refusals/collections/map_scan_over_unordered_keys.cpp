@@ -1,4 +1,4 @@
-// expect: kvilt: this store keeps its keys in no order, so its maps have no scans
+// expect: kvilt: the keys of this store are unordered, so its maps do not support scans
 #include <kvilt/map.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>

@@ -1,4 +1,4 @@
-// expect: kvilt: update() writes what its function leaves in the argument
+// expect: kvilt: the function passed to update() modifies the value in place
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: this BasicDatabase may hide what a copy must preserve
+// expect: kvilt: this BasicDatabase may hide data that a copy must preserve
 #include <kvilt/copy.hpp>
 #include <kvilt/database/handle.hpp>
 

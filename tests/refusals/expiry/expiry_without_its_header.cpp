@@ -1,4 +1,4 @@
-// expect: kvilt: a store with values that expire needs one more header
+// expect: kvilt: a store with TTLs needs an additional header
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/store.hpp>
 

@@ -1,4 +1,4 @@
-// expect: kvilt: this store has no counters and sets. Choose conflict::Crdt and replication::Quorum
+// expect: kvilt: this store has no counters or sets. Use conflict::Crdt with replication::Quorum
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/crdt.hpp>
 

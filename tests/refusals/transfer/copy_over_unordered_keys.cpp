@@ -1,4 +1,4 @@
-// expect: kvilt: this store keeps its keys in no order, so it cannot be copied piece by piece. Open it with
+// expect: kvilt: the keys of this store are unordered, so it cannot be copied incrementally. Open it with
 #include <kvilt/copy.hpp>
 #include <kvilt/kvilt.hpp>
 

@@ -85,7 +85,7 @@ TEST_CASE("a copy to etcd names the key whose value is too large") {
     auto remote = Remote::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
     const auto refused = copy(local, remote);
     CHECK(refused.error() == Errc::invalid_argument);
-    CHECK(refused.error().message().find("key \"b.\": the servers take at most 1.5 MiB") != std::string::npos);
+    CHECK(refused.error().message().find("key \"b.\": the request exceeds the servers' limit") != std::string::npos);
     local.put("b\n", "less").value();
     CHECK(copy(local, remote).value().entries == 3);
 }

@@ -60,7 +60,7 @@ private:
 };
 
 // Redis tells how much time is left, so a thread that waits for the processor sees a later deadline.
-bool are_equal(const collections::PresentValue& a, const collections::PresentValue& b) {
+bool are_equal(const collections::CurrentValue& a, const collections::CurrentValue& b) {
     constexpr Deadline minute_us = 60'000'000;
     const auto [first, last] = std::minmax(a.deadline, b.deadline);
     return a.value == b.value && (!a.value || last - first < 10 * minute_us);
@@ -78,8 +78,8 @@ std::size_t count_differences(A& a, B& b, std::uint64_t pairs) {
             keys.push_back(std::to_string(key));
             different += key % 50 == 0 && a_names.get(key).value() != b_names.get(key).value();
         }
-        const auto in_a = collections::read_present(a, keys).value();
-        const auto in_b = collections::read_present(b, keys).value();
+        const auto in_a = collections::read_current(a, keys).value();
+        const auto in_b = collections::read_current(b, keys).value();
         for (std::size_t n = 0; n < keys.size(); ++n) different += !are_equal(in_a[n], in_b[n]);
     }
     return different;

@@ -1,6 +1,6 @@
 // A stored alternative of a variant is read as the same alternative, or not at all.
 #include <kvilt/detail/codec/alternatives.hpp>
-#include <kvilt/detail/codec/shape_resolution.hpp>
+#include <kvilt/detail/codec/schema_resolution.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 
@@ -200,8 +200,8 @@ TEST_CASE("a variant that kvilt 0.6 has stored without names is still read and c
     CHECK(!store.compare_and_set("k", Change(first::Deposit{7}), "new").value());
     CHECK(store.compare_and_set("k", Change(first::Withdrawal{7}), "new").value());
 
-    const auto now = typed::ShapeTree::parse(typed::shape_of<Change>()).value();
-    const auto translation = typed::ShapeResolver().resolve(typed::ShapeTree::parse(shape).value(), now).value();
+    const auto now = typed::SchemaTree::parse(typed::shape_of<Change>()).value();
+    const auto translation = typed::SchemaResolver().resolve(typed::SchemaTree::parse(shape).value(), now).value();
     std::string body;
     REQUIRE(translation.run(Bytes(stored).substr(4), body));
     CHECK(body == stored.substr(4));

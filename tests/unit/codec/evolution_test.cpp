@@ -1,6 +1,6 @@
 // Schema evolution: values of older types are read with newer ones. Random types and values are compared with a model
 // of the rules. KVILT_EVOLUTIONS says how many values; a million takes some minutes.
-#include <kvilt/detail/codec/shape_resolution.hpp>
+#include <kvilt/detail/codec/schema_resolution.hpp>
 #include <kvilt/detail/codec/value_type.hpp>
 
 #include <doctest/doctest.h>
@@ -212,8 +212,8 @@ void describe(Random& random, Type& type, std::vector<const Type*> around,
     for (Type& part : type.parts) describe(random, part, around, defaults);
 }
 
-typed::ShapeTree tree_of(const std::string& shape, std::vector<std::vector<std::string>> defaults = {}) {
-    auto tree = typed::ShapeTree::parse(shape);
+typed::SchemaTree tree_of(const std::string& shape, std::vector<std::vector<std::string>> defaults = {}) {
+    auto tree = typed::SchemaTree::parse(shape);
     REQUIRE_MESSAGE(tree.has_value(), shape);
     tree->set_defaults(std::move(defaults));
     return std::move(*tree);
@@ -237,7 +237,7 @@ void compare(Random& random, const Type& old, const Type& now, const std::vector
     CAPTURE(model::shape_of(old));
     CAPTURE(model::shape_of(now));
     const auto translation =
-        typed::ShapeResolver().resolve(tree_of(model::shape_of(old)), tree_of(model::shape_of(now), defaults));
+        typed::SchemaResolver().resolve(tree_of(model::shape_of(old)), tree_of(model::shape_of(now), defaults));
     const bool allowed = model::Rules().allow(Place(old), Place(now));
     REQUIRE_MESSAGE(translation.has_value() == allowed, (allowed ? translation.error().message() : "was not refused"));
     ++(allowed ? counts.allowed : counts.refused);
@@ -286,7 +286,7 @@ template <class Now, class Old>
 Result<Now> read_as(const Old& old) {
     const auto from = typed::describe_value_type<Old>();
     const auto to = typed::describe_value_type<Now>();
-    KVILT_TRY_ASSIGN(translation, typed::ShapeResolver().resolve(tree_of(from.text), tree_of(to.text, to.defaults)));
+    KVILT_TRY_ASSIGN(translation, typed::SchemaResolver().resolve(tree_of(from.text), tree_of(to.text, to.defaults)));
     std::string stored;
     ValueCodec<Old>::append(stored, old);
     std::string upgraded;
@@ -349,7 +349,7 @@ TEST_CASE("the rules of the page hold for C++ types") {
     CHECK_FALSE(read_as<std::variant<bool>>(Two(true)));
     CHECK_FALSE(read_as<std::map<OnlyX, std::string>>(Points{{{1, 2}, "a"}, {{1, 3}, "b"}}));
     CHECK(read_as<Moved>(Point{1, 2}).error().subject ==
-          "the value was a struct of which no member is left: it seems to be another type");
+          "the value was a struct, but none of its fields remain, so it appears to be a different type");
 }
 
 TEST_CASE("damaged shapes and values are refused, or read without harm") {
@@ -369,13 +369,13 @@ TEST_CASE("damaged shapes and values are refused, or read without harm") {
             else
                 shape.insert(at, shape.substr(other, random.below(12)));
         }
-        const auto damaged = typed::ShapeTree::parse(shape);
+        const auto damaged = typed::SchemaTree::parse(shape);
         if (!damaged) continue;
         ++read;
         std::string to;
-        const auto same = typed::ShapeResolver().resolve(*damaged, *damaged);
+        const auto same = typed::SchemaResolver().resolve(*damaged, *damaged);
         if (same && same->run(bytes, to)) CHECK(to == bytes);
-        const auto translation = typed::ShapeResolver().resolve(*damaged, tree_of(model::shape_of(type), defaults));
+        const auto translation = typed::SchemaResolver().resolve(*damaged, tree_of(model::shape_of(type), defaults));
         if (translation) (void)translation->run(bytes, to);
     }
     CHECK(read > 0);

@@ -1,7 +1,7 @@
 // Arguments stand for the keys with the same value.
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
-#include <kvilt/detail/codec/shapes.hpp>
+#include <kvilt/detail/codec/schema_text.hpp>
 
 #include <doctest/doctest.h>
 

@@ -120,6 +120,6 @@ TEST_CASE("types without a codec cannot be keys") {
     static_assert(!CodableKey<long double> && !CodableKey<wchar_t> && !CodableKey<int*>);
     const auto refused = KeyCodec<std::uint32_t>::decode("abc");
     REQUIRE_FALSE(refused);
-    CHECK(refused.error().message() ==
-          "decode key: incompatible: 3 bytes are not a key of the requested type: read it with the type that wrote it");
+    CHECK(refused.error().message() == "decode key: incompatible: 3 bytes are not a valid key of the requested type: "
+                                       "read the key with the type that wrote it");
 }

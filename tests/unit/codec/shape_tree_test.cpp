@@ -1,5 +1,5 @@
 // The texts of shapes, which come from a disk.
-#include <kvilt/detail/codec/shape_resolution.hpp>
+#include <kvilt/detail/codec/schema_resolution.hpp>
 #include <kvilt/detail/codec/value_type.hpp>
 
 #include <doctest/doctest.h>
@@ -8,7 +8,7 @@
 #include <set>
 
 using namespace kvilt;
-using typed::ShapeTree;
+using typed::SchemaTree;
 
 namespace {
 
@@ -28,7 +28,7 @@ struct Everything {
 template <class T>
 void check_read() {
     const std::string shape = typed::shape_of<T>();
-    const auto tree = ShapeTree::parse(shape);
+    const auto tree = SchemaTree::parse(shape);
     REQUIRE_MESSAGE(tree.has_value(), shape);
     CHECK(tree->root().text == shape);
     CHECK(tree->root().bytes_min() == typed::Part<T>::bytes_min);
@@ -46,7 +46,7 @@ std::string circle(std::size_t structs) {
 }
 
 bool is_shape(const std::string& text) {
-    const auto tree = ShapeTree::parse(text);
+    const auto tree = SchemaTree::parse(text);
     if (!tree) CHECK(tree.error() == Errc::corruption);
     return tree.has_value();
 }
@@ -118,9 +118,9 @@ TEST_CASE("texts that describe no type are refused") {
 
 TEST_CASE("hostile shapes and values end in errors, not in endless work or a stack overflow") {
     const auto run = [](const std::string& shape, const std::string& value) {
-        const ShapeTree tree = ShapeTree::parse(shape).value();
+        const SchemaTree tree = SchemaTree::parse(shape).value();
         std::string to;
-        const auto translation = typed::ShapeResolver().resolve(tree, tree);
+        const auto translation = typed::SchemaResolver().resolve(tree, tree);
         return translation && translation->run(value, to);
     };
     const std::string huge = " 4611686018427387904)";
@@ -132,8 +132,8 @@ TEST_CASE("hostile shapes and values end in errors, not in endless work or a sta
     CHECK(!run(circle(1), std::string(1'000'000, '\1') + '\0'));
     CHECK(run(circle(20), std::string(200, '\1') + '\0'));
 
-    const ShapeTree old = ShapeTree::parse(circle(31)).value();
-    const ShapeTree now = ShapeTree::parse(circle(30)).value();
-    CHECK(typed::ShapeResolver().resolve(old, now).error() == Errc::incompatible);
-    CHECK(typed::ShapeResolver().resolve(now, ShapeTree::parse(circle(3)).value()).has_value());
+    const SchemaTree old = SchemaTree::parse(circle(31)).value();
+    const SchemaTree now = SchemaTree::parse(circle(30)).value();
+    CHECK(typed::SchemaResolver().resolve(old, now).error() == Errc::incompatible);
+    CHECK(typed::SchemaResolver().resolve(now, SchemaTree::parse(circle(3)).value()).has_value());
 }

@@ -85,6 +85,6 @@ TEST_CASE("a duration may get a wider count, but no other unit") {
     CHECK(Map<int, NewerCall>::open(store, "calls").value().get(1).value()->length == -7ms);
     const auto refused = Map<int, CoarserCall>::open(store, "calls");
     CHECK(refused.error() == Errc::incompatible);
-    CHECK(refused.error().subject.find("member `length` was a duration and is now a duration with another unit") !=
+    CHECK(refused.error().subject.find("field `length` was a duration and is now a duration with a different unit") !=
           std::string::npos);
 }

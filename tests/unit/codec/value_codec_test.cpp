@@ -76,8 +76,8 @@ TEST_CASE("a value with another schema is refused, and the error names the reque
     REQUIRE_FALSE(refused);
 
     CHECK(refused.error().message() ==
-          "decode value: incompatible: the stored value has another type than {name:string,cents:i64,}: read it with "
-          "the type that wrote it; if it is in a map or table, open that again");
+          "decode value: incompatible: the stored value is not of type {name:string,cents:i64,}: read it with the type "
+          "that wrote it, or, if it is in a map or table, reopen the collection");
     CHECK(code_of(ValueCodec<std::int32_t>::decode(value_of(std::uint32_t{5}))) == Errc::incompatible);
     CHECK(code_of(ValueCodec<std::uint8_t>::decode(value_of(shop::State::paid))) == Errc::incompatible);
     CHECK(code_of(ValueCodec<shop::Item>::decode("a string")) == Errc::incompatible);
@@ -171,10 +171,8 @@ TEST_CASE("a value that contains itself on too many levels is neither encoded no
     CHECK(ValueCodec<shop::Tree>::decode(deepest).value() == tree);
     shop::Tree deeper;
     deeper.children.push_back(tree);
-    CHECK_THROWS_WITH(
-        (void)value_of(deeper),
-        "encode value: invalid argument: the value contains itself on more than 128 levels: store its parts "
-        "under keys of their own");
+    CHECK_THROWS_WITH((void)value_of(deeper), "encode value: invalid argument: the value is nested more than 128 "
+                                              "levels deep: store its parts under separate keys");
     CHECK(value_of(tree) == deepest); // the levels are counted anew
 
     std::string damaged = deepest.substr(0, 4);

@@ -33,9 +33,8 @@ TEST_CASE("a table gets no other indexes while something could write that does n
     auto plain = std::optional(Plain::open(store, "orders").value());
     plain->put({"ann", 1, "open"}).value();
     CHECK(Orders::open(store, "orders").error().message() ==
-          "open table: locked: orders: it is open here with another type or other indexes: first destroy the other "
-          "objects of this map or "
-          "table, and their batches");
+          "open table: locked: orders: this process has it open with a different type or set of indexes: first destroy "
+          "the other handles to this map or table, and any batches that use them");
     Batch batch;
     batch.in(*plain).put({"ann", 2, "open"});
     batch.in(*plain).put({"ann", 3, "open"});

@@ -97,9 +97,8 @@ TEST_CASE("a unique index refuses a second row with the same members, and says w
     auto orders = MoreOrders::open(store, "orders").value();
     orders.put({"ann", 1, "open", 5}).value();
     const auto refused = orders.put({"bob", 1, "open", 5});
-    CHECK(refused.error().message() ==
-          "write row: exists already: table orders: another row (user \"ann\", id 1) has the same cents, and the index "
-          "on it is unique");
+    CHECK(refused.error().message() == "write row: exists already: table orders: another row (user \"ann\", id 1) has "
+                                       "the same cents, which has a unique index");
     CHECK(!orders.contains("bob", 1).value());
     orders.put({"ann", 1, "paid", 5}).value();
     orders.put({"bob", 1, "open", 6}).value();
@@ -113,7 +112,7 @@ TEST_CASE("a unique index refuses a second row with the same members, and says w
     CHECK(orders.verify().value() == 2);
     orders.put({std::string(1'000, 'x'), -1, "open", 8}).value();
     CHECK(orders.put({"bob", 2, "open", 8}).error().subject ==
-          "table orders: another row has the same cents, and the index on it is unique");
+          "table orders: another row has the same cents, which has a unique index");
 }
 
 TEST_CASE("a row gets its unique entry although another thread writes and erases the same row meanwhile") {
@@ -183,7 +182,7 @@ TEST_CASE("a unique index allows many rows without a value") {
     users.put({2, "b@x"}).value();
     users.put({-3, "a@x"}).value();
     CHECK(users.put({1, "a@x"}).error().subject ==
-          "table users: another row (id -3) has the same email, and the index on it is unique");
+          "table users: another row (id -3) has the same email, which has a unique index");
     users.put({-3}).value();
     users.put({1, "a@x"}).value();
     users.put({4}).value();

@@ -49,9 +49,8 @@ TEST_CASE("a map is opened with the type of keys that it was created with, or re
     map.put("a", 1).value();
     const auto refused = Map<std::uint32_t, std::uint64_t>::open(store, "counts");
     CHECK(refused.error() == Errc::incompatible);
-    CHECK(refused.error().message() ==
-          "open map: incompatible: counts has keys of type string, and not u32: their type cannot change, because the "
-          "bytes of keys decide their order");
+    CHECK(refused.error().message() == "open map: incompatible: counts has keys of type string, not u32: the key type "
+                                       "cannot change, because the encoded keys determine the order of the rows");
     CHECK(Map<std::string, std::int64_t>::open(store, "counts").error() == Errc::incompatible);
     CHECK(Map<std::string, std::uint64_t>::open(store, "counts").value().get("a").value() == 1);
     CHECK(map_names(store).value() == std::vector<std::string>{"counts"});
@@ -69,7 +68,7 @@ TEST_CASE("more than 247 maps of one store keep apart") {
     CHECK(collections::row_prefix(247) < collections::row_prefix(248));
     CHECK(collections::row_prefix(255) < collections::row_prefix(256));
     CHECK(collections::row_prefix(65'535) < collections::row_prefix(~std::uint64_t{0}));
-    CHECK(collections::row_prefix(~std::uint64_t{0}) < behind_rows);
+    CHECK(collections::row_prefix(~std::uint64_t{0}) < rows_end);
 }
 
 TEST_CASE("a renamed map keeps its pairs, and a dropped one takes them with it") {

@@ -150,23 +150,20 @@ TEST_CASE("what cannot be read is refused by name, and nothing is recorded") {
         std::string url;
         std::int16_t hits = 0;
     };
-    CHECK(
-        message_of(links_of<Number>(store)) ==
-        "open map: incompatible: links: member `url` was a string and is now an int64_t: open it with a function that "
-        "makes the new value of the old one, whose type is {url:string,hits:i32,}");
+    CHECK(message_of(links_of<Number>(store)) ==
+          "open map: incompatible: links: field `url` was a string and is now an int64_t: open it with a conversion "
+          "function from the old type, which is {url:string,hits:i32,}");
     CHECK(
         message_of(links_of<Narrow>(store)) ==
-        "open map: incompatible: links: member `hits` was an int32_t and is now an int16_t, which does not have all of "
-        "its values: open it with a function that makes the new value of the old one, whose type is "
-        "{url:string,hits:i32,}");
-    CHECK(
-        message_of(links_of<Json>(store)) ==
-        "open map: incompatible: links: the value was a struct of which no member is left: it seems to be another "
-        "type: open it with a function that makes the new value of the old one, whose type is {url:string,hits:i32,}");
+        "open map: incompatible: links: field `hits` was an int32_t and is now an int16_t, which cannot represent all "
+        "of the old values: open it with a conversion function from the old type, which is {url:string,hits:i32,}");
+    CHECK(message_of(links_of<Json>(store)) ==
+          "open map: incompatible: links: the value was a struct, but none of its fields remain, so it appears to be a "
+          "different type: open it with a conversion function from the old type, which is {url:string,hits:i32,}");
     CHECK(message_of(links_of<std::string>(store)) ==
-          "open map: incompatible: links: its values were {url:string,hits:i32,} and are now string, of which one is "
-          "stored without a schema, so that rows of both could not be told apart: copy them into a collection with "
-          "another name");
+          "open map: incompatible: links: the value type changed from {url:string,hits:i32,} to string, but one of "
+          "these is stored without a schema tag, so old and new rows could not be told apart: copy the rows into a new "
+          "collection");
     CHECK(links_of<first::Link>(store).value().get("a").value() == first::Link{"https://a", 1});
     CHECK(entry_of(store).entry.schemas.size() == 1);
 }
@@ -206,8 +203,7 @@ TEST_CASE("a damaged description of an older type is refused") {
     CHECK(collections::catalogue_of(store)->replace(stored, damaged).value());
     const auto links = links_of<first::Link>(store);
     CHECK(links.error() == Errc::corruption);
-    CHECK(links.error().message().starts_with(
-        "open map: corruption: links: the description of a stored type is damaged at its byte 5"));
+    CHECK(links.error().message().starts_with("open map: corruption: links: the stored schema is corrupt at byte 5"));
 }
 
 TEST_CASE("a function may use the store") {
@@ -386,10 +382,9 @@ TEST_CASE("a table has rows of several generations, too") {
         std::string user;
         std::int64_t id = 0;
     };
-    CHECK(
-        message_of(Table<Other, PrimaryKey<&Other::user, &Other::id>>::open(store, "orders")) ==
-        "open table: incompatible: orders has keys of type {user:string,id:i32,}, and not {user:string,id:i64,}: their "
-        "type cannot change, because the bytes of keys decide their order");
+    CHECK(message_of(Table<Other, PrimaryKey<&Other::user, &Other::id>>::open(store, "orders")) ==
+          "open table: incompatible: orders has keys of type {user:string,id:i32,}, not {user:string,id:i64,}: the key "
+          "type cannot change, because the encoded keys determine the order of the rows");
 }
 
 TEST_CASE("indexes fit rows of all generations") {

@@ -199,13 +199,12 @@ TEST_CASE("a table is opened with the key that it was created with, or refused w
     Store<> store;
     (void)Orders::open(store, "orders").value();
     const auto refused = Table<Order, PrimaryKey<&Order::id, &Order::user>>::open(store, "orders");
-    CHECK(
-        refused.error().message() ==
-        "open table: incompatible: orders has keys of type {user:string,id:i64,}, and not {id:i64,user:string,}: their "
-        "type cannot change, because the bytes of keys decide their order");
+    CHECK(refused.error().message() ==
+          "open table: incompatible: orders has keys of type {user:string,id:i64,}, not {id:i64,user:string,}: the key "
+          "type cannot change, because the encoded keys determine the order of the rows");
     CHECK(Messages::open(store, "orders").error() == Errc::incompatible);
     CHECK(Map<std::string, int>::open(store, "orders").error().message() ==
-          "open: incompatible: orders is a table, and not a map: choose another name");
+          "open: incompatible: orders is a table, not a map: choose another name");
     (void)Map<std::string, int>::open(store, "map").value();
     CHECK(Orders::open(store, "map").error() == Errc::incompatible);
     CHECK(table_names(store).value() == std::vector<std::string>{"orders"});

@@ -82,8 +82,8 @@ TEST_CASE("an error names the process that holds the lock, and the lock ends wit
         const auto refused = files.lock(directory.path(), mode);
         REQUIRE_FALSE(refused);
         CHECK(refused.error() == Errc::locked);
-        CHECK(refused.error().message() ==
-              "lock: locked: " + directory.path() + "/LOCK is held by process " + other.id() + ": close it there");
+        CHECK(refused.error().message() == "lock: locked: " + directory.path() + "/LOCK is held by process " +
+                                               other.id() + ": close the store in that process");
     }
     other.kill();
     CHECK(files.lock(directory.path(), LockMode::exclusive));
@@ -99,7 +99,8 @@ TEST_CASE("readers in two processes share a lock, which excludes writers") {
     const auto refused = files.lock(directory.path(), LockMode::exclusive);
     REQUIRE_FALSE(refused);
     CHECK(refused.error().message() ==
-          "lock: locked: " + directory.path() + "/LOCK is held by a reader in another process: close it there");
+          "lock: locked: " + directory.path() +
+              "/LOCK is held by a reader in another process: close the store in that process");
     other.kill();
     CHECK(files.lock(directory.path(), LockMode::exclusive));
 }
@@ -149,8 +150,8 @@ TEST_CASE("symbolic links are followed for reading, but not for writing") {
     const auto refused = files.open(directory / "link", OpenMode::write);
     REQUIRE_FALSE(refused);
     CHECK(refused.error().code == Errc::io);
-    CHECK(refused.error().subject == directory / "link: files are not written through a symbolic link: use the path "
-                                                 "that it points to");
+    CHECK(refused.error().subject ==
+          directory / "link: kvilt does not write through symbolic links: use the link's target instead");
     REQUIRE(::symlink("target", (directory / "LOCK").c_str()) == 0);
     CHECK_FALSE(files.lock(directory.path(), LockMode::exclusive));
     CHECK(files.open(directory / "target", OpenMode::read).value()->size().value() == 4);
@@ -222,8 +223,7 @@ TEST_CASE("errors of the system have an error code and a message with the cure")
     CHECK(refusal(ENOENT) == Errc::not_found);
     CHECK(refusal(EEXIST) == Errc::exists);
     CHECK(refusal(EIO) == Errc::io);
-    CHECK(refusal(ENOSPC).message() ==
-          "write: no space: /data/f: free some space on its device (No space left on device)");
+    CHECK(refusal(ENOSPC).message() == "write: no space: /data/f: free some disk space (No space left on device)");
     CHECK(refusal(EIO).message() == "write: input/output error: /data/f (Input/output error)");
     CHECK(refusal(EMFILE).message().find("ulimit -n") != std::string::npos);
 }

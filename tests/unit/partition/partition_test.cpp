@@ -342,13 +342,13 @@ TEST_CASE("invalid nodes are refused, and the error names the cure") {
         CHECK(refusal<Ring<>>({.nodes = {{}, {.capacity = capacity}}})
                   .starts_with("partition::Ring: invalid option: node 1 has capacity "));
     CHECK(refusal<partition::Single>({.nodes = {{.capacity = 0}}}) ==
-          "partition::Single: invalid option: node 0 has capacity 0, but must have one from 1e-09 to 1e+09: state its "
-          "size relative to the others'");
+          "partition::Single: invalid option: node 0 has capacity 0, which is not between 1e-09 and 1e+09: specify its "
+          "size relative to the other nodes");
     for (const long long count : {-1LL, 4097LL, 1'000'000'000'000LL})
-        CHECK(refusal<partition::HashMod>({.nodes = count}).find("more than 4096") != std::string::npos);
+        CHECK(refusal<partition::HashMod>({.nodes = count}).find("exceeds 4096") != std::string::npos);
     CHECK(refusal<partition::HashMod>({.nodes = 4096}) == "");
     CHECK(refusal<partition::Range>({.nodes = {{.directory = "d"}, {.directory = "e"}, {.directory = "d"}}}) ==
-          "partition::Range: invalid option: two nodes have the directory d: give each its own");
+          "partition::Range: invalid option: two nodes share the directory d: give each node its own");
     CHECK(refusal<partition::RedisSlots>({.nodes = {{.rack = std::string(256, 'r')}}}).ends_with("shorten it"));
     CHECK(refusal<partition::Slots<4>>({.nodes = 5}).find("5 nodes share 4 slots: give") != std::string::npos);
     CHECK(refusal<partition::Rendezvous<4>>({.nodes = 4}) == "");

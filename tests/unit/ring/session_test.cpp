@@ -148,7 +148,7 @@ TEST_CASE("a session asks more replicas only if the first ones are old, and fail
     store.cluster().stop(owners[2]).value();
     const auto refused = session.get("k", level::one);
     REQUIRE(refused.error() == Errc::unavailable);
-    CHECK(refused.error().message().find("older than what this session has seen") != std::string::npos);
+    CHECK(refused.error().message().find("behind what this session has already seen") != std::string::npos);
     CHECK(Session(store).get("k", level::one).value() == "old");
 }
 

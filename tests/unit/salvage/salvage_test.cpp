@@ -282,7 +282,7 @@ TEST_CASE("copy() does not finish with values that were damaged before or while 
         options.on_progress = [&](const auto&) {
             if (parts++ == 0) damage(world, "table-", "value 67 of round 0");
         };
-        check_error(copy(store, target, options), Errc::corruption, "begin again with an empty one");
+        check_error(copy(store, target, options), Errc::corruption, "start over with an empty store");
     }
 }
 
@@ -516,7 +516,7 @@ TEST_CASE("salvage refuses before it creates anything") {
     store.close().value();
     check_error(salvage<Tree>("store", "store/saved", {}, options), Errc::invalid_argument, "inside");
     check_error(salvage<Tree>("store", "backups", {}, options), Errc::exists, "not empty");
-    check_error(salvage<Tree>("backups", "saved", {}, options), Errc::not_found, "no files of a store");
+    check_error(salvage<Tree>("backups", "saved", {}, options), Errc::not_found, "contains no store files");
     check_error(salvage<Tree>("backups/000001", "saved", {}, options), Errc::incompatible, "is a backup");
     check_error(salvage_store<Shards>(world), Errc::incompatible, "composition");
     remove_files(world, "manifest-");

@@ -1,7 +1,7 @@
 // What kvilt the tool shows of keys and values: what a program wrote is what the JSON says, and it reads back.
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/codec/value_codec.hpp>
-#include <kvilt/detail/codec/shapes.hpp>
+#include <kvilt/detail/codec/schema_text.hpp>
 
 #include <doctest/doctest.h>
 
@@ -129,7 +129,7 @@ std::string show(const T& value) {
 
 template <class Parts, class Format>
 void check(const std::string& shape, const std::string& bytes, const std::string& expected) {
-    const auto tree = typed::ShapeTree::parse(shape).value();
+    const auto tree = typed::SchemaTree::parse(shape).value();
     std::string text;
     REQUIRE(tool::JsonWriter<Parts>(bytes).write(tree.root(), text));
     REQUIRE(text == expected);
@@ -155,7 +155,7 @@ void check_key(const T& key) {
 }
 
 std::string refusal_of(const std::string& shape, const std::string& text) {
-    const auto tree = typed::ShapeTree::parse(shape).value();
+    const auto tree = typed::SchemaTree::parse(shape).value();
     std::string bytes;
     return tool::JsonReader<tool::ValueFormat>(bytes).read(Json::parse(text).value(), tree.root()).value_or("none");
 }
@@ -215,7 +215,7 @@ TEST_CASE("JSON of another type is refused with its place") {
 
 TEST_CASE("damaged bytes of any shape are refused or shown, without harm") {
     samples::Random random(samples::seed());
-    const auto tree = typed::ShapeTree::parse(typed::shape_of<Everything>()).value();
+    const auto tree = typed::SchemaTree::parse(typed::shape_of<Everything>()).value();
     std::size_t shown = 0;
     for (int n = 0; n < 5'000; ++n) {
         std::string bytes;
@@ -228,11 +228,11 @@ TEST_CASE("damaged bytes of any shape are refused or shown, without harm") {
     }
     CHECK(shown > 0);
     for (const char* shape : {"array(() 4611686018427387904)", "array(array(() 1000000000) 1000000000)"}) {
-        const auto huge = typed::ShapeTree::parse(shape).value();
+        const auto huge = typed::SchemaTree::parse(shape).value();
         std::string text;
         CHECK(!tool::JsonWriter<tool::ValueParts>("").write(huge.root(), text));
     }
-    const auto endless = typed::ShapeTree::parse("{a:sequence(^1),}").value();
+    const auto endless = typed::SchemaTree::parse("{a:sequence(^1),}").value();
     std::string text;
     CHECK(!tool::JsonWriter<tool::ValueParts>(std::string(1'000'000, '\1')).write(endless.root(), text));
 }

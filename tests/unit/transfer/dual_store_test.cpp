@@ -157,7 +157,7 @@ std::map<std::string, std::string> content(S& store) {
         keys.emplace_back(key);
         return Visit::more;
     }).value();
-    const auto values = collections::read_present(store, keys).value();
+    const auto values = collections::read_current(store, keys).value();
     for (std::size_t n = 0; n < keys.size(); ++n)
         if (!is_row_key(keys[n]))
             pairs[keys[n]] = *values[n].value + (values[n].deadline == no_deadline ? "" : " expires");

@@ -179,8 +179,8 @@ TEST_CASE("what would not be part of the transaction is refused while its functi
         transact(store, [&](auto& t) {
             const Result<void> written = map.put(1, 2);
             CHECK(written.error().message() ==
-                  "write: invalid argument: the function of transact() has called this, and it would not be part of "
-                  "the transaction: write through the argument of the function, as in t.in(map).put(key, value)");
+                  "write: invalid argument: this call was made inside transact(), but would not be part of the "
+                  "transaction: write through the callback's transaction argument, as in t.in(map).put(key, value)");
             CHECK(map.put_if_absent(2, 2).error() == Errc::invalid_argument);
             CHECK(map.update(1, [](int&) {}).error() == Errc::invalid_argument);
             CHECK(map.erase(1).error() == Errc::invalid_argument);

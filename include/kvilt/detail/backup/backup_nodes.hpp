@@ -1,4 +1,4 @@
-// What a backup needs to know of a ring: its running nodes, and which files of the backup are of which node.
+// Ring support for backups: finds the running nodes, and maps the files of a backup to their nodes.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -18,10 +18,10 @@
 
 namespace kvilt::cluster {
 
-// Where a backup puts the nodes.
+// The location of each node within a backup.
 struct BackupPlaces {
-    std::vector<std::string> directories{}; // each with a slash
-    // The file that names the members, if they have changed. It says that they are all below the store's directory.
+    std::vector<std::string> directories{}; // each ends with a slash
+    // The members file, if the membership has ever changed. It places every node under the store's directory.
     std::string members_name{};
     std::string members{};
 
@@ -31,14 +31,14 @@ struct BackupPlaces {
         return to.add(members_name, members.size(), [this](auto use) { return use(Bytes(members)); });
     }
 
-    // Of a shard, if the store has no nodes.
+    // Returns the directory of a node, or of a shard if the store is not a ring.
     std::string place_of(std::size_t at) const {
         return directories.empty() ? "shard-" + std::to_string(at) + "/" : directories[at];
     }
 };
 
-// Keeps the running nodes of a ring open. Whoever stops one of them meanwhile waits until this object is destroyed,
-// which its own thread must do. No node may join or leave until the images of the nodes are taken.
+// Keeps a ring's running nodes open. Stopping one of them blocks until this object is destroyed, which must happen on
+// the thread that created it. No node may join or leave until the nodes' live files have been captured.
 template <class Cluster>
 class OpenNodes {
 public:
@@ -77,7 +77,7 @@ private:
     std::vector<NodeId> down_{};
 };
 
-// The node to which a file of a backup belongs; no_node if it is not the backup of a ring.
+// Returns the node that a backup file belongs to, or no_node if the backup is not of a ring.
 inline NodeId node_of(Bytes path) {
     constexpr Bytes prefix = "node-";
     NodeId node = no_node;
@@ -85,9 +85,9 @@ inline NodeId node_of(Bytes path) {
     return node;
 }
 
-// For each backup of one store, the numbers of the members that it lacks. All are empty unless the store is a ring.
-// A backup without a member table is of a ring that has never changed, so its members are the nodes that occur in any
-// such backup.
+// Returns, for each backup of one store, the numbers of the nodes that it lacks. The sets are empty unless the store is
+// a ring. A backup without a member table comes from a ring whose membership has never changed, so its members are the
+// nodes that occur in any such backup.
 inline Result<std::vector<std::set<std::uint32_t>>>
 missing_nodes(FileSystem& files, const std::vector<const engine::BackupWriter::Place*>& backups) {
     std::vector<std::optional<MemberTable>> tables;

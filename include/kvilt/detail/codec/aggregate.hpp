@@ -1,5 +1,5 @@
-// Finds the members of an aggregate and their names, so that a plain struct needs no description. C++23 has no call for
-// that: structured bindings give the members, and the compiler's text for the address of a member ends with its name.
+// Reflects on the fields of an aggregate, so that plain structs can be stored without any annotation. C++23 has no
+// reflection: structured bindings provide the fields, and __PRETTY_FUNCTION__ for a field's address reveals its name.
 #pragma once
 
 #include <cstddef>
@@ -9,11 +9,11 @@
 
 namespace kvilt::typed {
 
-// Structs with more members, and classes that are no aggregates, are described with BOOST_HANA_DEFINE_STRUCT.
+// Larger structs, and classes that are not aggregates, must be described with BOOST_HANA_DEFINE_STRUCT.
 inline constexpr std::size_t plain_members_max = 16;
 
-// Each {} initialises one member, whatever its type is, so every call that compiles stands for one more. Returns at
-// most plain_members_max + 1.
+// Each {} initializes one field of any type, so the field count is the number of these expressions that compile.
+// Returns at most plain_members_max + 1.
 template <class T>
 consteval std::size_t count_members() {
     return std::size_t{0} + requires { T{{}}; } + requires { T{{}, {}}; } + requires { T{{}, {}, {}}; } +
@@ -33,7 +33,7 @@ consteval std::size_t count_members() {
 template <std::size_t count>
 using Count = std::integral_constant<std::size_t, count>;
 
-// Calls visit(members...) with the members of an object, const or not.
+// Calls visit(fields...) with the fields of a const or non-const object.
 template <class T, class Visitor>
 constexpr auto bind_members(Count<0>, T&, Visitor visit) {
     return visit();
@@ -119,7 +119,7 @@ constexpr auto bind_members(Count<16>, T& object, Visitor visit) {
     return visit(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p);
 }
 
-// An object that is never constructed: its members have addresses all the same, also at compile time.
+// Holds an object that is never constructed. Its fields still have addresses, even at compile time.
 template <class T>
 union NeverConstructed {
     constexpr NeverConstructed() noexcept : none() {}
@@ -134,7 +134,7 @@ template <class T>
 inline constexpr auto member_addresses = bind_members(Count<count_members<T>()>(), never_constructed<T>.object,
                                                       [](const auto&... members) { return std::tuple(&members...); });
 
-// The text ends with the name: g++ writes "[... address = (& ...::Item::cents)]", clang "[address = &....cents]".
+// The name ends the signature: g++ writes "[... address = (& ...::Item::cents)]", clang "[address = &....cents]".
 template <const auto* address>
 consteval auto member_name() {
     std::string_view text = __PRETTY_FUNCTION__;

@@ -1,13 +1,13 @@
-// Decides which alternative of a newer variant each alternative of an older one has become.
+// Matches the alternatives of an old variant type to those of a new one.
 // docs/formats/typed.md
 //
-// A wrong answer would silently turn a deposit into a withdrawal, so every doubt is a refusal. Structs, enums and types
-// with a codec of the user are identified by their names. Numbers, strings and containers of them are identified by
-// their shapes. The rest, such as a vector of structs or a struct that kvilt 0.6 has recorded without its name, must
-// have exactly one candidate.
+// A wrong match could silently turn a deposit into a withdrawal, so any doubtful case is an error. Structs, enums and
+// types with a user-defined codec are identified by name. Numbers, strings and containers of them are identified by
+// schema. Anything else, such as a vector of structs or a struct that kvilt 0.6 recorded without a name, must have
+// exactly one candidate.
 #pragma once
 
-#include <kvilt/detail/codec/shape_writers.hpp>
+#include <kvilt/detail/codec/schema_writers.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -19,7 +19,7 @@
 
 namespace kvilt::typed {
 
-// The shape as kvilt 0.6 wrote it: without the `Name=` in front of alternatives.
+// Returns the schema as kvilt 0.6 wrote it, without the `Name=` before each alternative.
 inline std::string without_alternative_names(std::string_view shape) {
     std::string text;
     for (const char c : shape) {
@@ -32,7 +32,7 @@ inline std::string without_alternative_names(std::string_view shape) {
 }
 
 struct Alternative {
-    std::string_view name; // empty if its type has none
+    std::string_view name; // empty if the type has no name
     std::string_view shape;
 };
 
@@ -41,12 +41,12 @@ public:
     static constexpr std::size_t lost = ~std::size_t{0};
     static constexpr std::size_t ambiguous = lost - 1;
 
-    // For each old alternative its index in the new variant, or `lost`, or `ambiguous`. No index occurs twice.
+    // Returns each old alternative's index in the new variant, or `lost` or `ambiguous`. No index occurs twice.
     static std::vector<std::size_t> match(std::span<const Alternative> old, std::span<const Alternative> now) {
         return AlternativeMatcher(old, now).run();
     }
 
-    // The same for a type that was no variant, and whose name is therefore unknown. It must not have changed.
+    // Like match(), for an old type that was not a variant, so its name is unknown. The type must be unchanged.
     static std::size_t find(const Alternative& old, std::span<const Alternative> now) {
         const AlternativeMatcher matcher({&old, 1}, now);
         std::size_t found = lost;
@@ -82,10 +82,10 @@ private:
         return true;
     }
 
-    // The part of a name before its first qualifier.
+    // Returns a name without its qualifiers.
     static std::string_view first_part(std::string_view name) { return name.substr(0, name.find('.')); }
 
-    // A name or a qualifier that the old shape has not recorded is no change.
+    // Adding a name or qualifier that the old schema did not record does not count as a change.
     bool is_unchanged(std::size_t n, std::size_t place) const {
         if (n >= old_.size() || place >= now_.size()) return false;
         const Alternative& old = old_[n];
@@ -94,7 +94,7 @@ private:
                (old.shape == now.shape || old.shape == without_alternative_names(now.shape));
     }
 
-    // Whether the shape is the whole identity of the type.
+    // Whether the schema alone identifies the type.
     static bool is_anonymous(const Alternative& one) {
         return one.name.empty() && one.shape.find_first_of("{^") == one.shape.npos &&
                one.shape.find("enum ") == one.shape.npos && one.shape.find("user(") == one.shape.npos;
@@ -104,7 +104,7 @@ private:
         return a.name.empty() ? is_anonymous(a) && b.name.empty() && a.shape == b.shape : a.name == b.name;
     }
 
-    // A type that occurs several times, as in variant<int, int>, must keep all of its places.
+    // A type that occurs more than once, as in variant<int, int>, must keep all of its positions.
     std::size_t by_identity(std::size_t n) const {
         const auto places_in = [&](std::span<const Alternative> list) {
             std::vector<std::size_t> places;
@@ -135,7 +135,7 @@ private:
             if (found != lost) return ambiguous;
             found = place;
         }
-        // An alternative that has both moved and changed is as likely to be a new one.
+        // An alternative that has both moved and changed could just as well be a new one.
         return found == n || is_unchanged(n, found) ? found : lost;
     }
 
@@ -149,8 +149,8 @@ private:
         return has_all_fields(now.shape, old.shape);
     }
 
-    // As Deposit, OldDeposit, DepositV1 and Deposit2. Qualifiers are compared in the same way if both names have some,
-    // but numbers must be equal.
+    // Deposit, OldDeposit, DepositV1 and Deposit2 are all versions of one name. If both names have qualifiers, those
+    // are compared in the same way, except that numbers must match exactly.
     static bool are_versions_of_one_name(std::string_view a, std::string_view b) {
         const auto stem = [](std::string_view name) {
             const std::size_t digits_from = name.find_last_not_of("0123456789") + 1;
@@ -170,7 +170,7 @@ private:
         return are_versions_of_one_name(a.substr(first_a.size() + 1), b.substr(first_b.size() + 1));
     }
 
-    // Compares the names of fields at any depth. A shape without fields matches shapes of the same kind.
+    // Compares field names at any depth. A schema without fields matches any schema of the same kind.
     static bool has_all_fields(std::string_view shape, std::string_view of) {
         const std::vector<std::string_view> wanted = fields_of(of);
         if (wanted.empty()) return shape.substr(0, 1) == of.substr(0, 1);

@@ -1,4 +1,4 @@
-// Codecs for sequences, sets and maps: those of the standard library, and others with the same interface.
+// Codecs for sequences, sets and maps, from the standard library or with a compatible interface.
 #pragma once
 
 #include <kvilt/detail/codec/value_parts.hpp>
@@ -13,8 +13,8 @@ concept Container = std::default_initializable<T> && !BytesLike<T> && requires(T
     container.clear();
 };
 
-// A struct may contain itself, in a container and through other types. So a container whose elements are classes does
-// not ask whether they can be stored: the answer could depend on itself. Their shape asks again.
+// A struct may contain itself through a container. A container of class types therefore does not check here whether its
+// elements can be stored, because the concept would depend on itself. shape() checks it later.
 template <class T>
 concept ElementOfValue = std::default_initializable<T> && ((std::is_class_v<T> && !BytesLike<T>) || PartOfValue<T>);
 
@@ -22,7 +22,7 @@ template <class T>
 concept Sequence = Container<T> && ElementOfValue<typename T::value_type> &&
                    requires(T& container, typename T::value_type element) { container.push_back(std::move(element)); };
 
-// insert must tell whether the key was new: a key that is stored twice means damage.
+// insert() must report whether the key was new, because a duplicate key indicates corruption.
 template <class T>
 concept Set = Container<T> && std::same_as<typename T::key_type, typename T::value_type> &&
               ElementOfValue<typename T::key_type> && requires(T& container, typename T::key_type key) {
@@ -35,11 +35,11 @@ concept Map = Container<T> && ElementOfValue<typename T::key_type> && ElementOfV
                   { container.emplace(std::move(key), std::move(mapped)).second } -> std::convertible_to<bool>;
               };
 
-// Reads the number of elements. Fails if the remaining bytes cannot hold so many, so that damaged bytes cannot cause a
-// large allocation.
+// Reads an element count. Fails if the remaining bytes cannot hold that many elements, so that corrupt input cannot
+// trigger a huge allocation.
 template <std::size_t element_bytes_min>
 std::optional<std::size_t> read_count(ValueReader& from) {
-    static_assert(element_bytes_min > 0, "kvilt: the elements of a container must take at least a byte each.");
+    static_assert(element_bytes_min > 0, "kvilt: each element of a container must encode to at least one byte.");
     const std::uint64_t count = from.varint();
     if (!from.ok() || count > from.rest().size() / element_bytes_min) return std::nullopt;
     return static_cast<std::size_t>(count);
@@ -56,7 +56,7 @@ struct ValuePart<T> {
         to += ')';
     }
 
-    // Whether the elements lie in memory as they are stored: then all are copied at once.
+    // Whether the in-memory layout matches the encoding, so that all elements can be copied at once.
     static constexpr bool contiguous = requires(T& value) {
         value.resize(value.size());
         value.data();

@@ -1,4 +1,4 @@
-// The errors of the built-in codecs. They are out of line, so that no decode() contains the code that formats them.
+// Errors returned by the built-in codecs. They are out of line to keep the formatting code out of every decode().
 #pragma once
 
 #include <kvilt/core/result.hpp>

@@ -8,7 +8,7 @@ namespace kvilt::typed {
 KVILT_DECL std::unexpected<Error> malformed_key(std::size_t size) {
     return failure(Errc::incompatible, "decode key",
                    std::to_string(size) +
-                       " bytes are not a key of the requested type: read it with the type that wrote it");
+                       " bytes are not a valid key of the requested type: read the key with the type that wrote it");
 }
 
 KVILT_DECL std::unexpected<Error> malformed_value(std::size_t size, const std::string& shape) {
@@ -18,8 +18,8 @@ KVILT_DECL std::unexpected<Error> malformed_value(std::size_t size, const std::s
 
 KVILT_DECL std::unexpected<Error> schema_mismatch(const std::string& shape) {
     return failure(Errc::incompatible, "decode value",
-                   "the stored value has another type than " + shape +
-                       ": read it with the type that wrote it; if it is in a map or table, open that again");
+                   "the stored value is not of type " + shape +
+                       ": read it with the type that wrote it, or, if it is in a map or table, reopen the collection");
 }
 
 } // namespace kvilt::typed

@@ -1,5 +1,5 @@
-// Encodes an argument as a key of a given type: 7 finds the key std::uint64_t{7}, and "ann" the key std::string("ann").
-// A codec alone cannot do that, because it takes the type of the key from the argument.
+// Encodes an argument as a key of a given type, so that 7 finds the key std::uint64_t{7} and "ann" finds
+// std::string("ann"). A codec cannot do this alone, because it deduces the key type from the argument.
 #pragma once
 
 #include <kvilt/codec/key_codec.hpp>
@@ -13,7 +13,7 @@
 
 namespace kvilt::typed {
 
-// The types of the members of a composite key, as a std::tuple.
+// The field types of a composite key, as a std::tuple.
 template <class T>
 struct MembersOf;
 template <class... Ts>
@@ -44,8 +44,8 @@ inline constexpr bool is_optional = false;
 template <class T>
 inline constexpr bool is_optional<std::optional<T>> = true;
 
-// How an argument relates to the values of a key's type. If it is out of their range, the functions below have appended
-// only the members in front of it.
+// Whether an argument is within the range of the key type. If it is not, the functions below append only the fields
+// that precede it.
 enum class Fit : std::uint8_t { exact, below_all, above_all };
 
 template <class T, class Argument>
@@ -58,11 +58,12 @@ inline constexpr bool is_checked_integer = false;
 template <class T>
 inline constexpr bool is_checked_integer<CheckedInteger<T>> = true;
 
-// Appends the first members of a T.
+// Appends the leading fields of a T.
 template <CompositeKey T, class... Arguments>
 Fit fit_first_members(std::string& to, const Arguments&... arguments) {
     using Members = typename MembersOf<T>::type;
-    static_assert(sizeof...(Arguments) <= std::tuple_size_v<Members>, "kvilt: the key has fewer members than these.");
+    static_assert(sizeof...(Arguments) <= std::tuple_size_v<Members>,
+                  "kvilt: there are more arguments than the key has fields.");
     Fit fit = Fit::exact;
     [&]<std::size_t... n>(std::index_sequence<n...>) {
         static_cast<void>((((fit = fit_part<std::tuple_element_t<n, Members>>(to, arguments)) == Fit::exact) && ...));
@@ -70,7 +71,7 @@ Fit fit_first_members(std::string& to, const Arguments&... arguments) {
     return fit;
 }
 
-// Converts to a T, or returns an empty optional if no T has the value of `argument`. Only integers and times can fail.
+// Converts `argument` to a T, or returns an empty optional if it is out of range. Only integers and times can fail.
 template <class T, class Argument>
 std::optional<T> convert_key(const Argument& argument) {
     if constexpr (std::integral<T> && std::integral<Argument>) {
@@ -82,10 +83,10 @@ std::optional<T> convert_key(const Argument& argument) {
         return static_cast<T>(argument);
     } else {
         static_assert(
-            std::convertible_to<const Argument&, T> && requires { T{argument}; }, // the second refuses 1.5
-            "kvilt: this argument cannot be converted to the type of the key.");
+            std::convertible_to<const Argument&, T> && requires { T{argument}; }, // T{argument} rejects narrowing
+            "kvilt: this argument cannot be converted to the key type.");
         if constexpr (Time<T> && Time<Argument>) {
-            if constexpr (std::integral<CountOf<T>>) { // then one tick of the argument is a whole number of ticks
+            if constexpr (std::integral<CountOf<T>>) { // one tick of the argument is then a whole number of T's ticks
                 constexpr auto ticks = std::ratio_divide<typename Argument::period, typename T::period>::num;
                 CountOf<T> count{};
                 if (__builtin_mul_overflow(count_of(argument), ticks, &count)) return std::nullopt;
@@ -95,7 +96,7 @@ std::optional<T> convert_key(const Argument& argument) {
     }
 }
 
-// For an argument that convert_key() has refused.
+// Returns the side of the range that an argument lies on, after convert_key() has rejected it.
 template <class Argument>
 Fit side_of(const Argument& argument) {
     if constexpr (std::integral<Argument> || Time<Argument>)
@@ -103,19 +104,19 @@ Fit side_of(const Argument& argument) {
     return Fit::above_all;
 }
 
-// An integer of any type, converted to T. It remembers whether it was out of range.
+// An integer of any type, converted to T, that remembers whether it was out of range.
 template <class T>
 struct CheckedInteger {
     template <std::integral Argument>
-    CheckedInteger(Argument argument) // NOLINT: it stands for an integer in braces
+    CheckedInteger(Argument argument) // NOLINT: implicit, to accept an integer in braces
         : value(static_cast<T>(argument)), fit(convert_key<T>(argument) ? Fit::exact : side_of(argument)) {}
 
     T value;
     Fit fit;
 };
 
-// The type of a key argument in braces, such as get({1, 300}), from which C++ deduces nothing. The constructors of
-// std::pair and std::tuple would silently wrap an integer around, and so find another key.
+// The parameter type for a braced key argument, as in get({1, 300}), from which C++ cannot deduce a type. The
+// constructors of std::pair and std::tuple would silently wrap the integer around and find the wrong key.
 template <class T>
 struct BracedKeyOf {
     using type = T;
@@ -138,8 +139,8 @@ struct BracedKeyOf<std::pair<A, B>> {
     using type = std::pair<BracedKey<A>, BracedKey<B>>;
 };
 
-// Appends `argument` as a part of type T. Pairs, tuples and optionals are converted member by member, because their own
-// conversions would wrap an integer around.
+// Appends `argument` as a key part of type T. Pairs, tuples and optionals are converted field by field, because their
+// own conversions would let integers wrap around.
 template <class T, class Argument>
 Fit fit_part(std::string& to, const Argument& argument) {
     if constexpr (std::same_as<T, Argument>) {
@@ -150,7 +151,7 @@ Fit fit_part(std::string& to, const Argument& argument) {
         append_escaped(to, Bytes(argument));
     } else if constexpr (CompositeKey<T> && is_tuple<Argument>) {
         static_assert(std::tuple_size_v<Argument> == std::tuple_size_v<typename MembersOf<T>::type>,
-                      "kvilt: the key has another number of members than this tuple.");
+                      "kvilt: this tuple does not have the same number of fields as the key.");
         return std::apply([&](const auto&... members) { return fit_first_members<T>(to, members...); }, argument);
     } else if constexpr (CompositeKey<T> && is_tuple<T> && std::is_arithmetic_v<Argument>) {
         return fit_part<T>(to, std::tuple(argument));
@@ -183,7 +184,7 @@ Fit fit_key(std::string& to, const Argument& argument) {
     return Fit::exact;
 }
 
-// These two return false if the type of the key does not have the value of the argument.
+// These two functions return false if the argument is out of range for the key type.
 template <class T, class Argument>
 bool append_part_as(std::string& to, const Argument& argument) {
     return fit_part<T>(to, argument) == Fit::exact;

@@ -1,14 +1,15 @@
-// Encodes keys as bytes that sort as the keys do. The parts of a composite key follow one another; each encoding shows
-// where it ends. So the first members of a key are a prefix of exactly those keys that begin with the same members.
+// Order-preserving key encoding: the bytes sort in the same order as the keys. The parts of a composite key are
+// concatenated, and each is self-delimiting, so the encoding of some leading fields is a prefix of exactly the keys
+// that start with those fields.
 // docs/formats/typed.md
 //
 //   integer, enum, bool   big-endian, the sign bit flipped if signed
-//   float, double         big-endian; negative ones inverted, others with the sign bit set
-//   duration, time_point  their count
-//   string                its bytes with 00 as 00 FF; then 00 01
+//   float, double         big-endian; inverted if negative, otherwise with the sign bit set
+//   duration, time_point  their tick count
+//   string                its bytes, with 00 escaped as 00 FF; then 00 01
 //   optional              00, or 01 and the value
-//   vector                01 and the element, for each; then 00
-//   array, pair, tuple, struct   their members
+//   vector                01 before each element; then 00
+//   array, pair, tuple, struct   their fields, in order
 #pragma once
 
 #include <kvilt/core/codec.hpp>
@@ -24,7 +25,7 @@
 
 namespace kvilt::typed {
 
-// The codec of one part of a key: append(to, key), and bool read(from, key) if a T can be constructed.
+// The codec for one part of a key. It has append(to, key) and, if T can be constructed, bool read(from, key).
 template <class T>
 struct KeyPart;
 
@@ -71,7 +72,7 @@ inline bool read_escaped(coding::Reader& from, std::string& bytes) {
     }
 }
 
-// Appends a part. If its type has a codec of the user, the codec's bytes are encoded like a string.
+// Appends one part. If its type has a user-defined codec, the codec's output is escaped like a string.
 template <PartOfKey T>
 void append_key_part(std::string& to, const T& key) {
     if constexpr (UserKey<T>) {
@@ -108,7 +109,7 @@ struct KeyPart<T> {
             sorted = static_cast<Bits<T>>((std::uint64_t{sorted} << 8) | static_cast<std::uint8_t>(byte));
         if (is_bool<T> && sorted > 1) return false;
         key = from_sortable<T>(sorted);
-        return from.ok() && to_sortable(key) == sorted; // rejects -0, and all NaNs but one
+        return from.ok() && to_sortable(key) == sorted; // rejects -0 and non-canonical NaNs
     }
 };
 
@@ -164,7 +165,7 @@ struct KeyPart<std::vector<T, Allocator>> {
     }
 };
 
-// Members one after the other.
+// Encodes the fields in order.
 template <class... Members>
 void append_key_members(std::string& to, const Members&... members) {
     (append_key_part(to, members), ...);
@@ -219,8 +220,8 @@ concept StructOfKeyParts = StructWithMembers<T> && !BytesLike<T> && decltype(wit
                                return std::bool_constant<(decltype(is_part_of_key(members))::value && ...)>{};
                            }))::value;
 
-// A struct that could be encoded by its members or by its conversion to Bytes. The conversion may drop members, so that
-// different keys become equal, but kvilt 0.6 has stored it. Only the user can choose.
+// A struct that could be encoded either field by field or through its conversion to Bytes. The conversion may drop
+// fields and make distinct keys equal, but it is what kvilt 0.6 stored, so the user has to choose.
 template <class T>
 concept AmbiguousKey =
     BytesLike<T> && StructWithMembers<T> && decltype(with_members<T>([](auto... members) {

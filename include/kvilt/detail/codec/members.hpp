@@ -1,4 +1,4 @@
-// Lists the members of a struct in their order: of a plain struct (an aggregate) by itself, of any other class if it is
+// Enumerates the fields of a struct in declaration order. This is automatic for aggregates. Other classes must be
 // described with BOOST_HANA_DEFINE_STRUCT or BOOST_HANA_ADAPT_STRUCT.
 #pragma once
 
@@ -22,7 +22,7 @@ namespace kvilt::typed {
 template <class T>
 concept DescribedStruct = std::is_class_v<T> && boost::hana::Struct<T>::value;
 
-// std::array is an aggregate too: it has a tuple size.
+// The tuple_size test excludes std::array, which is also an aggregate.
 template <class T>
 concept PlainStruct = std::is_class_v<T> && std::is_aggregate_v<T> && !DescribedStruct<T> &&
                       !requires { std::tuple_size<T>::value; } && count_members<T>() <= plain_members_max;
@@ -30,7 +30,7 @@ concept PlainStruct = std::is_class_v<T> && std::is_aggregate_v<T> && !Described
 template <class T>
 concept StructWithMembers = std::default_initializable<T> && (DescribedStruct<T> || PlainStruct<T>);
 
-// Calls visit(member) for each member of an object, const or not.
+// Calls visit(field) for each field of a const or non-const object.
 template <class T, class Visitor>
 constexpr void for_each_member(T& object, Visitor visit) {
     using Struct = std::remove_const_t<T>;
@@ -41,7 +41,7 @@ constexpr void for_each_member(T& object, Visitor visit) {
                               [&](auto accessor) { visit(boost::hana::second(accessor)(object)); });
 }
 
-// The type and name of a member.
+// The type and name of a field.
 template <class Type, class Name>
 struct Member {
     using type = Type;
@@ -57,7 +57,7 @@ struct PlainName {
     static consteval std::string_view text() { return member_name<address>(); }
 };
 
-// Calls visit(Member<...>{}...) once, with all members.
+// Calls visit(Member<...>{}...) once, with one argument per field.
 template <StructWithMembers T, class Visitor>
 constexpr auto with_members(Visitor visit) {
     if constexpr (PlainStruct<T>)
@@ -72,24 +72,23 @@ constexpr auto with_members(Visitor visit) {
         });
 }
 
-// Text as an argument of a template, which compilers show in their errors.
+// A string as a template argument, so that compilers print it in diagnostics.
 template <std::size_t size>
 struct Text {
     char chars[size + 1]{};
     constexpr explicit Text(std::string_view text) noexcept { text.copy(chars, size); }
 };
 
-// A struct that cannot be stored because of one member: compilers name all three.
+// Instantiated when a field cannot be stored, so that the diagnostic names the struct, the field and its type.
 template <class Struct, Text member, class Type>
 struct MemberWithoutCodec {
-    static_assert(
-        sizeof(Type*) == 0,
-        "kvilt: this member of the struct has a type that cannot be stored. An array must be a std::array, and an "
-        "enum has a type: enum State : int. Give any other type a codec, or list the other members with "
-        "BOOST_HANA_ADAPT_STRUCT: they alone are then stored.");
+    static_assert(sizeof(Type*) == 0,
+                  "kvilt: this field of the struct has a type that cannot be stored. Use std::array instead of a C "
+                  "array, and give an enum an underlying type, as in enum State : int. For any other type, write a "
+                  "codec, or list the remaining fields with BOOST_HANA_ADAPT_STRUCT so that only they are stored.");
 };
 
-// Returns the type_identity of a MemberWithoutCodec for the first Member of which codable(member) is false_type.
+// Returns the type_identity of a MemberWithoutCodec for the first field for which codable() returns false_type.
 template <class Struct, class Codable, class First, class... Rest>
 constexpr auto refuse_member(Codable codable, First first, Rest... rest) {
     if constexpr (decltype(codable(first))::value)

@@ -1,4 +1,4 @@
-// Converts numbers to unsigned integers of the same width: with the same bits, or so that they sort as the numbers do.
+// Converts numbers to unsigned integers of the same width, preserving either their bits or their order.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -37,7 +37,7 @@ concept FixedEnum = std::is_enum_v<T> && requires { T{std::underlying_type_t<T>{
 template <class T>
 concept Float = std::same_as<T, float> || std::same_as<T, double>;
 
-// Excludes wchar_t and long double, whose sizes differ between machines.
+// Excludes wchar_t and long double, whose sizes vary between platforms.
 template <class T>
 concept Scalar = (std::integral<T> && sizeof(T) <= 8 && !std::same_as<T, wchar_t>) || Float<T> || FixedEnum<T>;
 
@@ -63,8 +63,8 @@ constexpr T from_bits(Bits<T> bits) noexcept {
 template <Scalar T>
 inline constexpr Bits<T> sign_bit = static_cast<Bits<T>>(Bits<T>{1} << (8 * sizeof(T) - 1));
 
-// Whether the type sorts as a signed number. char does not, because its sign differs between machines: it sorts as an
-// unsigned byte, as in std::string.
+// Whether the type sorts as a signed number. The signedness of char varies between platforms, so it always sorts as an
+// unsigned byte, as it does in std::string.
 template <class T>
 constexpr bool sorts_signed() noexcept {
     if constexpr (std::is_enum_v<T>)
@@ -73,8 +73,8 @@ constexpr bool sorts_signed() noexcept {
         return std::is_signed_v<T> && !std::same_as<T, char>;
 }
 
-// a < b exactly if to_sortable(a) < to_sortable(b). Both zeros give the same number; all NaNs give the same one, above
-// infinity.
+// a < b if and only if to_sortable(a) < to_sortable(b). +0 and -0 map to the same number, and all NaNs map to a single
+// number above infinity.
 template <Scalar T>
 constexpr Bits<T> to_sortable(T value) noexcept {
     if constexpr (Float<T>) {

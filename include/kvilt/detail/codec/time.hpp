@@ -1,5 +1,5 @@
-// Durations and points in time of std::chrono as keys and values: the count that they consist of. Does not include the
-// header of std::chrono, which takes long to compile.
+// Stores std::chrono durations and time points as their tick counts. Avoids including <chrono>, which is slow to
+// compile.
 // docs/formats/typed.md
 #pragma once
 
@@ -17,8 +17,8 @@ concept DurationLike = requires(const T& duration) {
     T::period::num;
 };
 
-// Of a clock that counts from 1970 on, as std::chrono::system_clock does. A steady clock begins anew with the machine,
-// so its times mean nothing to a later process.
+// A time point of a clock with the Unix epoch, such as std::chrono::system_clock. A steady clock restarts at boot, so
+// its time points would be meaningless to a later process.
 template <class T>
 concept TimePoint = requires(const T& time) {
     { time.time_since_epoch() } -> DurationLike;

@@ -1,4 +1,4 @@
-// Turns the bytes of a value of one type into those of a value of another type, step by step.
+// A small interpreter that re-encodes a value of one type as a value of another.
 // docs/formats/typed.md
 #pragma once
 
@@ -12,7 +12,7 @@
 
 namespace kvilt::typed {
 
-// A number as it is stored.
+// The stored representation of a number.
 struct NumberFormat {
     std::uint8_t bytes = 0;
     bool is_signed = false;
@@ -20,20 +20,20 @@ struct NumberFormat {
     bool operator==(const NumberFormat&) const = default;
 };
 
-// What to do with the next bytes of a value. `parts` are positions of other steps.
+// An instruction that processes the next bytes of a value. `parts` holds the positions of other steps.
 struct TranslationStep {
     enum class Kind : std::uint8_t {
         copy,     // copies `count` bytes
-        blob,     // copies a length and as many bytes
+        blob,     // copies a length-prefixed string
         number,   // reads a number in one format and writes it in another
         text,     // reads nothing and writes `text`
-        drop,     // does parts[0], and then removes what it has written
-        all,      // does all parts
-        reorder,  // does all parts, then brings what they have written into `order`
-        optional, // copies a byte; if it is 1, does parts[0]
-        repeat,   // copies a number, and does all parts as many times; each time they read at least `count` bytes
-        times,    // does parts[0] `count` times
-        choose    // reads a number, writes order[number], and does parts[number]
+        drop,     // runs parts[0] and discards its output
+        all,      // runs all parts
+        reorder,  // runs all parts, then rearranges their output into `order`
+        optional, // copies a byte, and runs parts[0] if it is 1
+        repeat,   // copies a count n and runs all parts n times; each round reads at least `count` bytes
+        times,    // runs parts[0] `count` times
+        choose    // reads an index, writes order[index], and runs parts[index]
     };
 
     Kind kind = Kind::all;
@@ -45,12 +45,13 @@ struct TranslationStep {
     std::vector<std::uint32_t> order{};
 };
 
-// Safe for any bytes: it reads nothing else, and stops at damage. What it writes is checked when it is decoded.
+// Safe on arbitrary input: it never reads out of bounds, and stops at corruption. The output is validated when it is
+// decoded.
 class Translation {
 public:
     Translation(std::vector<TranslationStep> steps, std::uint32_t first) : steps_(std::move(steps)), first_(first) {}
 
-    // Returns false if `body` is no value of the type that it was translated from.
+    // Returns false if `body` is not a valid value of the source type.
     bool run(Bytes body, std::string& to) const {
         coding::Reader from(body);
         return run(first_, from, to, 0) && from.done();
@@ -59,7 +60,7 @@ public:
 private:
     using Step = TranslationStep;
 
-    // So many fit on a stack. Values within value_levels_max need fewer, unless each level has dozens of types.
+    // Bounds the stack depth. Values within value_levels_max stay below it, unless each level nests dozens of types.
     static constexpr std::size_t calls_max = 1'024;
 
     bool run(std::uint32_t at, coding::Reader& from, std::string& to, std::size_t calls) const {
@@ -141,12 +142,12 @@ private:
         return true;
     }
 
-    // The new format has all numbers of the old one.
+    // The new format can represent every value of the old one.
     static void convert(const Step& step, coding::Reader& from, std::string& to) {
         const std::size_t bytes = step.from.bytes;
         std::uint64_t bits = 0;
         const Bytes stored = from.bytes(bytes);
-        stored.copy(reinterpret_cast<char*>(&bits), stored.size()); // damaged values may have too few bytes
+        stored.copy(reinterpret_cast<char*>(&bits), stored.size()); // a corrupt value may be too short
         if (step.from.is_signed && !step.from.is_real && bytes < 8 && (bits >> (8 * bytes - 1)) != 0)
             bits |= ~std::uint64_t{0} << (8 * bytes);
         if (step.to.is_real) {

@@ -1,8 +1,9 @@
-// The names of types, as far as g++ and clang spell them alike. Schemas identify the alternatives of a variant by them.
+// Type names, limited to the parts that g++ and clang spell identically. Schemas use them to identify variant
+// alternatives.
 // docs/formats/typed.md
 #pragma once
 
-#include <kvilt/detail/codec/shape_writers.hpp>
+#include <kvilt/detail/codec/schema_writers.hpp>
 
 #include <cstddef>
 #include <string_view>
@@ -24,7 +25,7 @@ constexpr std::string_view last_identifier(std::string_view text) noexcept {
     return text.substr(begin);
 }
 
-// The name of a class or enum without its scope and template arguments. Empty for any other type, or if it has none.
+// The name of a class or enum, without its scope and template arguments. Empty for other types and for unnamed types.
 template <class T>
 consteval std::string_view unqualified_name() {
     if (!std::is_class_v<T> && !std::is_enum_v<T>) return {};
@@ -36,7 +37,7 @@ consteval std::string_view unqualified_name() {
     return last_identifier(text);
 }
 
-// The namespace or class directly around T. Empty for an instance of a template, and if the scope has no name.
+// The namespace or class that directly encloses T. Empty for a template specialization or an unnamed scope.
 template <class T>
 consteval std::string_view scope_name() {
     std::string_view text = spelling_of<T>();
@@ -47,8 +48,8 @@ consteval std::string_view scope_name() {
 template <class T>
 inline constexpr bool is_standard_type = spelling_of<T>().starts_with("std::");
 
-// Calls visit(std::string_view) with the name of each class and enum of the user among the template arguments of T, and
-// with each integer or enumerator, in decimal, that is an argument of a template of the user.
+// Calls visit(std::string_view) with the name of each user-defined class and enum among T's template arguments, and
+// with the decimal value of each integer or enumerator passed to a user-defined template.
 template <class T>
 struct TemplateArguments {
     static constexpr void visit_names(auto&) {}
@@ -58,7 +59,7 @@ template <class T>
 constexpr void visit_argument(auto& visit) {
     constexpr std::string_view name = unqualified_name<T>();
     if constexpr (!is_standard_type<T> && !name.empty()) visit(name);
-    // These only repeat the type of a container's elements.
+    // These arguments only repeat a container's element type.
     constexpr bool repeats = name == "allocator" || name == "less" || name == "hash" || name == "equal_to";
     if constexpr (!is_standard_type<T> || !repeats) TemplateArguments<T>::visit_names(visit);
 }
@@ -98,8 +99,8 @@ struct TemplateArguments<Template<Argument, value>> {
     }
 };
 
-// Calls visit(std::string_view) with each name that tells T from other types with its unqualified name: "In" for
-// Amount<In>, "Deposit" for std::vector<Deposit>, "deposit" for deposit::Event.
+// Calls visit(std::string_view) with each qualifier that distinguishes T from other types with the same unqualified
+// name: "In" for Amount<In>, "Deposit" for std::vector<Deposit>, "deposit" for deposit::Event.
 template <class T>
 constexpr void visit_qualifiers(auto visit) {
     if constexpr (!is_standard_type<T> && !scope_name<T>().empty()) visit(scope_name<T>());

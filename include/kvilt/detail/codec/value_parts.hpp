@@ -1,21 +1,21 @@
-// Encodes values as bytes, and describes their types as text for the schema. Decoding is safe for any bytes.
+// Encodes and decodes values, and writes their schemas. Decoding is safe on arbitrary input.
 // docs/formats/typed.md
 //
 //   integer, enum, float   its bits, little-endian
-//   duration, time_point   their count
+//   duration, time_point   their tick count
 //   bool                   00 or 01
 //   string                 varint length, bytes
 //   optional               00, or 01 and the value
-//   sequence, set, map     varint count, then the elements; of a map key and value in turn
+//   sequence, set, map     varint count, then the elements; a map alternates keys and values
 //   variant                varint index, then the alternative
-//   array, pair, tuple, struct   their members
-//   a user's codec         varint length, its bytes
+//   array, pair, tuple, struct   their fields, in order
+//   user-defined codec     varint length, then the codec's output
 #pragma once
 
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/codec/members.hpp>
 #include <kvilt/detail/codec/scalars.hpp>
-#include <kvilt/detail/codec/shape_writers.hpp>
+#include <kvilt/detail/codec/schema_writers.hpp>
 #include <kvilt/detail/codec/time.hpp>
 #include <kvilt/detail/codec/type_names.hpp>
 #include <kvilt/detail/core/coding.hpp>
@@ -28,7 +28,7 @@
 
 namespace kvilt::typed {
 
-// Also stores the error that a user's codec has returned.
+// A reader that also carries the error returned by a user-defined codec.
 struct ValueReader : coding::Reader {
     using coding::Reader::Reader;
     std::optional<Error> error{};
@@ -57,8 +57,8 @@ concept UserValue = HasValueCodec<T> && !BuiltInValueCodec<T>;
 template <class T>
 concept PartOfValue = std::default_initializable<T> && (UserValue<T> || BuiltInValue<T>);
 
-// The part for a type with a codec of the user. The codec may name its schema: static constexpr std::string_view
-// schema.
+// The part for a type with a user-defined codec, which may name its schema with `static constexpr std::string_view
+// schema`.
 template <class T>
 struct UserValuePart {
     static constexpr std::size_t bytes_min = 1;
@@ -127,7 +127,7 @@ struct ValuePart<std::string> {
     }
 };
 
-// The shape names the seconds that a count of one stands for.
+// The schema includes the tick period, in seconds.
 template <Time T>
 struct ValuePart<T> {
     using Count = ValuePart<CountOf<T>>;
@@ -198,8 +198,8 @@ struct ValuePart<std::variant<Ts...>> {
     }
 
 private:
-    // Two alternatives may have the same shape, so those whose types the user has named get that name. If two types
-    // have the same name, as Amount<In> and Amount<Out> or two vectors of structs do, their qualifiers follow it.
+    // Two alternatives may have the same schema, so user-defined types are labelled with their names. If two types
+    // share a name, as Amount<In> and Amount<Out> or two vectors of structs do, their qualifiers are appended.
     template <class T>
     static constexpr void alternative_shape(auto& to) {
         constexpr std::string_view name = unqualified_name<T>();
@@ -294,10 +294,10 @@ constexpr SchemaHash hash_shape() noexcept {
 template <BuiltInValue T>
 inline constexpr bool contains_itself = hash_shape<T>().contains_itself;
 
-// Values that contain themselves can be nested without end, and so can damaged ones: this many levels fit on a stack.
+// Recursive values, and corrupt ones, can nest arbitrarily deep. This limit prevents a stack overflow.
 inline constexpr std::size_t value_levels_max = 128;
 
-// Counts the levels at which this thread encodes or decodes such a value.
+// Tracks the nesting depth of the recursive value that this thread is encoding or decoding.
 class ValueLevel {
 public:
     ValueLevel() noexcept { ++count_; }
@@ -313,13 +313,13 @@ private:
 
 [[noreturn, gnu::cold, gnu::noinline]] inline void throw_too_many_levels() {
     Result<void>(failure(Errc::invalid_argument, "encode value",
-                         "the value contains itself on more than " + std::to_string(value_levels_max) +
-                             " levels: store its parts under keys of their own"))
+                         "the value is nested more than " + std::to_string(value_levels_max) +
+                             " levels deep: store its parts under separate keys"))
         .value();
     std::abort();
 }
 
-// The shape has the names and types of the members, but not the name of the struct.
+// The schema contains the names and types of the fields, but not the name of the struct.
 template <StructOfValueParts T>
 struct ValuePart<T> {
     static constexpr std::size_t bytes_min = with_members<T>(
@@ -346,7 +346,7 @@ struct ValuePart<T> {
         to += '}';
         to.innermost = self.outer;
     }
-    // Throws an Exception if the value contains itself on too many levels.
+    // Throws Exception if a recursive value is nested too deeply.
     static void append(std::string& to, const T& value) {
         if constexpr (contains_itself<T>) {
             const ValueLevel level;

@@ -1,4 +1,4 @@
-// Describes the type of a value for later versions of the program: its shape, and what new members are set to.
+// Describes a value type for schema evolution: its schema, and the default of each field.
 // docs/formats/typed.md
 #pragma once
 
@@ -9,9 +9,9 @@
 
 namespace kvilt::typed {
 
-// Writes a shape, and remembers for each struct in it the encoded members of a new object, which have the values of
-// their initializers.
-struct ShapeWithDefaults : ShapeText {
+// Writes a schema, and records the encoded fields of a value-initialized object for each struct in it. These are the
+// defaults for fields that older rows lack.
+struct SchemaWithDefaults : SchemaText {
     std::vector<std::vector<std::string>> defaults{};
 
     template <class T>
@@ -22,16 +22,16 @@ struct ShapeWithDefaults : ShapeText {
     }
 
     KVILT_DECL void add_struct();
-    KVILT_DECL std::string& add_member(); // to the last struct
+    KVILT_DECL std::string& add_member(); // adds to the last struct
 };
 
-// Whether stored values begin with their schema. Strings, and values with a codec of the user's own, do not.
+// Whether stored values start with a schema tag. Strings and values with a user-defined codec do not.
 template <class T>
 inline constexpr bool has_schema = BuiltInValueCodec<T> && requires { ValueCodec<T>::schema; };
 
 template <class T>
-ShapeWithDefaults describe_value_type() {
-    ShapeWithDefaults type;
+SchemaWithDefaults describe_value_type() {
+    SchemaWithDefaults type;
     Part<T>::shape(type);
     return type;
 }

@@ -1,12 +1,12 @@
-// The members of ShapeWithDefaults that depend on no type.
+// The non-template parts of SchemaWithDefaults.
 #pragma once
 
 #include <kvilt/detail/codec/value_type.hpp>
 
 namespace kvilt::typed {
 
-KVILT_DECL void ShapeWithDefaults::add_struct() { defaults.emplace_back(); }
+KVILT_DECL void SchemaWithDefaults::add_struct() { defaults.emplace_back(); }
 
-KVILT_DECL std::string& ShapeWithDefaults::add_member() { return defaults.back().emplace_back(); }
+KVILT_DECL std::string& SchemaWithDefaults::add_member() { return defaults.back().emplace_back(); }
 
 } // namespace kvilt::typed

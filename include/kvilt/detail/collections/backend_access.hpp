@@ -1,4 +1,4 @@
-// What a collection knows of a store: the backend behind it, and which calls that backend has.
+// Gives collections access to a store's backend, and checks at compile time that it has the capabilities they need.
 #pragma once
 
 #include <kvilt/core/consistency_level.hpp>
@@ -27,11 +27,11 @@ inline constexpr bool ordered =
 template <class S>
 inline constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
 
-// Whether a backend can commit several keys on a condition. Rings, Redis and a DualStore cannot.
+// Whether the backend supports conditional multi-key commits. Rings, Redis and DualStore do not.
 template <class Backend>
 concept CommitsRows = Provides<Backend, Capability::conditional_batches>;
 
-// The backend of a transaction, which keeps all writes until its commit.
+// Whether this is the backend of a transaction, which buffers all writes until it commits.
 template <class Backend>
 concept InTransaction = Provides<Backend, Capability::in_transaction>;
 
@@ -43,7 +43,7 @@ template <class Backend>
 auto scan_all(const Backend& backend, Range range, ReadAtOf<Backend> at = {}) {
     return backend.cursor(std::move(range), at, KeySpace::all);
 }
-// Scans the shard of `placed`, or `all`.
+// Scans the shard that holds the key `placed`, or every shard if `all` is true.
 template <bool all, class Backend>
 auto scan_placed(const Backend& backend, Bytes placed, Range range, ReadAtOf<Backend> at = {}) {
     if constexpr (all)
@@ -52,25 +52,25 @@ auto scan_placed(const Backend& backend, Bytes placed, Range range, ReadAtOf<Bac
         return shard_cursor(backend, shard_index(backend, placed), std::move(range), at);
 }
 
-// Part of each object that writes to a collection.
+// Checks the preconditions of a write. Every object that writes to a collection holds one.
 template <class S>
 class WriteGuard {
 public:
-    // Errc::closed: the store was closed, or belongs to the parent process. Errc::invalid_argument: the function of a
-    // transact() has called, and `backend` is not that of its transaction.
+    // Fails with Errc::closed if the store is closed or was inherited through fork(), and with Errc::invalid_argument
+    // if a transact() callback bypasses its transaction and writes to the store directly.
     Result<void> check(const detail::BackendRef<BackendOf<S>>& backend) const {
         KVILT_TRY(backend.check());
         if constexpr (on_disk<S> || S::template has<Capability::type_erased>) KVILT_TRY(creator_.check_is_current());
         return detail::RunningTransaction::check_none(
             detail::identity_of(*backend), "write",
-            "write through the argument of the function, as in t.in(map).put(key, value)");
+            "write through the callback's transaction argument, as in t.in(map).put(key, value)");
     }
 
 private:
     detail::CreatorProcess creator_{};
 };
 
-// The conflict policy of a ring whose writes are operations on counters and sets.
+// Whether the store is a ring with the CRDT conflict policy, where every write is a counter or set operation.
 template <class S>
 concept HoldsCrdts = requires(Bytes item) { BackendOf<S>::Ring::Conflict::insert(item); };
 
@@ -78,32 +78,33 @@ concept HoldsCrdts = requires(Bytes item) { BackendOf<S>::Ring::Conflict::insert
 template <class S>
 struct CanHoldCollections {
     static_assert(!HoldsCrdts<S>,
-                  "kvilt: every value of a store with conflict::Crdt is a counter or a set, so it has no maps and "
+                  "kvilt: every value in a store with conflict::Crdt is a counter or a set, so it cannot hold maps or "
                   "tables: use kvilt::Counters or kvilt::Sets, or conflict::VectorClock with a merge function.");
     static_assert(!S::template has<Capability::evicting>,
-                  "kvilt: a cache has no maps and tables, because it could evict the list of their names. "
-                  "Use another memtable, or the cache's own keys.");
+                  "kvilt: a cache cannot hold maps or tables, because it could evict their catalogue. Use another "
+                  "memtable, or store plain keys in the cache.");
     static_assert(!S::template has<Capability::type_erased> || S::template has<Capability::conditional_writes>,
                   "kvilt: maps and tables need a BasicDatabase with Capability::conditional_writes or "
                   "Capability::transactions.");
 };
 
-// Whether a query asks all shards.
+// Returns `all`, after checking that the store can run a query across all shards.
 template <class S, bool all>
 consteval bool needs_order() {
-    static_assert(!all || ordered<S>,
-                  "kvilt: this store keeps its partitions in no order, so a query must name the first member. Wrap "
-                  "a hashing partition policy, as in partition::ScatterGather<partition::Ring<>>.");
+    static_assert(
+        !all || ordered<S>,
+        "kvilt: the partitions of this store are unordered, so a query must specify the first key field. To query "
+        "across partitions, wrap the partition policy, as in partition::ScatterGather<partition::Ring<>>.");
     return all;
 }
 
-// For operations that change a row depending on what it is, or many rows at once.
+// Instantiated by read-modify-write and multi-row operations, which a ring does not support.
 template <class S>
 struct NeedsOneStore {
     static_assert(
         !S::template has<Capability::replicated>,
-        "kvilt: this operation needs compare-and-set or a commit over several keys, which a ring does not "
-        "have: fetch() the value and put() or erase() it with that context, or use a store without replicas.");
+        "kvilt: this operation needs compare-and-set or a multi-key commit, which a ring does not support: fetch() the "
+        "value and put() or erase() it with the returned context, or use a store without replication.");
 };
 
 } // namespace collections

@@ -1,4 +1,4 @@
-// Writes single rows without index entries, each only while the definition for which it was prepared is current.
+// Single-row writes for collections without indexes. Each write is fenced against schema changes (see collection.hpp).
 // docs/decisions/0049-schema-changes.md
 #pragma once
 
@@ -14,7 +14,7 @@
 
 namespace kvilt::collections {
 
-// Writes a row while `current` is the definition of its collection, if the backend can verify that.
+// Writes a row only if `current` is still the collection's definition. Backends without fences skip the check.
 template <class Backend, class Condition, class Options>
 [[gnu::always_inline]] inline auto write_fenced(Backend& backend, [[maybe_unused]] const Definition& current, Bytes key,
                                                 std::optional<Bytes> value, const Condition& condition,
@@ -37,7 +37,7 @@ Result<bool> swap_value(Backend& backend, const Definition& current, Bytes key, 
     return write_fenced(backend, current, key, desired, Equals{expected}, options);
 }
 
-// Reads the row that a write will replace. Errc::conflict: it has a schema that is newer than `current`.
+// Reads the row that a write is about to replace. Fails with Errc::conflict if its schema is newer than `current`.
 template <class Backend>
 Result<std::optional<std::string>> read_replaced(const Backend& backend, const Collection& collection,
                                                  const Definition& current, Bytes key) {
@@ -49,8 +49,8 @@ Result<std::optional<std::string>> read_replaced(const Backend& backend, const C
     return stored;
 }
 
-// On a ring: returns `plain` with the unknown fields of the rows that it replaces. Errc::incompatible: siblings differ
-// in such fields, so the program cannot know which to keep.
+// Returns `plain` merged with the unknown fields of the siblings that it replaces on a ring. Fails with
+// Errc::incompatible if the siblings disagree on those fields, because this program cannot choose between them.
 template <class Backend>
 Result<std::string> merge_over_siblings(const Backend& backend, const Collection& collection, const Definition& current,
                                         Bytes key, const std::string& plain) {
@@ -64,24 +64,25 @@ Result<std::string> merge_over_siblings(const Backend& backend, const Collection
         if (merged == plain || merged == row) continue;
         if (row != plain)
             return failure(Errc::incompatible, "put",
-                           "the siblings differ in fields that this program lacks: resolve them with a newer one");
+                           "the siblings differ in fields that this program's type lacks: resolve them with a newer "
+                           "version of the program");
         row = std::move(merged);
     }
     return row;
 }
 
-// A put that keeps the unknown fields of the row that it replaces. `plain` is the encoded value.
+// Writes the encoded value `plain`, preserving the unknown fields of the row that it replaces.
 template <class S, class Options>
 [[gnu::noinline]] typename StoreTraits<S>::WriteResult put_over(BackendOf<S>& backend, const Collection& collection,
                                                                 const Definition& current, Bytes key,
                                                                 const std::string& plain, Options options) {
-    if constexpr (Provides<BackendOf<S>, Capability::schema_guard>) { // only saves a round trip
+    if constexpr (Provides<BackendOf<S>, Capability::schema_guard>) { // fast path: saves a round trip
         KVILT_TRY_ASSIGN(written, backend.put_over_same_tag(key, plain, options));
         if (written) return {};
     }
     if constexpr (S::template has<Capability::replicated>) {
         if constexpr (!S::template has<Capability::total_order>)
-            if (options.context.empty()) // it adds a sibling, and replaces nothing
+            if (options.context.empty()) // adds a sibling and replaces nothing
                 return backend.write(key, plain, Always(), options);
         KVILT_TRY_ASSIGN(row, merge_over_siblings(backend, collection, current, key, plain));
         return backend.write(key, row, Always(), options);
@@ -97,8 +98,8 @@ template <class S, class Options>
     }
 }
 
-// Writes a value into a store of type S. Reads nothing, unless rows may have fields that Value lacks. Redis cannot tell
-// whether another process has added such a field, so there the row itself is always asked.
+// Writes a value to a store of type S. This is a blind write unless existing rows may have fields that Value lacks.
+// Redis cannot tell us that another process has added a field, so on Redis the stored row is always checked.
 template <class S, class Value, class Options>
 typename StoreTraits<S>::WriteResult put_value(BackendOf<S>& backend, const Collection& collection,
                                                const Definition& current, Bytes key, const Value& value,
@@ -111,9 +112,9 @@ typename StoreTraits<S>::WriteResult put_value(BackendOf<S>& backend, const Coll
     return write_fenced(backend, current, key, Bytes(current.encode(value)), Always(), options);
 }
 
-// Calls change(std::optional<Value>&) with the value of `key`, which it may replace, set or reset. Writes the result if
-// the stored value has not changed meanwhile; otherwise it begins again, so `change` may run several times. `change`
-// returns whether to write, or an error. Returns whether it wrote. `backend` is what a Store forwards its calls to.
+// Optimistic read-modify-write of one row. `change` receives the current value as a std::optional<Value>&, may modify
+// or reset it, and returns whether to write (or an error). If another writer gets in first, the loop starts over, so
+// `change` may run more than once. Returns whether the row was written.
 template <class Value, class Backend, class Options, class Change>
 Result<bool> change_value(Backend& backend, const Collection& collection, const Definition& current, Bytes key,
                           const Options& options, Change& change) {
@@ -134,7 +135,7 @@ Result<bool> change_value(Backend& backend, const Collection& collection, const 
 }
 
 #ifdef KVILT_SEPARATE_COMPILATION
-// kvilt::compiled contains the instances for Database, none of which depends on the type of a row.
+// kvilt::compiled provides these instantiations for Database. None of them depends on the row type.
 extern template Result<std::optional<std::string>> read_replaced(const detail::DatabaseBackend&, const Collection&,
                                                                  const Definition&, Bytes);
 extern template Result<std::optional<std::string>> read_replaced(const detail::DatabaseTransaction&, const Collection&,

@@ -1,4 +1,4 @@
-// An open map or table without its C++ types: its current definition, which every write must verify.
+// The type-erased state of an open map or table, and the fencing that keeps writes consistent with its schema.
 // docs/decisions/0049-schema-changes.md
 #pragma once
 
@@ -19,39 +19,60 @@
 #include <vector>
 
 namespace kvilt::typed {
-class ShapeTree;
+class SchemaTree;
 } // namespace kvilt::typed
 
 namespace kvilt::collections {
 
 class SchemaHistory;
 
-// Registers a user of a collection until the last copy is gone.
+// Schema catalogue and fencing
+//
+// The catalogue stores one entry per collection (schema/catalogue_entry.hpp). The entry lists every schema that the
+// collection's rows have had, its indexes, and any upgrade in progress. Several versions of a program may share a
+// collection, so each handle holds a Definition: one generation of the entry, interpreted for the handle's own types.
+//
+// Invariants:
+//   1. An entry changes only by compare-and-set, and every change increases its generation. Entries are never erased,
+//      so generations keep increasing across drops.
+//   2. A program records its schema in the entry before it writes a row, and rows are tagged with their schema (strings
+//      and user-encoded values have no tag). A reader that finds an unknown tag reloads the entry.
+//   3. A write carries the fence of the Definition that it was prepared for. If the entry has changed, the write fails
+//      with Errc::conflict, and Collection::write() retries it with the new Definition. etcd compares the entry inside
+//      the transaction; local engines compare an in-memory generation (CollectionsInUse). Redis and rings have no
+//      fences, but they have no indexes or upgrades either.
+//   4. A thread that reads a newer entry raises the in-memory generation before it writes a row for that entry.
+//   5. A write preserves the fields and maintains the indexes that the program does not declare. If it cannot, it fails
+//      with Errc::incompatible.
+//
+// Index builds and migrations are explained at Opener in schema/open.ipp, and index maintenance in index_set.hpp.
+
+// Keeps a collection registered as in use until the last copy is destroyed.
 using CollectionUse = std::shared_ptr<const void>;
 
-// Returns `stored` as it must be before the program may write, except for the program's new indexes.
-// Errc::incompatible: the program is older than a migration.
+// Returns `stored` with the changes that must be recorded before `program` may write, apart from its new indexes. Fails
+// with Errc::incompatible if the program predates a migration that has been applied.
 KVILT_DECL Result<CatalogueEntry> declare(const CatalogueEntry& stored, const Declaration& program);
 
-// An index that the program does not declare. The program maintains it all the same.
+// An index that the program does not declare but still has to maintain.
 struct UnknownIndex {
     CatalogueIndex index;
     std::string prefix;
-    std::shared_ptr<const typed::ShapeTree> members;
+    std::shared_ptr<const typed::SchemaTree> members;
 };
 
-// One generation of a catalogue entry, as one program sees it. Immutable once it is shared.
+// One generation of a catalogue entry, interpreted for one program. Immutable once published.
 struct Definition {
     detail::Fence fence{};
     CatalogueEntry entry{};
     std::shared_ptr<const SchemaHistory> history{};
     std::vector<UnknownIndex> unknown_indexes{};
-    std::optional<Error> refusal{}; // why the program may not write
+    std::optional<Error> write_error{}; // set if the program may not write
     std::uint32_t tag = 0;
     bool is_tagged = false;
     bool has_unknown_fields = false;
     std::shared_ptr<CollectionsInUse> in_use{}; // owns fence.newest
-    CollectionUse use{};                        // so that batches, which share the fence, count as users
+    CollectionUse use{};                        // makes batches, which share the fence, count as users
 
     KVILT_DECL static std::shared_ptr<Definition> of(const Catalogue& catalogue, const StoredEntry& stored,
                                                      std::shared_ptr<const SchemaHistory> schemas, CollectionUse user);
@@ -73,17 +94,17 @@ struct Definition {
         }
     }
 
-    // Returns `row` with the unknown fields of `replaced`.
+    // Returns `row` merged with the unknown fields of `replaced`.
     KVILT_DECL Result<std::string> merge(Bytes replaced, std::string row) const;
 
-    // Calls merge() if `replaced` has another schema than `row`, which encode() has returned.
+    // Calls merge() if `replaced` has a different schema from `row`, which must come from encode().
     Result<std::string> keep_unknown_fields(std::string&& row, std::optional<Bytes> replaced) const {
         if (replaced && coding::Reader(*replaced).fixed<std::uint32_t>() != tag) [[unlikely]]
             return merge(*replaced, std::move(row));
         return std::move(row);
     }
 
-    // Like encode(), for a row that replaces `replaced`, whose unknown fields it keeps.
+    // Like encode(), but preserves the unknown fields of `replaced`.
     template <class Value>
     Result<std::string> encode_over(const Value& value, std::optional<Bytes> replaced) const {
         if constexpr (typed::has_schema<Value>)
@@ -96,7 +117,7 @@ struct Definition {
 // Shared by all copies of a Map or Table and by their scans. Thread-safe.
 class Collection {
 public:
-    // `history` belongs to the declared entry. `stored` has all indexes of the program.
+    // `history` must be built from the result of declare(), and `stored` must contain all of the program's indexes.
     KVILT_DECL Collection(Catalogue catalogue, std::shared_ptr<const Declaration> program, const StoredEntry& stored,
                           std::shared_ptr<const SchemaHistory> history, CollectionUse use);
 
@@ -105,12 +126,12 @@ public:
     const std::string& rows() const noexcept { return rows_; } // the prefix of all row keys
     KVILT_DECL Range all_rows() const;
     const std::vector<CatalogueIndex>& indexes() const noexcept { return indexes_; } // in the program's order
-    const std::vector<std::string>& index_prefixes() const noexcept { return index_prefixes_; } // of their entries
+    const std::vector<std::string>& index_prefixes() const noexcept { return index_prefixes_; } // one per index
     const Definition& definition() const noexcept { return *current_.load(std::memory_order_acquire); }
 
     // ---- reading
 
-    // Whether ValueCodec can decode this row as it is.
+    // Whether ValueCodec can decode this row directly, without an upgrade.
     bool is_plain(Bytes stored) const noexcept {
         return !tagged_ ||
                (stored.size() >= sizeof(std::uint32_t) && coding::load<std::uint32_t>(stored.data()) == plain_tag_);
@@ -118,27 +139,27 @@ public:
 
     KVILT_DECL bool knows(Bytes stored) const noexcept;
 
-    // Makes sure that definition() knows the schema of a row, which another program may have recorded since.
+    // Ensures that definition() knows the row's schema, reloading it in case another program has just recorded one.
     KVILT_DECL Result<void> recognize(Bytes stored) const;
 
     [[gnu::cold]] KVILT_DECL Result<std::string> upgrade(Bytes stored) const;
 
-    // Errc::incompatible: the program's index at this position was dropped or disabled. Call it after a query has taken
-    // its snapshot.
+    // Fails with Errc::incompatible if the program's index at `position` has been dropped or disabled. Call this after
+    // the query has taken its snapshot.
     KVILT_DECL Result<void> check_index(std::size_t position) const;
 
-    // Errc::incompatible: the index at this position was not complete when the catalogue had `entry` under the key of
-    // the current definition.
+    // Like check_index(), but for a snapshot: `entry` is the catalogue entry as the snapshot sees it. Fails with
+    // Errc::incompatible if the index was not yet complete at that point.
     KVILT_DECL Result<void> check_index_in(const std::optional<std::string>& entry, std::size_t position) const;
 
     // ---- writing
 
-    // Calls attempt(const Definition&), and again whenever it fails because that definition is no longer current.
+    // Calls attempt(const Definition&), and retries with a fresh definition if the fence was broken (invariant 3).
     template <class Attempt>
     std::invoke_result_t<Attempt&, const Definition&> write(Attempt attempt) const {
         for (;;) {
             const Definition* current = &definition();
-            if (current->refusal || !current->fence.holds()) [[unlikely]] {
+            if (current->write_error || !current->fence.holds()) [[unlikely]] {
                 KVILT_TRY_ASSIGN(fresh, writable());
                 current = fresh;
             }
@@ -148,10 +169,10 @@ public:
         }
     }
 
-    // The definition for a write that is added to a batch, and so cannot read the row that it replaces.
+    // Returns the definition for a batched write, which cannot read the row that it replaces.
     KVILT_DECL Result<const Definition*> for_batch(Batch& batch, Kind kind) const;
 
-    // Reads the entry again. Errc::not_found: the collection was dropped.
+    // Rereads the catalogue entry. Fails with Errc::not_found if the collection was dropped.
     [[gnu::cold]] KVILT_DECL Result<const Definition*> reload() const;
 
     [[gnu::cold]] KVILT_DECL Result<const Definition*> writable() const;
@@ -159,7 +180,8 @@ public:
 private:
     KVILT_DECL Result<void> check_index(const CatalogueEntry& entry, std::size_t position) const;
 
-    // Returns why the program may not write. Leaves the previous history in place if the program cannot read all rows.
+    // Fills in `next`, and returns an error if the program may not write. Keeps the previous history if the program
+    // cannot read all rows.
     KVILT_DECL Result<void> complete(Definition& next, bool needs_history) const;
 
     KVILT_DECL const Definition* install(const StoredEntry& stored, std::shared_ptr<const SchemaHistory> history) const;
@@ -171,20 +193,20 @@ private:
     std::vector<std::string> index_prefixes_{};
     bool tagged_;
     bool unrecorded_ = false;                     // open() could not record the program's schema
-    std::uint64_t plain_tag_ = ~std::uint64_t{0}; // no tag, if the program's rows have passed a migration
+    std::uint64_t plain_tag_ = ~std::uint64_t{0}; // matches no tag if the program has migrations
     CollectionUse use_;
     mutable std::atomic<const Definition*> current_{nullptr};
     mutable std::mutex mutex_{};
-    mutable std::vector<std::shared_ptr<const Definition>> definitions_{}; // other threads may still use earlier ones
+    mutable std::vector<std::shared_ptr<const Definition>> definitions_{}; // other threads may still use old ones
 };
 
-// The error of a put whose key does not fit the key type of its map, which `shape` describes.
+// The error for a put whose key is out of range for the map's key type, which `shape` describes.
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> key_out_of_range(const std::string& shape);
 
 // Copies `error` to `first` unless that already holds one.
 [[gnu::cold]] KVILT_DECL void keep_first_error(std::optional<Error>& first, const Error& error);
 
-// Throws Errc::invalid_argument: a collection was passed to a `scope`, such as "snapshot", of another store.
+// Throws Errc::invalid_argument for a collection that was passed to a `scope` (such as "snapshot") of another store.
 [[gnu::cold]] KVILT_DECL void throw_other_store(const char* scope);
 
 template <class Value>
@@ -195,7 +217,7 @@ Result<Value> decode_row(const Collection& collection, Bytes stored) {
     return decode_value<Value>(upgraded);
 }
 
-// Returns the value of a row, or an empty optional. As read_value() does for the keys of the store itself.
+// Returns the value of a row, or an empty optional. This is the counterpart of read_value() for collections.
 template <class Value, class Backend>
 Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const Collection& collection,
                                       ReadAtOf<Backend> at = {}) {
@@ -205,7 +227,7 @@ Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const C
                          if (collection.is_plain(bytes)) [[likely]]
                              value.emplace(decode_value<Value>(bytes));
                          else
-                             stored = bytes; // a function of the user may take long, or call the store
+                             stored = bytes; // upgrade later: a migration function may be slow or call the store
                      }));
     if (!present) return std::optional<Value>();
     if (!value) value.emplace(decode_row<Value>(collection, stored));

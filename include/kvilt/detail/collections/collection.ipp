@@ -1,4 +1,4 @@
-// Applies the declaration of a program to a catalogue entry, and keeps the definition of a collection current.
+// Applies a program's declaration to a catalogue entry, and keeps a collection's definition up to date.
 #pragma once
 
 #include <kvilt/detail/collections/collection.hpp>
@@ -15,7 +15,7 @@ inline std::unexpected<Error> older_program(const std::string& why) {
     return failure(Errc::incompatible, "open", "a newer version of the program has " + why + ": use that version");
 }
 
-// A type that was never recorded can still be recognized as outdated, by a field that a function has replaced.
+// Even a type that was never recorded is recognizably outdated if it has a field that a conversion has removed.
 inline Result<void> check_not_outdated(const CatalogueEntry& entry, const std::string& shape) {
     std::set<std::string> earlier;
     std::set<std::string> current;
@@ -28,18 +28,18 @@ inline Result<void> check_not_outdated(const CatalogueEntry& entry, const std::s
     return {};
 }
 
-// An index cannot hold the values of a field that has become wider than the index's own type.
+// Disables the indexes whose field has been widened, because their keys cannot represent the new values.
 inline void disable_outgrown_indexes(CatalogueEntry& entry, const Declaration& program) {
     if (entry.indexes.empty()) return;
-    const auto row = typed::ShapeTree::parse(program.type.text);
+    const auto row = typed::SchemaTree::parse(program.type.text);
     for (CatalogueIndex& index : entry.indexes) {
         const auto is_like = [&](const CatalogueIndex& own) { return own.is_like(index); };
         if (index.state != IndexState::readable || std::any_of(program.indexes.begin(), program.indexes.end(), is_like))
             continue;
-        const auto members = typed::ShapeTree::parse(index.members);
+        const auto members = typed::SchemaTree::parse(index.members);
         if (!row || !members) continue;
-        for (const typed::ShapePart& member : members->root().type->parts)
-            for (const typed::ShapePart& field : row->root().type->parts)
+        for (const typed::SchemaPart& member : members->root().type->parts)
+            for (const typed::SchemaPart& field : row->root().type->parts)
                 if (field.name == member.name && field.text != member.text &&
                     fit_of(member.text, field.text) == Fit::lossless)
                     index.state = IndexState::disabled;
@@ -54,12 +54,12 @@ KVILT_DECL Result<CatalogueEntry> declare(const CatalogueEntry& stored, const De
     if (own == entry.schemas.size())
         entry.schemas.push_back(
             {program.type.text, program.migration, program.migration == newest.first ? newest.second : 0});
-    if (entry.schemas[own].stage() < newest) return older_program("converted its rows from this type to another one");
+    if (entry.schemas[own].stage() < newest) return older_program("converted its rows from this type to a newer one");
     entry.schemas[own].state = SchemaState::live;
     if (program.assign_stages != nullptr) KVILT_TRY(program.assign_stages(entry, program));
     if (own == stored.schemas.size() && newest.second != 0 && entry.stage() == newest)
         KVILT_TRY(check_not_outdated(entry, program.type.text));
-    // A function may change any field, so the entries of all indexes are void.
+    // A conversion may change any field, so it invalidates the entries of all indexes.
     for (std::size_t n = 0; n < stored.schemas.size(); ++n)
         if (stored.schemas[n].stage() == newest && stored.schemas[n].state != SchemaState::retired &&
             entry.schemas[n].stage() < entry.stage())
@@ -116,7 +116,7 @@ KVILT_DECL bool Collection::knows(Bytes stored) const noexcept {
 KVILT_DECL Result<void> Collection::recognize(Bytes stored) const {
     if (knows(stored)) return {};
     KVILT_TRY_ASSIGN(fresh, reload());
-    if (fresh->refusal && !fresh->history->knows(stored)) return std::unexpected(*fresh->refusal);
+    if (fresh->write_error && !fresh->history->knows(stored)) return std::unexpected(*fresh->write_error);
     return {};
 }
 
@@ -134,8 +134,9 @@ KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, Kind ki
     return write([&](const Definition& current) -> Result<const Definition*> {
         if (!current.unknown_indexes.empty() || (kind == Kind::put && current.has_unknown_fields))
             return failure(Errc::incompatible, "add to batch",
-                           current.entry.name + " has fields or indexes that this program lacks, and a batch "
-                                                "cannot keep them: use put() or transact(), or drop them");
+                           current.entry.name +
+                               " has fields or indexes that this program does not declare, and a batch cannot preserve "
+                               "them: use put() or transact(), or drop those fields or indexes");
         batch.require(current.fence);
         return &current;
     });
@@ -153,7 +154,7 @@ KVILT_DECL Result<const Definition*> Collection::reload() const {
 
 KVILT_DECL Result<const Definition*> Collection::writable() const {
     KVILT_TRY_ASSIGN(fresh, reload());
-    if (fresh->refusal) return std::unexpected(*fresh->refusal);
+    if (fresh->write_error) return std::unexpected(*fresh->write_error);
     return fresh;
 }
 
@@ -162,12 +163,12 @@ KVILT_DECL Result<void> Collection::check_index(const CatalogueEntry& entry, std
     if (found != nullptr && found->number == indexes_[position].number) return {};
     return failure(Errc::incompatible, "use index",
                    "another program has dropped or replaced the index " + indexes_[position].members + " of " +
-                       entry.name + ": open the table again");
+                       entry.name + ": reopen the table");
 }
 
 KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_history) const {
     const CatalogueEntry& entry = next.entry;
-    if (entry.kind != program_->kind || entry.key != program_->key) // on a replica, the original's entry wins
+    if (entry.kind != program_->kind || entry.key != program_->key) // on a replica, the source's entry wins
         return failure(Errc::incompatible, "write", "it is a " + entry.kind + " with keys of type " + entry.key);
     KVILT_TRY_ASSIGN(declared, declare(entry, *program_));
     if (needs_history) {
@@ -176,20 +177,20 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
     }
     if (entry.staging != 0)
         return failure(Errc::locked, "write",
-                       "a migration is unfinished: try again later, or open it again to resume the migration");
+                       "a migration is in progress: try again later, or reopen the collection to resume the migration");
     if (declared != entry)
         return failure(unrecorded_ ? Errc::read_only : Errc::incompatible, "write",
-                       "the catalogue does not list this program's type: open it again in a writable store");
+                       "the catalogue does not list this program's type: reopen the collection in a writable store");
     for (std::size_t n = 0; n < indexes_.size(); ++n) KVILT_TRY(check_index(entry, n));
     for (const CatalogueIndex& index : entry.indexes) {
         const auto is_it = [&](const CatalogueIndex& own) { return own.number == index.number; };
         if (index.state == IndexState::disabled || std::any_of(indexes_.begin(), indexes_.end(), is_it)) continue;
         if (!program_->maintains_indexes)
             return failure(Errc::incompatible, "write", "it has indexes, which this kind of store cannot maintain");
-        KVILT_TRY_ASSIGN(members, typed::ShapeTree::parse(index.members));
+        KVILT_TRY_ASSIGN(members, typed::SchemaTree::parse(index.members));
         if (members.root().type->parts.empty()) return damaged_catalogue();
         next.unknown_indexes.push_back({index, row_prefix(index.number, table_marker),
-                                        std::make_shared<const typed::ShapeTree>(std::move(members))});
+                                        std::make_shared<const typed::SchemaTree>(std::move(members))});
     }
     return {};
 }
@@ -198,7 +199,7 @@ KVILT_DECL const Definition* Collection::install(const StoredEntry& stored,
                                                  std::shared_ptr<const SchemaHistory> history) const {
     const auto next = Definition::of(catalogue_, stored, history != nullptr ? history : definition().history, use_);
     if (const auto allowed = complete(*next, history == nullptr); !allowed)
-        next->refusal =
+        next->write_error =
             Error{allowed.error().code, 0, "use collection", stored.entry.name + ": " + allowed.error().subject};
     const std::lock_guard lock(mutex_);
     definitions_.push_back(next);
@@ -217,15 +218,14 @@ KVILT_DECL Result<void> Collection::check_index_in(const std::optional<std::stri
             return {};
     }
     return failure(Errc::incompatible, "use index",
-                   "the snapshot does not have the index " + indexes_[position].members + " of " + current.entry.name +
-                       ": take it after the table was opened");
+                   "the snapshot does not contain the index " + indexes_[position].members + " of " +
+                       current.entry.name + ": take the snapshot after opening the table");
 }
 
 KVILT_DECL Range Collection::all_rows() const { return prefix(rows_); }
 
 KVILT_DECL std::unexpected<Error> key_out_of_range(const std::string& shape) {
-    return failure(Errc::invalid_argument, "put",
-                   "the key is out of the range of the map's keys, whose type is " + shape);
+    return failure(Errc::invalid_argument, "put", "the key is out of range for the map's key type, " + shape);
 }
 
 KVILT_DECL void keep_first_error(std::optional<Error>& first, const Error& error) {
@@ -233,7 +233,7 @@ KVILT_DECL void keep_first_error(std::optional<Error>& first, const Error& error
 }
 
 KVILT_DECL void throw_other_store(const char* scope) {
-    const std::string why = std::string("it belongs to another store than the ") + scope;
+    const std::string why = std::string("the collection belongs to a different store than the ") + scope;
     Result<void>(failure(Errc::invalid_argument, "use collection", why)).value();
 }
 

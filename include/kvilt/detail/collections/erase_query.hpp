@@ -14,7 +14,7 @@
 
 namespace kvilt::collections {
 
-// Calls erase(options), which commits several times. All of it is synced together at the end.
+// Calls erase(options), which makes several commits, and syncs once at the end instead of after each commit.
 template <class Backend, class Erase>
 Result<void> sync_once(Backend& backend, const WriteOptions& options, Erase erase) {
     if constexpr (Provides<Backend, Capability::syncs>) {
@@ -25,7 +25,7 @@ Result<void> sync_once(Backend& backend, const WriteOptions& options, Erase eras
     }
 }
 
-// A friend of Query. `S` is the type of the store.
+// Erases the rows selected by a Query, of which it is a friend. `S` is the store type.
 template <class S>
 class QueryEraser {
     using Backend = BackendOf<S>;
@@ -33,7 +33,7 @@ class QueryEraser {
 public:
     QueryEraser(Backend& backend, const Collection& collection) : backend_(backend), collection_(collection) {}
 
-    // For a map.
+    // Erases from a map.
     template <class Query>
     Result<void> erase(const Query& query, const WriteOptions& options) const {
         return erase_selected<false>(query, options, [&](const Range&, Bytes key, Bytes, const WriteOptions& each) {
@@ -42,7 +42,7 @@ public:
         });
     }
 
-    // For a table. key_of(row) returns the key of a row.
+    // Erases from a table. key_of(row) returns a row's key.
     template <class Query, class IndexSet, class KeyOf>
     Result<void> erase(const Query& query, const WriteOptions& options, const IndexSet& indexes, KeyOf key_of) const {
         using Row = typename IndexSet::RowType;
@@ -64,18 +64,18 @@ public:
     }
 
 private:
-    // Writes one range tombstone if it can. Otherwise it calls erase_one(selected, key, value, options) for each entry.
+    // Writes a single range tombstone if possible. Otherwise calls erase_one(selected, key, value, options) per entry.
     template <bool indexed, class Query, class EraseOne>
     Result<void> erase_selected(const Query& query, const WriteOptions& options, EraseOne erase_one) const {
-        // The range would also take the entries that were written after the snapshot.
+        // A range tombstone would also cover entries written after the snapshot.
         if constexpr (is_snapshot<typename decltype(query.source_)::Store>)
             return failure(Errc::invalid_argument, "erase",
-                           "the query reads from a snapshot, but erase() removes the current entries: pass a query of "
-                           "the map or table itself, or erase the keys one by one");
+                           "the query reads from a snapshot, but erase() removes current entries: pass a query on the "
+                           "map or table itself, or erase the keys one by one");
         KVILT_TRY_ASSIGN(selected, query.selected());
         if (static_cast<const void*>(query.source_.backend.get()) != &backend_ ||
             query.source_.collection->rows() != collection_.rows() || !is_declared(query.first_))
-            return failure(Errc::invalid_argument, "erase", "the query is one of another map or table");
+            return failure(Errc::invalid_argument, "erase", "the query belongs to another map or table");
         if (selected.empty()) return {};
         if constexpr (!indexed) {
             KVILT_TRY_ASSIGN(erased, collection_.write([&](const Definition& current) -> Result<bool> {
@@ -87,7 +87,7 @@ private:
         }
         if constexpr (decltype(query.source_)::is_map && !ordered<S>)
             return failure(Errc::invalid_argument, "erase",
-                           "the shards of this store are in no order, so the query cannot have a limit");
+                           "the shards of this store are unordered, so the query cannot have a limit");
         else
             return sync_once(backend_, options, [&](const WriteOptions& each) {
                 return visit(query, selected,
@@ -95,7 +95,7 @@ private:
             });
     }
 
-    // A query by an index may come from another version of the table, whose index this one does not declare.
+    // An index query may come from another version of the table and use an index that this version does not declare.
     bool is_declared(Bytes first) const {
         for (const std::string& index : collection_.index_prefixes())
             if (first.starts_with(index)) return true;
@@ -111,7 +111,8 @@ private:
             return erase_range_of_shard(backend_, shard_index(backend_, query.placed_key()), selected, fence, options);
     }
 
-    // Calls visit(key, value) for each entry. No scan is open meanwhile, because it would hold back what is freed.
+    // Calls visit(key, value) for each entry. Entries are read in chunks and the cursor is closed before visiting them,
+    // because an open cursor would delay the reclamation of erased data.
     template <class Query, class Visitor>
     static Result<void> visit(const Query& query, Range rest, Visitor visit) {
         constexpr std::size_t part = 1'000;
@@ -129,7 +130,7 @@ private:
             if (query.reverse_)
                 rest.to = entries.back().first;
             else
-                rest.from = entries.back().first + '\0'; // the least key above the last one
+                rest.from = entries.back().first + '\0'; // the smallest key after the last one
         }
         return {};
     }

@@ -1,4 +1,4 @@
-// Erases many rows of a map or table at once.
+// Erases ranges of rows from a map or table.
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 #pragma once
 
@@ -15,7 +15,7 @@ inline void add_range_tombstone(Batch& batch, const Range& rows) {
     if (!rows.empty()) batch.add({.key = rows.from, .cell = {.kind = Kind::range_tombstone, .value = *rows.to}});
 }
 
-// Erases the rows of a range, which has an end. They are all in this shard.
+// Erases a bounded range of rows that lies within one shard.
 template <class Backend>
 Result<void> erase_range_of_shard(Backend& backend, std::size_t shard, const Range& rows, const detail::Fence& fence,
                                   const WriteOptions& options) {
@@ -25,7 +25,7 @@ Result<void> erase_range_of_shard(Backend& backend, std::size_t shard, const Ran
     return detail::erase_ranges_in_shard(backend, shard, batch, options);
 }
 
-// Erases many rows at a time, each time from the last key on, so as not to pass the erased ones again.
+// Erases rows in batches. Each scan resumes at the last key, so it does not have to skip the earlier tombstones.
 template <class Backend>
 Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows) {
     if constexpr (Provides<Backend, Capability::range_erase>)
@@ -50,11 +50,11 @@ Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows
     }
 }
 
-// Erases the rows of a range, which has an end, in all shards of a store of type S.
+// Erases a bounded range of rows from every shard of a store of type S.
 template <class S, class Backend>
 Result<void> erase_rows(Backend& backend, const Range& rows, const detail::Fence& fence, const WriteOptions& options) {
     static_assert(S::template has<Capability::ordered_keys>,
-                  "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
+                  "kvilt: the keys of this store are unordered, so it cannot find the rows of a single collection. Use "
                   "memtable::Art or remote::Etcd.");
     Batch batch;
     batch.require(fence);

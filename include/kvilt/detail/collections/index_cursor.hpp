@@ -1,4 +1,4 @@
-// Reads the rows to which the entries of an index lead.
+// Cursors that scan an index and look up the row for each entry.
 #pragma once
 
 #include <kvilt/detail/backend/cursor.hpp>
@@ -13,14 +13,14 @@
 
 namespace kvilt::collections {
 
-// A detail::Cursor with the keys of the entries and the values of the rows, all as of one moment.
-template <class Backend, class Moment, class Index, bool all>
+// A detail::Cursor whose keys are index keys and whose values are the rows they point to, read from one snapshot.
+template <class Backend, class Pinned, class Index, bool all>
 class IndexCursor {
 public:
-    // `rows` is the beginning of the keys of all rows of the table. See scan_placed() for `placed` and `all`.
-    IndexCursor(const Backend& backend, Moment moment, std::string rows, Bytes placed, Range entries)
-        : backend_(&backend), rows_(std::move(rows)), moment_(std::move(moment)),
-          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.at())) {
+    // `rows` is the key prefix of the table's rows. See scan_placed() for `placed` and `all`.
+    IndexCursor(const Backend& backend, Pinned pinned, std::string rows, Bytes placed, Range entries)
+        : backend_(&backend), rows_(std::move(rows)), pinned_(std::move(pinned)),
+          entries_(scan_placed<all>(backend, placed, std::move(entries), pinned_.at())) {
         static_assert(detail::Cursor<IndexCursor>);
     }
 
@@ -42,11 +42,11 @@ private:
         std::string key = rows_;
         Result<bool> found = false;
         if (Index::append_row_key(key, entries_.key(), entries_.value()))
-            found = detail::view_value(*backend_, key, moment_.at(), [this](Bytes row) { row_ = row; });
+            found = detail::view_value(*backend_, key, pinned_.at(), [this](Bytes row) { row_ = row; });
         if (found && *found) return true;
         if (found)
             status_ = failure(Errc::corruption, "read by index",
-                              "an entry of the index leads to no row: call verify() of the table");
+                              "an index entry points to a missing row: call verify() on the table");
         else
             status_ = std::unexpected(std::move(found).error());
         return false;
@@ -54,19 +54,19 @@ private:
 
     const Backend* backend_;
     std::string rows_;
-    Moment moment_;
+    Pinned pinned_;
     Entries entries_;
     std::string row_{};
     Result<void> status_{};
 };
 
-// The same for a store on other machines: asks for many rows with one request.
-template <class Backend, class Moment, class Index, bool all>
-class ReadAheadIndexCursor : public detail::CursorBase<ReadAheadIndexCursor<Backend, Moment, Index, all>> {
+// An IndexCursor for remote stores. It fetches rows in batches to save round trips.
+template <class Backend, class Pinned, class Index, bool all>
+class ReadAheadIndexCursor : public detail::CursorBase<ReadAheadIndexCursor<Backend, Pinned, Index, all>> {
 public:
-    ReadAheadIndexCursor(const Backend& backend, Moment moment, std::string rows, Bytes placed, Range entries)
-        : backend_(&backend), rows_(std::move(rows)), moment_(std::move(moment)),
-          entries_(scan_placed<all>(backend, placed, std::move(entries), moment_.at())) {
+    ReadAheadIndexCursor(const Backend& backend, Pinned pinned, std::string rows, Bytes placed, Range entries)
+        : backend_(&backend), rows_(std::move(rows)), pinned_(std::move(pinned)),
+          entries_(scan_placed<all>(backend, placed, std::move(entries), pinned_.at())) {
         static_assert(detail::Cursor<ReadAheadIndexCursor>);
     }
 
@@ -78,7 +78,7 @@ private:
     friend detail::CursorBase<ReadAheadIndexCursor>;
     using Entries = decltype(scan_placed<all>(std::declval<const Backend&>(), {}, {}));
 
-    static constexpr std::size_t rows_min = 16; // a query may want only some rows
+    static constexpr std::size_t rows_min = 16; // start small: the query may need only a few rows
     static constexpr std::size_t rows_max = 128;
 
     struct Found {
@@ -100,7 +100,7 @@ private:
         }
         if (found_[at_].row) return true;
         status_ = failure(Errc::corruption, "read by index",
-                          "an entry of the index leads to no row: call verify() of the table");
+                          "an index entry points to a missing row: call verify() on the table");
         return false;
     }
 
@@ -116,13 +116,13 @@ private:
         KVILT_TRY(entries_.status());
         ahead_ = std::min(2 * ahead_, rows_max);
         const std::vector<Bytes> wanted(keys.begin(), keys.end());
-        return backend_->read_many(wanted, moment_.at(),
+        return backend_->read_many(wanted, pinned_.at(),
                                    [this](std::size_t n, const Record& row) { found_[n].row = row.cell.value; });
     }
 
     const Backend* backend_;
     std::string rows_;
-    Moment moment_;
+    Pinned pinned_;
     Entries entries_;
     std::size_t ahead_ = rows_min;
     std::vector<Found> found_{};
@@ -130,14 +130,14 @@ private:
     Result<void> status_{};
 };
 
-// Reads the entries and their rows at `moment`: the result of pin() in store_traits.hpp.
-template <class Index, bool all, class Backend, class Moment>
-auto scan_index(const Backend& backend, Moment moment, const std::string& rows, Bytes placed, Range entries) {
+// Returns an index cursor that reads from `pinned`, a result of pin() in store_traits.hpp.
+template <class Index, bool all, class Backend, class Pinned>
+auto scan_index(const Backend& backend, Pinned pinned, const std::string& rows, Bytes placed, Range entries) {
     if constexpr (Provides<Backend, Capability::remote, Capability::multi_get>)
-        return ReadAheadIndexCursor<Backend, Moment, Index, all>(backend, std::move(moment), rows, placed,
+        return ReadAheadIndexCursor<Backend, Pinned, Index, all>(backend, std::move(pinned), rows, placed,
                                                                  std::move(entries));
     else
-        return IndexCursor<Backend, Moment, Index, all>(backend, std::move(moment), rows, placed, std::move(entries));
+        return IndexCursor<Backend, Pinned, Index, all>(backend, std::move(pinned), rows, placed, std::move(entries));
 }
 
 } // namespace kvilt::collections

@@ -1,4 +1,4 @@
-// The bytes of index entries, for indexes that a program declares and for those that only the catalogue describes.
+// Encodes index entries, both for declared indexes and for indexes known only from the catalogue.
 // docs/formats/maps.md
 #pragma once
 
@@ -10,15 +10,15 @@
 
 namespace kvilt::collections {
 
-// An entry of an index, which leads to one row. It is stored as a pair of its own.
+// An index entry points to one row, and is stored as a separate key-value pair.
 struct IndexEntry {
-    std::string key{}; // empty: there is no entry
+    std::string key{}; // empty if there is no entry
     std::string value{};
     bool operator==(const IndexEntry&) const = default;
 
-    // Completes an entry whose key ends with the indexed fields, the first of which ends at `placed`. `row_key` lacks
-    // the prefix of the table. The row's key makes the entries of an ordinary index distinct. It also does that in a
-    // unique index if a field is an empty optional, so that many rows may have none.
+    // Completes an entry whose key so far ends with the indexed fields. `placed` is the offset at which the first field
+    // ends, and `row_key` excludes the table prefix. A non-unique index appends the row's key to keep its entries
+    // distinct. A unique index also does so if a field is an empty optional, so that any number of rows can be null.
     void finish(Bytes row_key, std::size_t placed, bool unique, bool has_empty_field) {
         const Bytes members = row_key.substr(0, row_key.size() - 2);
         if (unique) {
@@ -33,7 +33,7 @@ struct IndexEntry {
     }
 };
 
-// The entries of a stored row in table.unknown_indexes, in that order.
+// Returns a stored row's entry in each of table.unknown_indexes, in the same order.
 KVILT_DECL Result<std::vector<IndexEntry>> unknown_entries_of(const Definition& table, Bytes row, Bytes row_key);
 
 } // namespace kvilt::collections

@@ -1,4 +1,4 @@
-// Computes the entries of indexes that only the catalogue describes.
+// Computes entries for indexes that are known only from the catalogue.
 #pragma once
 
 #include <kvilt/detail/collections/index_entry.hpp>
@@ -6,9 +6,9 @@
 
 namespace kvilt::collections {
 
-// Appends an indexed field of a row to a key. Returns false if this takes code that only another program has.
+// Appends an indexed field to a key. Returns false if encoding it requires code that only another program has.
 inline bool append_indexed_field(std::string& key, const Definition& table, const std::vector<Field>& fields,
-                                 const typed::ShapePart& member) {
+                                 const typed::SchemaPart& member) {
     const Field* const field = find_field(fields, member.name);
     const auto value = field != nullptr
                            ? translate_field(field->part->text, field->value, member.text)
@@ -25,13 +25,13 @@ KVILT_DECL Result<std::vector<IndexEntry>> unknown_entries_of(const Definition& 
         IndexEntry entry{unknown.prefix};
         std::size_t placed = 0;
         bool has_empty_field = false;
-        for (const typed::ShapePart& member : unknown.members->root().type->parts) {
+        for (const typed::SchemaPart& member : unknown.members->root().type->parts) {
             const std::size_t begin = entry.key.size();
             if (!append_indexed_field(entry.key, table, fields, member))
                 return failure(Errc::incompatible, "write row",
                                "table " + table.entry.name + " has the index " + unknown.index.members +
                                    ", which this program cannot maintain: declare it, or call drop_index()");
-            has_empty_field |= member.type->kind == typed::ShapeNode::Kind::optional && entry.key[begin] == '\0';
+            has_empty_field |= member.type->kind == typed::SchemaNode::Kind::optional && entry.key[begin] == '\0';
             if (placed == 0) placed = entry.key.size();
         }
         entry.finish(row_key, placed, unknown.index.unique, has_empty_field);

@@ -1,4 +1,4 @@
-// The indexes of a table: writes their entries in the same commit as the row, and checks them.
+// Maintains and verifies the secondary indexes of a table.
 // docs/decisions/0030-the-partition-key-places-a-row.md
 #pragma once
 
@@ -20,7 +20,22 @@
 
 namespace kvilt::collections {
 
-// Refers to a Collection, which the Table keeps alive. Thread-safe.
+// Index maintenance
+//
+// Each index entry is a separate key that points to a row (index_entry.hpp). A write reads the old row, computes its
+// entries before and after the change, and commits the difference through a RowCommit.
+//
+// Invariants:
+//   1. A row and its entries change in one atomic commit, so in any snapshot each row has exactly one entry in each
+//      readable index, and each entry has a row.
+//   2. The commit succeeds only if the row is unchanged since it was read. Otherwise the write starts over.
+//   3. The commit also requires each unique key that it claims to be still free, or already owned by this row. Two
+//      concurrent writers therefore cannot both claim one key.
+//   4. Writers maintain every index that is not disabled, including indexes that are still being built and indexes that
+//      only other programs declare. The fence rejects a write that was prepared for an older set of indexes.
+//   5. A row and its entries have the same TTL deadline, so they expire together.
+//
+// Thread-safe. The Table keeps the Collection alive.
 template <class Row, class... Indexes>
 class IndexSet {
 public:
@@ -28,25 +43,23 @@ public:
     using RowType = Row;
     using Entries = std::array<IndexEntry, count>;
 
-    // The indexes of `table` are these, in the same order.
+    // `table` must declare exactly `Indexes`, in the same order.
     explicit IndexSet(const Collection& table) noexcept : table_(&table) {}
 
-    // The beginning of the keys of all rows, and of all entries of an index.
+    // The key prefixes of the rows and of each index.
     const std::string& rows() const noexcept { return table_->rows(); }
     const std::string& prefix(std::size_t index) const noexcept { return table_->index_prefixes()[index]; }
 
-    // Whether writes must maintain index entries, also those of indexes that only other programs declare.
+    // Whether writes must maintain index entries, including those of indexes that only other programs declare.
     static bool has_entries(const Definition& current) noexcept {
         return count != 0 || !current.unknown_indexes.empty();
     }
 
-    // Calls change(std::optional<Row>&) with the row of `key`, which it may replace, set or reset, and writes the
-    // result with all entries that differ. As change_value() does, it begins again if another thread has changed the
-    // row, or has taken a place in a unique index. `deadline_stays` says whether a row without a new deadline keeps the
-    // one that it has.
+    // Like change_value(), but also updates the index entries. Starts over if another writer changes the row or claims
+    // one of its unique keys. If `options` sets no TTL, `keeps_deadline` decides whether the row keeps its deadline.
     template <class Backend, class Options, class Change>
     Result<bool> change_row(Backend& backend, const Definition& current, const std::string& key, const Options& options,
-                            bool deadline_stays, Change& change) const {
+                            bool keeps_deadline, Change& change) const {
         for (;;) {
             RowCommit<Backend> commit(backend, key, current.fence);
             KVILT_TRY_ASSIGN(present, commit.read());
@@ -62,7 +75,7 @@ public:
             const Entries after = entries_of(row, key);
 
             KVILT_TRY(current.fence.check());
-            KVILT_TRY(commit.choose_deadline(options, deadline_stays));
+            KVILT_TRY(commit.choose_deadline(options, keeps_deadline));
             KVILT_TRY_ASSIGN(encoded, row ? current.encode_over(*row, stored) : Result<std::string>());
             if (row)
                 commit.put(key, encoded);
@@ -85,7 +98,7 @@ public:
         return entries_of(row, key, std::index_sequence_for<Indexes...>());
     }
 
-    // A RowWork::EntriesOf.
+    // Implements RowWork::EntriesOf.
     static Result<void> entries_of_encoded(Bytes encoded, Bytes row_key, const std::string* prefixes,
                                            IndexEntry* entries) {
         KVILT_TRY_ASSIGN(row, decode_value<Row>(encoded));
@@ -93,7 +106,7 @@ public:
         return {};
     }
 
-    // Erases all rows and entries of the table, which is in a store of type S.
+    // Erases all rows and index entries. `S` is the store type.
     template <class S, class Backend>
     Result<void> clear(Backend& backend, const Definition& current, const WriteOptions& options) const {
         if (!has_entries(current)) return erase_rows<S>(backend, kvilt::prefix(rows()), current.fence, options);
@@ -113,7 +126,7 @@ public:
         }
     }
 
-    // Whether a query that selects these keys, of rows or of entries, finds the row.
+    // Whether a query over `selected`, a range of row keys or index keys, would return this row.
     bool leads_to(const Range& selected, const Row& row, Bytes key) const {
         const Entries entries = entries_of(row, key);
         return selected.contains(key) || std::any_of(entries.begin(), entries.end(), [&](const IndexEntry& entry) {
@@ -121,37 +134,37 @@ public:
                });
     }
 
-    // Checks that each row lies under its own key, which key_of(row) returns, and that it has its entries and no entry
-    // is without a row, all as of one moment. Returns the number of rows.
-    template <class Backend, class Moment, class KeyOf>
-    Result<std::uint64_t> verify(const Backend& backend, const Moment& moment, KeyOf key_of) const {
+    // Checks invariant 1 in the snapshot `pinned`, and that each row is stored under key_of(row). Returns the number of
+    // rows.
+    template <class Backend, class Pinned, class KeyOf>
+    Result<std::uint64_t> verify(const Backend& backend, const Pinned& pinned, KeyOf key_of) const {
         std::uint64_t row_count = 0;
         const auto check_row = [&](Bytes key, Bytes value) -> Result<void> {
             ++row_count;
             KVILT_TRY_ASSIGN(row, decode_row<Row>(*table_, value));
-            if (key != key_of(row)) return disagreement("a row lies under the key of another one");
+            if (key != key_of(row)) return disagreement("a row is stored under the wrong key");
             for (const IndexEntry& entry : entries_of(row, key)) {
                 bool same = false;
-                KVILT_TRY(detail::view_value(backend, entry.key, moment.at(),
+                KVILT_TRY(detail::view_value(backend, entry.key, pinned.at(),
                                              [&](Bytes found) { same = found == entry.value; }));
-                if (!same) return disagreement("a row has no entry in an index");
+                if (!same) return disagreement("a row is missing from an index");
             }
             return {};
         };
-        KVILT_TRY(for_each_pair(backend, rows(), moment, check_row));
+        KVILT_TRY(for_each_entry(backend, rows(), pinned, check_row));
         for (const std::string& first : table_->index_prefixes()) {
             std::uint64_t entries = 0;
-            KVILT_TRY(for_each_pair(backend, first, moment, [&](Bytes, Bytes) {
+            KVILT_TRY(for_each_entry(backend, first, pinned, [&](Bytes, Bytes) {
                 ++entries;
                 return Result<void>();
             }));
-            if (entries != row_count) return disagreement("an index has an entry without a row");
+            if (entries != row_count) return disagreement("an index has an entry that points to no row");
         }
         return row_count;
     }
 
 private:
-    // The entries of a row, all empty if there is no row.
+    // Returns the row's index entries, or empty entries if there is no row.
     Entries entries_of(const std::optional<Row>& row, Bytes key) const {
         return row ? entries_of_row(*row, key) : Entries();
     }
@@ -166,11 +179,11 @@ private:
         return unknown_entries_of(current, *row, key.substr(rows().size()));
     }
 
-    template <class Backend, class Moment, class Visitor>
-    static Result<void> for_each_pair(const Backend& backend, const std::string& first, const Moment& moment,
-                                      Visitor visit) {
+    template <class Backend, class Pinned, class Visitor>
+    static Result<void> for_each_entry(const Backend& backend, const std::string& first, const Pinned& pinned,
+                                       Visitor visit) {
         for (std::size_t shard = 0; shard < shard_count(backend); ++shard) {
-            auto pairs = shard_cursor(backend, shard, kvilt::prefix(first), moment.at());
+            auto pairs = shard_cursor(backend, shard, kvilt::prefix(first), pinned.at());
             while (pairs.next()) KVILT_TRY(visit(pairs.key(), pairs.value()));
             KVILT_TRY(pairs.status());
         }

@@ -1,10 +1,10 @@
-// The keys and scans of the rows of a map.
+// Row keys and scans for maps.
 // docs/formats/maps.md
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>
-#include <kvilt/detail/collections/present_cursor.hpp>
 #include <kvilt/detail/collections/row_cursor.hpp>
+#include <kvilt/detail/collections/upgrading_cursor.hpp>
 
 #include <array>
 #include <memory>
@@ -13,8 +13,8 @@
 
 namespace kvilt::collections {
 
-// The key of a row of a map. Its prefix alone is too long for the buffer within a std::string, and an allocation would
-// add a third to the cost of a get.
+// A map's row key, with inline storage. The prefix alone overflows std::string's small buffer, and a heap allocation
+// would make a get about a third more expensive.
 class RowKey {
 public:
     RowKey(Bytes prefix, Bytes key) : size_(prefix.size() + key.size()) {
@@ -39,21 +39,21 @@ private:
 template <class S, class At>
 auto scan_stored(const BackendOf<S>& backend, const At& at, Range&& rows) {
     constexpr bool ordered_keys = S::template has<Capability::ordered_keys>;
-    static_assert(ordered_keys, "kvilt: this store keeps its keys in no order, so its maps have no scans or queries. "
-                                "Use memtable::Art or remote::Etcd.");
+    static_assert(ordered_keys, "kvilt: the keys of this store are unordered, so its maps do not support scans or "
+                                "queries. Use memtable::Art or remote::Etcd.");
     static_assert(!ordered_keys || ordered<S>,
-                  "kvilt: this store spreads its keys by hash, so its maps have no scans or queries. Wrap its "
-                  "partition policy, as in partition::ScatterGather<partition::Ring<>>.");
+                  "kvilt: this store partitions its keys by hash, so its maps do not support scans or queries. Wrap "
+                  "the partition policy, as in partition::ScatterGather<partition::Ring<>>.");
     return scan_all(backend, std::move(rows), at.at());
 }
 
-// Returns a cursor over `rows`, whose keys lack the prefix of the map and whose values have the program's type.
+// Returns a cursor over `rows` that strips the map's prefix from keys and upgrades values to the program's type.
 template <class S, class At>
 auto scan_map(const BackendOf<S>& backend, const At& at, const std::shared_ptr<const Collection>& map, Range&& rows) {
-    return RowCursor(PresentCursor(scan_stored<S>(backend, at, std::move(rows)), map), map->rows());
+    return RowCursor(UpgradingCursor(scan_stored<S>(backend, at, std::move(rows)), map), map->rows());
 }
 
-// The source of a Query of a map.
+// The data source for a Query on a map.
 template <class S>
 struct MapSource {
     using Store = S;
@@ -71,12 +71,12 @@ struct MapSource {
 };
 
 // The result of scan_map() for a Database.
-using DatabaseMapCursor = RowCursor<PresentCursor<detail::ErasedCursor>>;
+using DatabaseMapCursor = RowCursor<UpgradingCursor<detail::ErasedCursor>>;
 
 } // namespace kvilt::collections
 
 #ifdef KVILT_SEPARATE_COMPILATION
-extern template class kvilt::collections::PresentCursor<kvilt::detail::ErasedCursor>;
+extern template class kvilt::collections::UpgradingCursor<kvilt::detail::ErasedCursor>;
 extern template class kvilt::detail::Lease<kvilt::collections::DatabaseMapCursor>;
 extern template class kvilt::detail::LeasedCursor<kvilt::collections::DatabaseMapCursor>;
 #endif

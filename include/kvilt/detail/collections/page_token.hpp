@@ -1,4 +1,4 @@
-// Says in a text where a page of a query ended, so that another process can go on there.
+// Page tokens: strings that record where a page of query results ended, so that any process can continue from there.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -10,19 +10,19 @@
 
 namespace kvilt::collections {
 
-// The encoding of RFC 4648 for URLs and file names, without padding.
+// Base64url (RFC 4648) without padding.
 KVILT_DECL std::string to_base64(Bytes bytes);
 
 KVILT_DECL std::optional<std::string> from_base64(std::string_view text);
 
-// Hashes all that the pages of one query have in common.
+// Hashes the parameters that all pages of one query share.
 KVILT_DECL std::uint64_t hash_query(Bytes from, Bytes to, bool reverse) noexcept;
 
-// `query` is a hash_query(). The token contains it together with the key of the last row, so that a token of another
-// query is recognised. It is no secret, and no signature.
+// `query` comes from hash_query(). The token holds the last key and a checksum seeded with `query`, so that a token
+// from another query is detected. It is neither encrypted nor signed.
 KVILT_DECL std::string make_page_token(Bytes last_key, std::uint64_t query);
 
-// Returns the key of the last row, or nothing if the token is not of this query.
+// Returns the key of the last row, or std::nullopt if the token does not belong to this query.
 KVILT_DECL std::optional<std::string> read_page_token(std::string_view token, std::uint64_t query);
 
 } // namespace kvilt::collections

@@ -1,4 +1,4 @@
-// What a commit of a change feed has changed in one collection.
+// Decodes the changes that one change feed commit made to one collection.
 // docs/guides/change_feed.md
 #pragma once
 
@@ -16,15 +16,15 @@
 
 namespace kvilt::collections {
 
-// Where the rows of a collection are, and how to read them.
+// Locates a collection's rows and describes how to decode them.
 struct RowsOfCollection {
-    Bytes prefix{};               // of the keys of all rows
-    std::size_t placed_bytes = 0; // behind the members of each key: see append_placed_bytes()
+    Bytes prefix{};               // shared by all row keys
+    std::size_t placed_bytes = 0; // length of the key suffix added by append_placed_bytes()
     const Collection* collection = nullptr;
 };
 
-// Calls visit(const Key&, std::optional<Value>) for each changed row; without a value, it was erased. If a range was
-// erased, calls visit(ErasedRows<Key>), or returns an error if there is no such function.
+// Calls visit(const Key&, std::optional<Value>) for each changed row; the value is empty if the row was erased. For a
+// range erase, calls visit(ErasedRows<Key>), or fails if the visitor has no such overload.
 template <class Key, class Value, class Commit, class Visitor>
 Result<void> visit_rows(const Commit& commit, const RowsOfCollection& rows, Visitor& visit) {
     const auto pass_on = [&](Bytes bytes, const LogRecord& record) -> Result<void> {
@@ -32,17 +32,16 @@ Result<void> visit_rows(const Commit& commit, const RowsOfCollection& rows, Visi
             if constexpr (std::is_invocable_v<Visitor&, ErasedRows<Key>>)
                 return visit(ErasedRows<Key>(record, rows.prefix, rows.placed_bytes)), Result<void>();
             else
-                return failure(
-                    Errc::invalid_argument, "visit changes",
-                    "a range of rows was erased: pass an object that can also be called with the ErasedRows");
+                return failure(Errc::invalid_argument, "visit changes",
+                               "a range of rows was erased: pass a visitor that also accepts ErasedRows");
         }
         KVILT_TRY_ASSIGN(key, decode_key<Key>(bytes.substr(0, bytes.size() - rows.placed_bytes)));
         std::optional<Value> value;
         if (record.kind() == Kind::put) {
             KVILT_TRY(rows.collection->recognize(record.value()));
-            if (!rows.collection->knows(record.value())) // kvilt 0.6.0 forgot schemas
+            if (!rows.collection->knows(record.value())) // kvilt 0.6.0 discarded old schemas
                 return failure(Errc::gap, "visit changes",
-                               "the type of this row is no longer known: copy the store again");
+                               "the catalogue no longer lists this row's type: copy the store again");
             KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*rows.collection, record.value()));
             value.emplace(std::move(decoded));
         }

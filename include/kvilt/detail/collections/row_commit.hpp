@@ -1,4 +1,4 @@
-// Reads a row, and commits it together with its index entries if nobody has changed it meanwhile.
+// Reads a row and commits it together with its index entries, provided that the row has not changed in between.
 // docs/decisions/0030-the-partition-key-places-a-row.md
 #pragma once
 
@@ -15,8 +15,8 @@
 
 namespace kvilt::collections {
 
-// For one attempt: if commit() returns false, begin again with another object. `key` and all other keys must outlive
-// it. In a store whose values expire, the row and its entries get the same deadline.
+// One optimistic attempt: if commit() returns false, retry with a new RowCommit. All keys passed in must outlive this
+// object. See IndexSet for the invariants.
 template <class Backend>
 class RowCommit {
     static constexpr bool expires = Provides<Backend, Capability::deadlines>;
@@ -28,14 +28,15 @@ public:
         batch_.require(fence);
     }
 
-    // Returns whether the row is present. Its value is then stored().
+    // Returns whether the row exists. If it does, stored() returns its value.
     Result<bool> read() {
         present_ = detail::read_stored(backend_, key_, {}, stored_);
         return present_;
     }
     const std::string& stored() const noexcept { return stored_.value; }
 
-    // Chooses the deadline of all that is put afterwards: that of `options`, or else the present one if it `stays`.
+    // Sets the deadline for all later puts: the TTL in `options` if there is one, otherwise the row's current deadline
+    // if `stays` is true.
     template <class Options>
     Result<void> choose_deadline([[maybe_unused]] const Options& options, [[maybe_unused]] bool stays) {
         if constexpr (expires) {
@@ -48,7 +49,7 @@ public:
         }
         return {};
     }
-    // Whether entries that stay must be written too.
+    // Whether the deadline changes, in which case unchanged index entries must be rewritten too.
     bool moves_deadline() const noexcept { return expires && next_deadline_ != stored_.deadline; }
 
     void put(Bytes key, Bytes value) {
@@ -56,10 +57,10 @@ public:
         batch_.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = value}});
     }
     void erase(Bytes key) { batch_.add({.key = key, .cell = {.kind = Kind::tombstone}}); }
-    // Another key that must have this value at the commit, or be absent.
+    // Makes the commit conditional on `key` having this value, or being absent.
     void expect(Bytes key, std::optional<Bytes> value) { expected_.push_back({key, value}); }
 
-    // Replaces an entry of the row in an index. Errc::exists: the index is unique, and `after` leads to another row.
+    // Replaces the row's entry in one index. Fails with Errc::exists if another row holds the unique key `after`.
     Result<void> change_entry(const CatalogueEntry& table, const CatalogueIndex& index, const IndexEntry& before,
                               const IndexEntry& after) {
         if (before == after && !moves_deadline()) return {};
@@ -69,7 +70,7 @@ public:
             detail::StoredValue row;
             KVILT_TRY_ASSIGN(taken, detail::read_stored(backend_, after.key, {}, row));
             if (taken && row.value != after.value) return unique_violation(table, index, row.value);
-            // Another thread may take or free the place before the commit.
+            // Another writer may claim or release this key before we commit.
             expect(after.key, taken ? std::optional<Bytes>(after.value) : std::nullopt);
             if (taken && !moves_deadline()) return {};
         }
@@ -77,14 +78,14 @@ public:
         return {};
     }
 
-    // Returns whether it wrote: not if the row has changed, or another expected value.
+    // Returns false, and writes nothing, if the row or any other expected value has changed.
     Result<bool> commit(const WriteOptions& options) {
         expected_.insert(expected_.begin(), {key_, *present_ ? std::optional<Bytes>(stored_.value) : std::nullopt});
         return backend_.commit(batch_, AllEqual{expected_, stored_.deadline}, options);
     }
 
 private:
-    // While a unique index is being built, the row may have no entry yet, and its place may belong to a duplicate.
+    // While a unique index is being built, the row may not have an entry yet, and a duplicate row may hold its key.
     Result<void> erase_entry(const CatalogueIndex& index, const IndexEntry& entry) {
         if (index.unique && index.state == IndexState::building) {
             detail::StoredValue row;
@@ -102,7 +103,7 @@ private:
     detail::StoredValue stored_{};
     Deadline next_deadline_ = no_deadline;
     Batch batch_{};
-    std::vector<ExpectedValue> expected_{}; // beside the row
+    std::vector<ExpectedValue> expected_{}; // in addition to the row itself
 };
 
 } // namespace kvilt::collections

@@ -8,11 +8,11 @@
 
 namespace kvilt::collections {
 
-// A detail::Cursor over the rows of a map, with keys that lack the prefix of the map.
+// A detail::Cursor that strips the map's prefix from each key.
 template <class Cursor>
 class RowCursor {
 public:
-    // All keys of `cursor` begin with `prefix`, which must live as long as `cursor`.
+    // Every key of `cursor` must start with `prefix`, which must live as long as `cursor`.
     RowCursor(Cursor cursor, Bytes prefix) : cursor_(std::move(cursor)), prefix_(prefix) {
         static_assert(detail::Cursor<RowCursor>);
     }

@@ -1,4 +1,4 @@
-// The base of Map and Table: a collection within a store, transaction or snapshot, and its operations on encoded keys.
+// The base class of Map and Table: a collection bound to a store, transaction or snapshot, operating on encoded keys.
 // docs/decisions/0062-one-api-for-collections.md
 #pragma once
 
@@ -18,9 +18,9 @@
 
 namespace kvilt::collections {
 
-// Every operation starts with check() or check_write(), before it encodes a key: a moved-from object has no collection.
-// A key is passed as a std::optional of something that converts to Bytes. It is empty if no row can have the key that
-// the caller asked for, such as 300 for a std::uint8_t.
+// Every operation must call check() or check_write() before encoding a key, because a moved-from object has no
+// collection. Keys are passed as a std::optional of a type that converts to Bytes. An empty optional means that the
+// caller's key is out of range for the key type (300 for a std::uint8_t, say), so no row can have it.
 template <class Value, class S>
 class Rows {
     using Traits = StoreTraits<S>;
@@ -37,7 +37,7 @@ public:
     Rows(Rows&&) = default;
     Rows& operator=(const Rows&) = default;
     Rows& operator=(Rows&&) = default;
-    [[gnu::noinline]] ~Rows() = default; // each t.in(map) would inline the release of both shared pointers twice
+    [[gnu::noinline]] ~Rows() = default; // otherwise each t.in(map) inlines two shared_ptr releases twice
 
 protected:
     // The return types are deduced, so that these assertions are the first errors that the compiler reports.
@@ -54,12 +54,12 @@ protected:
         if constexpr (S::template has<Capability::replicated>)
             if (at_.level != ConsistencyLevel::standard)
                 return Result<void>(failure(Errc::invalid_argument, "write",
-                                            "at() sets the consistency level of reads only: write through the map or "
+                                            "at() sets the consistency level for reads only: write through the map or "
                                             "table itself, with {.level = ConsistencyLevel::all}"));
         return guard_.check(backend_);
     }
 
-    // For queries, which fail when they are read if this object was moved from.
+    // Safe on a moved-from object, so that building a query succeeds and the error is reported when it is read.
     Bytes row_prefix() const { return collection_ ? Bytes(collection_->rows()) : row_marker; }
 
     // ---- reading
@@ -82,11 +82,11 @@ protected:
         }
     }
 
-    // encode(key) returns the optional key of a row for each element of `keys`.
+    // encode(key) returns the optional row key for an element of `keys`.
     template <class Keys, class Encode>
     Result<std::vector<std::optional<Value>>> read_values(const Keys& keys, Encode encode) const {
         std::vector<std::string> encoded;
-        std::vector<std::size_t> positions; // in `keys`
+        std::vector<std::size_t> positions; // indexes into `keys`
         std::size_t count = 0;
         for (const auto& key : keys) {
             if (const auto row = encode(key)) {
@@ -109,7 +109,7 @@ protected:
         return values;
     }
 
-    // encode_key() returns the optional key. The return type is deduced, because only a ring's header defines Fetched.
+    // encode_key() returns the optional row key. The return type is deduced because only ring headers define Fetched.
     template <class EncodeKey>
     auto fetch_values(EncodeKey encode_key) const {
         static_cast<void>(HasSiblings<S>());
@@ -133,7 +133,7 @@ protected:
     template <class Key>
     Result<RemainingTtl> ttl_of(const std::optional<Key>& key) const {
         static_assert(S::template has<Capability::expires>,
-                      "kvilt: the values of this store have no TTL: add the policy conflict::Expiring, or "
+                      "kvilt: this store does not support TTLs: add the policy conflict::Expiring, or "
                       "conflict::ExpiringLastWriteWins on a ring.");
         if (!key) return RemainingTtl();
         return backend_->ttl(*key, at_.at());
@@ -150,8 +150,8 @@ protected:
             return collection_->write(attempt);
     }
 
-    // Like write(), for a call whose result is [[nodiscard]] in a transaction too. A clash in a unique index has
-    // written nothing, so the caller may handle it and go on.
+    // Like write(), for calls whose result is [[nodiscard]] even in a transaction. A unique index violation writes
+    // nothing, so it does not abort the transaction: the caller may handle it and continue.
     template <class Attempt>
     Result<bool> write_conditionally(Attempt attempt) {
         if constexpr (is_transaction<S>) {
@@ -163,7 +163,7 @@ protected:
         }
     }
 
-    // A failed write keeps its transaction from committing, even if the caller ignores the result.
+    // A failed write prevents its transaction from committing, even if the caller ignores the result.
     template <class Written>
     Written abort_on_error(Written written) {
         if constexpr (is_transaction<S>)
@@ -173,26 +173,26 @@ protected:
 
     Result<std::uint64_t> migrate_rows() {
         KVILT_TRY(check_write());
-        static_assert(!is_transaction<S>, "kvilt: migrate() commits many times, so call it outside of a transaction.");
+        static_assert(!is_transaction<S>, "kvilt: migrate() makes many commits, so call it outside a transaction.");
         static_assert(!S::template has<Capability::replicated>,
-                      "kvilt: a ring cannot convert the rows of a collection at once, because it has no "
-                      "compare-and-set. Each row is converted when it is written again.");
+                      "kvilt: a ring cannot migrate all rows at once, because it has no compare-and-set. Each row is "
+                      "converted the next time it is written.");
         static_assert(S::template has<Capability::ordered_keys>,
-                      "kvilt: this store keeps its keys in no order, so it cannot find the rows of one collection. Use "
-                      "memtable::Art or remote::Etcd.");
+                      "kvilt: the keys of this store are unordered, so it cannot find the rows of a single collection. "
+                      "Use memtable::Art or remote::Etcd.");
         auto&& erased = erase_type(*backend_);
         return convert_rows(erased, *collection_);
     }
 
-    // Calls add(const Definition&), which adds records of this kind to the batch. After an error, the batch cannot be
-    // applied.
+    // Calls add(const Definition&) to add records of this kind to the batch. Any error poisons the batch, so that it
+    // can no longer be applied.
     template <class Add>
     Result<void> add_to_batch(Batch& batch, Kind kind, Add add) const {
         static_assert(!is_snapshot<S> && !is_transaction<S>,
                       "kvilt: this collection is already bound to a snapshot or transaction: pass the map or table "
                       "itself to batch.in().");
         static_assert(Provides<BackendOf<S>, Capability::batches>,
-                      "kvilt: this store cannot commit a batch of several keys: write them one by one.");
+                      "kvilt: this store does not support multi-key batches: write the keys one by one.");
         return detail::refuse_on_error(batch, [&]() -> Result<void> {
             KVILT_TRY(check());
             KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, kind));
@@ -200,7 +200,7 @@ protected:
         }());
     }
 
-    // For the function of add_to_batch().
+    // Call this from the callback of add_to_batch().
     Result<void> put_in_batch(Batch& batch, Bytes key, Bytes row, const typename Traits::PutOptions& options) const {
         if (options.sync) return detail::sync_in_batch();
         if constexpr (Provides<BackendOf<S>, Capability::deadlines>)
@@ -209,7 +209,7 @@ protected:
         return {};
     }
 
-    // encode_key() returns the optional key.
+    // encode_key() returns the optional row key.
     template <class EncodeKey>
     Result<void> erase_in_batch(Batch& batch, EncodeKey encode_key) const {
         return add_to_batch(batch, Kind::tombstone, [&](const Definition&) -> Result<void> {
@@ -219,7 +219,7 @@ protected:
         });
     }
 
-    // ---- the same collection in another scope
+    // ---- rebinding to a transaction, snapshot or consistency level
 
     template <class Transaction>
     Rows<Value, Transaction> in_transaction(Transaction& transaction, const void* store,
@@ -233,8 +233,8 @@ protected:
     template <class Backend, class Guard>
     Rows<Value, SnapshotOf<S>> in_snapshot(const detail::BackendRef<Backend>& backend, const Guard& guard) const {
         static_assert(std::same_as<Backend, BackendOf<S>>,
-                      "kvilt: this map or table belongs to another type of store than the snapshot; the snapshot "
-                      "of a transaction takes t.in(map).");
+                      "kvilt: this map or table belongs to a different type of store than the snapshot. For a snapshot "
+                      "of a transaction, pass t.in(map).");
         if (backend.is_open()) check_store(detail::identity_of(*backend), "snapshot");
         if constexpr (std::same_as<Backend, BackendOf<S>>)
             return {backend, collection_, {guard}};
@@ -259,7 +259,7 @@ protected:
     template <class Other>
     static Rows from_same_store(const Rows<Value, Other>& other) {
         static_assert(std::same_as<S, Other>,
-                      "kvilt: this map or table was opened in another type of store: add that type as the last "
+                      "kvilt: this map or table was opened in a different type of store: add that type as the last "
                       "template argument, as in kvilt::Map<Key, Value, MyStore>, or open it in a kvilt::Database.");
         if constexpr (std::same_as<S, Other>)
             return other;
@@ -278,7 +278,7 @@ private:
     }
 
     WriteGuard<S> guard_{};
-    [[no_unique_address]] FirstError first_error_; // in the Transaction, so valid only while backend_ is open
+    [[no_unique_address]] FirstError first_error_; // points into the Transaction; valid only while backend_ is open
 };
 
 } // namespace kvilt::collections

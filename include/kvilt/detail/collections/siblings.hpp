@@ -1,4 +1,4 @@
-// Decodes the concurrent values of a row on a ring.
+// Decodes the siblings (concurrent values) of a row on a ring.
 #pragma once
 
 #include <kvilt/detail/collections/collection.hpp>

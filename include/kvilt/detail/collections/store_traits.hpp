@@ -1,4 +1,4 @@
-// The types that a map or table needs to know about its store in order to declare its members.
+// The store-dependent types that Map and Table need in their declarations.
 #pragma once
 
 #include <kvilt/backend/backend.hpp>
@@ -21,7 +21,7 @@ class Transaction;
 
 namespace collections {
 
-// ---- the state that reads see. at() returns the argument for the backend, and pin() fixes it for several reads.
+// ---- read points. at() returns the argument for a backend read, and pin() fixes it across several reads.
 
 template <class Backend>
 struct AtNewest {
@@ -29,14 +29,14 @@ struct AtNewest {
     static auto pin(const Backend& backend) { return SnapshotGuard<Backend>(backend); }
 };
 
-// On a ring, at the consistency level that Map::at() or Table::at() has chosen.
+// Reads from a ring at the consistency level chosen by Map::at() or Table::at().
 template <class Backend>
 struct AtLevel {
     ReadAtOf<Backend> at() const noexcept { return {.level = level}; }
     ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
-// Shares the registration of a Snapshot, so collections and queries may outlive the Snapshot object.
+// Shares ownership of a snapshot, so that collections and queries may outlive the Snapshot object.
 template <class Backend>
 struct AtSnapshot {
     auto at() const { return (*guard)->at(); }
@@ -55,8 +55,8 @@ struct StoreTraits {
     using At = std::conditional_t<Provides<Backend, Capability::replicated>, AtLevel<Backend>, AtNewest<Backend>>;
 };
 
-// Map<K, V>::open(store) instantiates Map<K, V, Database> for every kind of store, so that class must be the same
-// whether or not the header of Database was included.
+// Map<K, V>::open(store) instantiates Map<K, V, Database> for any store type, so that class must be the same whether or
+// not database.hpp has been included.
 template <>
 struct StoreTraits<Database> {
     using Backend = detail::DatabaseBackend;
@@ -66,11 +66,11 @@ struct StoreTraits<Database> {
     using At = AtNewest<Backend>;
 };
 
-// The engine, router or other backend of a store. It stays where it is when the store is moved.
+// A store's engine, router or other backend. Its address does not change when the store is moved.
 template <class S>
 using BackendOf = typename StoreTraits<S>::Backend;
 
-// Takes the place of the store's type in a collection that reads from a snapshot.
+// Stands in for the store type in a collection that reads from a snapshot.
 template <class S>
 struct SnapshotOf {
     template <Capability one>

@@ -1,4 +1,4 @@
-// Splits the template arguments of a Table that follow its key into the indexes and the type of the store.
+// Splits the template arguments that follow a Table's key into its indexes and its store type.
 #pragma once
 
 #include <kvilt/collections/secondary_index.hpp>
@@ -35,7 +35,7 @@ struct IndexList {
     using TableOf =
         std::conditional_t<std::is_same_v<S, Database>, Table<Row, Key, Indexes...>, Table<Row, Key, Indexes..., S>>;
 
-    // Returns the position of the first index that begins with these members, or `size`.
+    // Returns the position of the first index that starts with these fields, or `size` if there is none.
     template <auto... members>
     static consteval std::size_t find() {
         constexpr bool fits[] = {Indexes::template begins_with<members...>()..., true};
@@ -44,7 +44,7 @@ struct IndexList {
         return position;
     }
 
-    // Returns the name, the key and the indexes of a table, as the catalogue lists them.
+    // Returns the table's name, key and indexes in the form that the catalogue stores.
     template <class Row, class Key>
     static Result<Declaration> declare(std::string_view name) {
         Declaration entry(name, "table");
@@ -55,13 +55,13 @@ struct IndexList {
         };
         (add(std::type_identity<Indexes>()), ...);
         if (stored) return entry;
-        return failure(Errc::invalid_argument, "open table",
-                       "a member of the key or of an index is not stored with the row: name it in the description of "
-                       "the struct");
+        return failure(
+            Errc::invalid_argument, "open table",
+            "a key or index field is not stored with the row: add it to the struct's Boost.Hana description");
     }
 };
 
-// `Found` is the IndexList of the arguments before `Rest`.
+// `Found` is the IndexList of the arguments that precede `Rest`.
 template <class Found, class... Rest>
 struct SplitArguments {
     using Indexes = Found;

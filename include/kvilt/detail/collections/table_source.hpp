@@ -1,9 +1,9 @@
-// Where a query of a table reads: its rows, or the entries of one of its indexes.
+// The data source for a table query: either the rows or one of the indexes.
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/index_cursor.hpp>
-#include <kvilt/detail/collections/present_cursor.hpp>
+#include <kvilt/detail/collections/upgrading_cursor.hpp>
 
 #include <memory>
 #include <optional>
@@ -13,7 +13,7 @@
 
 namespace kvilt::collections {
 
-// A snapshot may be older than an index, and then lacks some or all of its entries. Errc::incompatible: it is.
+// Fails with Errc::incompatible if the snapshot predates the index and may therefore lack some of its entries.
 template <class S, class At>
 Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[maybe_unused]] const At& at,
                             [[maybe_unused]] const Collection& table, [[maybe_unused]] std::size_t position) {
@@ -27,8 +27,7 @@ Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[mayb
     }
 }
 
-// The source of a Query of a table. It reads one shard, or `all` if the query names no partition. `Index` is void for
-// the rows themselves.
+// Reads one shard, or `all` shards if the query does not specify a partition. `Index` is void for a primary key query.
 template <class S, bool all, class Index = void>
 struct TableSource {
     using Store = S;
@@ -38,7 +37,7 @@ struct TableSource {
     detail::BackendRef<BackendOf<S>> backend;
     [[no_unique_address]] typename StoreTraits<S>::At at;
     std::shared_ptr<const Collection> collection;
-    std::size_t position = 0; // of `Index` in the table
+    std::size_t position = 0; // the position of `Index` in the table
 
     Result<void> check() const {
         KVILT_TRY(backend.check());
@@ -48,15 +47,15 @@ struct TableSource {
             return check_index_at<S>(*backend, at, *collection, position);
     }
 
-    // `placed` is the key of one of the rows, or its beginning and append_placed_bytes().
+    // `placed` selects the shard. It is a row key, or a key prefix completed by append_placed_bytes().
     auto stored_cursor(Bytes placed, Range range) const {
         return scan_placed<all>(*backend, placed, std::move(range), at.at());
     }
     auto scan(Bytes placed, Range range) const {
         if constexpr (std::is_void_v<Index>)
-            return PresentCursor(stored_cursor(placed, std::move(range)), collection);
+            return UpgradingCursor(stored_cursor(placed, std::move(range)), collection);
         else
-            return PresentCursor(
+            return UpgradingCursor(
                 scan_index<Index, all>(*backend, at.pin(*backend), collection->rows(), placed, std::move(range)),
                 collection, is_snapshot<S> ? std::nullopt : std::optional(position));
     }

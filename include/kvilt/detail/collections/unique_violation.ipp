@@ -1,8 +1,8 @@
-// Formats the key of a row for the error of a unique index.
+// Formats a row's key for a unique index violation.
 #pragma once
 
 #include <kvilt/detail/codec/key_parts.hpp>
-#include <kvilt/detail/codec/shape_tree.hpp>
+#include <kvilt/detail/codec/schema_tree.hpp>
 #include <kvilt/detail/collections/unique_violation.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
@@ -11,9 +11,9 @@
 
 namespace kvilt::collections {
 
-// Reads a member of a key and appends it as text. Returns false if it is no integer and no short text.
-inline bool append_key_text(std::string& to, coding::Reader& from, const typed::ShapeNode& type) {
-    if (type.kind == typed::ShapeNode::Kind::string) {
+// Reads one key field and appends it as text. Returns false unless it is an integer or a short printable string.
+inline bool append_key_text(std::string& to, coding::Reader& from, const typed::SchemaNode& type) {
+    if (type.kind == typed::SchemaNode::Kind::string) {
         constexpr std::size_t text_bytes_max = 100;
         std::string text;
         const auto is_control = [](char c) { return static_cast<unsigned char>(c) < ' ' || c == '\x7f'; };
@@ -23,7 +23,7 @@ inline bool append_key_text(std::string& to, coding::Reader& from, const typed::
         to.append("\"").append(text).append("\"");
         return true;
     }
-    if (type.kind != typed::ShapeNode::Kind::integer) return false;
+    if (type.kind != typed::SchemaNode::Kind::integer) return false;
     std::uint64_t sorted = 0;
     for (const char byte : from.bytes(type.bytes_min)) sorted = sorted << 8 | static_cast<unsigned char>(byte);
     if (type.is_signed)
@@ -36,21 +36,21 @@ inline bool append_key_text(std::string& to, coding::Reader& from, const typed::
 KVILT_DECL std::unexpected<Error> unique_violation(const CatalogueEntry& table, const CatalogueIndex& index,
                                                    Bytes row) {
     std::string members;
-    if (const auto shape = typed::ShapeTree::parse(index.members))
-        for (const typed::ShapePart& member : shape->root().type->parts)
+    if (const auto shape = typed::SchemaTree::parse(index.members))
+        for (const typed::SchemaPart& member : shape->root().type->parts)
             members.append(members.empty() ? "" : ", ").append(member.name);
 
     std::string key;
     bool has_text = true;
     coding::Reader from(row);
-    if (const auto shape = typed::ShapeTree::parse(table.key))
-        for (const typed::ShapePart& member : shape->root().type->parts) {
+    if (const auto shape = typed::SchemaTree::parse(table.key))
+        for (const typed::SchemaPart& member : shape->root().type->parts) {
             key.append(key.empty() ? "" : ", ").append(member.name).append(" ");
             has_text = has_text && append_key_text(key, from, *member.type);
         }
     return failure(Errc::exists, "write row",
                    "table " + table.name + ": another row" + (has_text ? " (" + key + ")" : "") + " has the same " +
-                       members + ", and the index on it is unique");
+                       members + ", which has a unique index");
 }
 
 } // namespace kvilt::collections

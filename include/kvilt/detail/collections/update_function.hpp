@@ -19,24 +19,24 @@ inline constexpr bool takes_rvalue_reference<Returned (Class::*)(T&&) const noex
 template <class Function, class T>
 concept Forwards = takes_rvalue_reference<decltype(&Function::template operator()<T>)>;
 
-// Whether a function that accepts a T& can modify it. A function that also accepts a temporary takes a copy or a const
-// reference, unless its parameter is `auto&&` or it is a member function of T.
+// Whether a function that accepts a T& can modify it. A function that also accepts a temporary must be taking a copy or
+// a const reference, unless its parameter is `auto&&` or it is a member function of T.
 template <class Function, class T>
 concept Modifies = std::invocable<Function&, T&> && (std::is_member_function_pointer_v<Function> ||
                                                      !std::invocable<Function&, T> || Forwards<Function, T>);
 
-// Calls `change` with the Value& if there is one, or with the std::optional<Value>&. Returns whether to write.
+// Calls `change` with a Value& (only if a value exists) or a std::optional<Value>&. Returns whether to write.
 template <class Change, class Value>
 bool run_change(Change& change, std::optional<Value>& value) {
     constexpr bool takes_value = std::invocable<Change&, Value&>;
     using Argument = std::conditional_t<takes_value, Value, std::optional<Value>>;
     static_assert(Modifies<Change, Argument>,
-                  "kvilt: update() writes what its function leaves in the argument, so the function must take a "
-                  "non-const reference to the value or to a std::optional of it, as in [](int& n) { ++n; }.");
+                  "kvilt: the function passed to update() modifies the value in place, so it must take a non-const "
+                  "reference to the value or to a std::optional of it, as in [](int& n) { ++n; }.");
     if constexpr (std::invocable<Change&, Argument&>) {
         using Returned = std::invoke_result_t<Change&, Argument&>;
         static_assert(std::is_void_v<Returned> || std::same_as<Returned, bool>,
-                      "kvilt: the function that update() calls must return nothing, or whether to write: a bool.");
+                      "kvilt: the function passed to update() must return void, or a bool that says whether to write.");
         const auto call = [&](Argument& argument) {
             if constexpr (std::same_as<Returned, bool>)
                 return std::invoke(change, argument);

@@ -1,4 +1,4 @@
-// Visits the keys of many rows, for callers that change each row by a commit of its own.
+// Iterates over row keys, for callers that change each row in a separate commit.
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>
@@ -8,8 +8,8 @@
 
 namespace kvilt::collections {
 
-// Calls visit(key) for each key with this prefix whose value select() accepts. No scan is open meanwhile, because it
-// would hold back what is freed.
+// Calls visit(key) for each key with the prefix `first` whose value satisfies select(). The cursor is closed while
+// visit() runs, because an open cursor would delay the reclamation of overwritten data.
 template <class Backend, class Select, class Visitor>
 Result<void> visit_keys(Backend& backend, const std::string& first, Select select, Visitor visit) {
     constexpr std::size_t rows_max = 1'000;

@@ -1,4 +1,4 @@
-// The parts of counters and sets that conflict::Crdt keeps as siblings, and a join that leaves some siblings out.
+// The counter and set components that conflict::Crdt stores as siblings, and a join that can drop siblings.
 // docs/formats/stamps.md
 #pragma once
 
@@ -10,12 +10,12 @@
 
 namespace kvilt::conflict::detail {
 
-// A part of a counter: what one node has added, the last time in this fence epoch. Only this node changes it.
+// One node's contribution to a counter, and the fence epoch of its last update. Only that node changes it.
 struct CounterPart {
     static constexpr char type = 'c';
 
     std::uint64_t fence_epoch = 0;
-    std::uint64_t total = 0; // modulo 2^64, so the sum of all parts is right even if one of them overflows
+    std::uint64_t total = 0; // modulo 2^64, so the sum is correct even if one part overflows
 
     static std::optional<CounterPart> read(Bytes sibling) noexcept {
         if (!sibling.starts_with(type)) return std::nullopt;
@@ -33,7 +33,7 @@ struct CounterPart {
     }
 };
 
-// A part of a set: one item.
+// One item of a set.
 struct ItemPart {
     static constexpr char type = 's';
 
@@ -43,16 +43,16 @@ struct ItemPart {
     static std::string bytes(Bytes item) { return std::string(1, type).append(item); }
 };
 
-// A sibling of the first input of a join, or of the second one, or of both.
+// A sibling from either or both inputs of a join.
 struct JoinedSibling {
     Actor actor = no_actor;
-    std::uint64_t counter = 0; // with the actor: its dot
+    std::uint64_t counter = 0; // (actor, counter) is the sibling's dot
     Bytes value{};
     bool in_b = false;
 };
 
-// Visits a join without the siblings for which drops(JoinedSibling) is true. The vector still has the entries of their
-// writes, so no other join brings them back.
+// Visits a join, omitting the siblings for which drops(JoinedSibling) is true. The version vector still covers their
+// dots, so no later join can resurrect them.
 template <class Visit, class Drops>
 struct JoinWithout {
     Visit& to;
@@ -71,8 +71,8 @@ struct JoinWithout {
     void dropped(bool of_a) { to.dropped(of_a); }
 };
 
-// Writes the join of `a`, `b` and `added` without some siblings to `scratch`, unless its stamp would have more than
-// `stamp_bytes` or its value more than `value_bytes`: then it returns nothing.
+// Writes the join of `a`, `b` and `added` to `scratch`, omitting the dropped siblings. Returns std::nullopt if the
+// stamp would exceed `stamp_bytes` or the value would exceed `value_bytes`.
 template <class Drops>
 std::optional<Cell> join_without(const JoinInput& a, const JoinInput& b, const NewSibling& added, const Drops& drops,
                                  std::size_t stamp_bytes, std::size_t value_bytes, std::string& scratch) {

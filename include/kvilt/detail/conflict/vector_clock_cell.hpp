@@ -1,4 +1,4 @@
-// Reads the cells of VectorClock in place: a vector of known writes, and the siblings.
+// Reads VectorClock cells in place. A cell holds a version vector and its siblings.
 // docs/formats/stamps.md
 #pragma once
 
@@ -11,11 +11,11 @@
 
 // stamp   varint bytes of the vector | vector | for each sibling, by dot: varint index, varint behind, varint bytes
 // vector  for each actor, ascending: varint node, varint incarnation, varint counter
-// value   the siblings, one after the other
+// value   the siblings, concatenated
 // The dot of a sibling is (actor at index, its counter - behind).
 namespace kvilt::conflict::detail {
 
-// node << 32 | incarnation: a node that may have forgotten writes becomes a new actor.
+// node << 32 | incarnation. A node that may have lost writes becomes a new actor.
 using Actor = std::uint64_t;
 inline constexpr Actor no_actor = ~Actor{0};
 inline constexpr std::uint64_t counter_max = ~std::uint64_t{0} >> 1;
@@ -31,7 +31,7 @@ constexpr std::size_t entry_bytes(Actor actor, std::uint64_t counter) noexcept {
     return varint_bytes(actor >> 32) + varint_bytes(actor & 0xffff'ffff) + varint_bytes(counter);
 }
 
-// Iterates over the entries of a vector; at the end the actor is no_actor. Safe on any bytes.
+// Iterates over the entries of a version vector. At the end, the actor is no_actor. Safe on arbitrary input.
 class VectorCursor {
 public:
     explicit VectorCursor(Bytes vector) noexcept : rest_(vector) { next(); }
@@ -55,7 +55,7 @@ private:
     std::size_t index_ = ~std::size_t{0};
 };
 
-// Iterates over the siblings. Safe on any bytes.
+// Iterates over the siblings. Safe on arbitrary input.
 class SiblingCursor {
 public:
     SiblingCursor(Bytes dots, Bytes values) noexcept : dots_(dots), values_(values) { next(); }
@@ -92,7 +92,7 @@ struct StampParts {
     Bytes dots{};
 };
 
-// One input of a join: an iterator over its vector and over the siblings of each actor. An absent cell is Cell{}.
+// One input of a join: iterates over its version vector and each actor's siblings. Pass Cell{} for an absent cell.
 class JoinInput {
 public:
     explicit JoinInput(const Cell& cell) noexcept : JoinInput(StampParts(cell.stamp), cell.value) {}
@@ -120,7 +120,7 @@ private:
     SiblingCursor siblings_;
 };
 
-// A new sibling of a write. Its counter is greater than all others of its actor.
+// The sibling that a write adds. Its counter is greater than any other for its actor.
 struct NewSibling {
     Actor actor = no_actor;
     std::uint64_t counter = 0;
@@ -146,10 +146,10 @@ void visit_siblings(JoinInput& a, JoinInput& b, Actor actor, Visit& visit) {
 
 // Visits the join of `a`, `b` and `added`, in the order of the stamp format:
 //   visit.entry(actor, counter, counter in a, counter in b)
-//   visit.sibling(counter of the dot, value, whether `a` has the same sibling, whether `b` has)
+//   visit.sibling(counter of the dot, value, whether `a` has the same sibling, whether `b` has it)
 //   visit.dropped(whether it was a sibling of `a`)
-// A sibling stays if both inputs have it, or if the other input's vector does not know its dot. One dot with two values
-// means that some node broke its promise; then the greater value stays, on every node.
+// A sibling survives if both inputs have it, or if the other input's vector does not cover its dot. If a faulty node
+// has reused a dot for two values, the greater value wins, so that all replicas still converge.
 template <class Visit>
 void visit_join(JoinInput a, JoinInput b, NewSibling added, Visit& visit) {
     while (true) {
@@ -174,8 +174,8 @@ inline std::uint64_t counter_of(Bytes vector, Actor actor) noexcept {
     return at.actor() == actor ? at.counter() : 0;
 }
 
-// Equal cells must have equal bytes, so that replicas can be compared by checksum. So a varint must have its minimum
-// length.
+// Equal cells must have identical bytes, so that replicas can be compared by checksum. Varints must therefore use their
+// shortest encoding.
 inline bool read_canonical(coding::Reader& from, std::uint64_t& value) noexcept {
     const std::size_t before = from.rest().size();
     value = from.varint();

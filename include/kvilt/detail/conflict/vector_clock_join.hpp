@@ -1,5 +1,5 @@
-// Joins two cells of VectorClock. A first pass computes the sizes and whether one input already equals the result. A
-// new cell is written only if neither does.
+// Joins two VectorClock cells. A first pass computes the sizes and checks whether one input already equals the result.
+// A new cell is written only if neither does.
 #pragma once
 
 #include <kvilt/detail/conflict/vector_clock_cell.hpp>
@@ -81,12 +81,12 @@ struct ValueWriter {
     void dropped(bool) noexcept {}
 };
 
-// Writes a cell without the entries that belong to no sibling. Use it with an empty second input.
+// Writes a cell without the vector entries that have no sibling. The second input must be empty.
 struct PrunedWriter {
     std::string vector{};
     std::string dots{};
     std::size_t entries = 0;
-    Actor actor = no_actor; // actor whose entry is not written yet
+    Actor actor = no_actor; // the actor whose entry is still pending
     std::uint64_t counter_now = 0;
 
     void entry(Actor of, std::uint64_t counter, std::uint64_t, std::uint64_t) noexcept {

@@ -1,5 +1,4 @@
-// Integers as bytes: little-endian integers and LEB128 varints for files, big-endian where bytes must sort as numbers
-// do.
+// Integer encodings: little-endian integers and LEB128 varints for files, and big-endian for order-preserving keys.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -33,8 +32,8 @@ void append(std::string& to, Integer value) {
 
 constexpr std::uint64_t byte_swap(std::uint64_t value) noexcept { return __builtin_bswap64(value); }
 
-// The first eight bytes as a big-endian number, padded with zeros. Heads sort as their keys do, except that keys with
-// the same first eight bytes have equal heads.
+// Returns a key's head: its first eight bytes as a big-endian number, padded with zeros. Heads sort like their keys,
+// except that keys with the same first eight bytes have equal heads.
 [[gnu::always_inline]] inline std::uint64_t head(Bytes key) noexcept {
     if (key.size() >= 8) [[likely]]
         return byte_swap(load<std::uint64_t>(key.data()));
@@ -43,7 +42,7 @@ constexpr std::uint64_t byte_swap(std::uint64_t value) noexcept { return __built
     return byte_swap(value);
 }
 
-// The same as a == b. Most keys have 8 to 16 bytes: these are compared without a call.
+// Equivalent to a == b, with an inline fast path for keys of 8 to 16 bytes, the most common sizes.
 [[gnu::always_inline]] inline bool equal(Bytes a, Bytes b) noexcept {
     if (a.size() != b.size()) return false;
     if (a.size() < 8 || a.size() > 16) return a == b;
@@ -68,8 +67,8 @@ inline void append_varint(std::string& to, std::uint64_t value) {
     to.append(buffer, static_cast<std::size_t>(put_varint(buffer, value) - buffer));
 }
 
-// Decodes bytes that may be damaged or hostile. After the first read that fails, every later one returns zero or empty
-// bytes and ok() is false: a decoder needs to check only once, at its end.
+// Decodes untrusted bytes. Errors are sticky: after the first failed read, ok() is false and every read returns zero or
+// empty bytes, so a decoder needs to check only once, at the end.
 class Reader {
 public:
     explicit Reader(Bytes from) noexcept : rest_(from) {}

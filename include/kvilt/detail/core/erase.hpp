@@ -1,4 +1,4 @@
-// Removes elements of a vector by a condition.
+// A lightweight replacement for std::erase_if.
 #pragma once
 
 #include <cstddef>
@@ -7,8 +7,8 @@
 
 namespace kvilt {
 
-// Removes the elements for which `gone` returns true, and keeps the order of the others. Returns how many there were.
-// Does what std::erase_if does, and compiles a tenth of its functions.
+// Removes the elements for which `gone` returns true, preserving the order of the rest, and returns how many were
+// removed. Equivalent to std::erase_if, but instantiates a tenth as many functions.
 template <class T, class Gone>
 std::size_t erase_where(std::vector<T>& elements, Gone gone) {
     std::size_t removed = 0;

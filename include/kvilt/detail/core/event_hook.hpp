@@ -1,4 +1,4 @@
-// The option .on_event, which only a store with a monitor has: see <kvilt/monitoring.hpp>.
+// Support for the .on_event option of monitored stores: see <kvilt/monitoring.hpp>.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -9,18 +9,18 @@
 
 namespace kvilt::detail {
 
-// Stands for the hook of a store that has none. It takes no space.
+// An empty placeholder for the hook of an unmonitored store.
 struct NoHook {
     NoHook() = default;
     template <class Hook>
-    constexpr NoHook(const Hook&) { // NOLINT: it must take any hook
+    constexpr NoHook(const Hook&) { // NOLINT: implicit, to accept any hook
         static_assert(std::is_void_v<Hook>,
-                      "kvilt: this store does not report events. Include <kvilt/monitoring.hpp> and name the type of "
-                      "the hook in the type of the store: kvilt::Monitored<Store, Hook>.");
+                      "kvilt: this store does not report events. Include <kvilt/monitoring.hpp> and add the hook's "
+                      "type to the store's type, as in kvilt::Monitored<Store, Hook>.");
     }
 };
 
-// The type of the hook of a store with this memtable policy.
+// The hook type of a store with this memtable policy.
 template <class MemTable>
 struct EventHookOf {
     using type = NoHook;
@@ -31,8 +31,8 @@ struct EventHookOf<MemTable> {
     using type = typename MemTable::EventHook;
 };
 
-// While one exists, its thread calls no event hook. The hook may use the store, so it must not run while its thread
-// holds a lock of the library or is inside a transaction. The last one to end delivers the events that had to wait.
+// Defers event hooks on this thread while it exists. A hook may call the store, so it must not run while its thread
+// holds a library lock or is inside a transaction. The outermost deferral delivers the queued events when it ends.
 class HookDeferral {
 public:
     using Deliver = void (*)(void* monitor) noexcept;
@@ -49,8 +49,8 @@ public:
 
     static bool is_active() noexcept { return depth_ != 0; }
 
-    // Calls deliver(monitor) when the last deferral ends, if the monitor still exists: another thread may close its
-    // store before. Without memory for that, the events stay queued until the monitor's next delivery.
+    // Calls deliver(monitor) when the outermost deferral ends, unless another thread has closed the store by then. If
+    // allocation fails, the events stay queued until the monitor's next delivery.
     static void defer(const std::weak_ptr<void>& monitor, Deliver deliver) noexcept {
         Deferred** last = &first_;
         for (; *last != nullptr; last = &(*last)->next)
@@ -66,7 +66,7 @@ private:
         Deferred* next = nullptr;
     };
 
-    // A hook may begin and end deferrals, so the list is consistent during each call.
+    // A hook may start and end deferrals itself, so the list must be consistent during each call.
     [[gnu::cold, gnu::noinline]] static void deliver_all() noexcept {
         while (first_ != nullptr) {
             const std::unique_ptr<Deferred> one(std::exchange(first_, first_->next));
@@ -75,10 +75,10 @@ private:
     }
 
     static inline constinit thread_local unsigned depth_ = 0;
-    static inline constinit thread_local Deferred* first_ = nullptr; // owns the list: see PerThread on destructors
+    static inline constinit thread_local Deferred* first_ = nullptr; // owning; see PerThread for why it is raw
 };
 
-// The type of every mutex whose holder calls a store's node, which is where hooks are called.
+// Use this for any mutex that is held while calling a store's backend, because backends call event hooks.
 template <class Mutex>
 class HookDeferringMutex {
 public:

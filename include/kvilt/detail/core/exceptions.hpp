@@ -1,5 +1,5 @@
-// Exceptions for code that must also compile with -fno-exceptions.
-// There, memory that runs out ends the program: what the catch blocks of this library do about it never runs.
+// Exception macros for code that must also compile with -fno-exceptions. In such a build, running out of memory aborts
+// the program, and the library's catch blocks never run.
 #pragma once
 
 #include <cstdlib>
@@ -23,7 +23,7 @@ namespace kvilt::detail {
 #endif
 }
 
-// Only within KVILT_CATCH.
+// May be called only inside KVILT_CATCH.
 [[noreturn, gnu::cold]] inline void rethrow() {
 #if defined(__cpp_exceptions)
     throw;

@@ -1,4 +1,4 @@
-// The condition that ties a write of a map or table to the definition for which it was prepared.
+// The condition that ties a write to the collection definition that it was prepared for.
 // docs/decisions/0049-schema-changes.md
 #pragma once
 
@@ -12,9 +12,9 @@
 
 namespace kvilt::detail {
 
-// One version of a collection's catalogue entry. A backend commits a fenced write only while that version is current.
-// A local engine calls check() under its writer lock, which costs two loads and no read. A shared backend (etcd) adds
-// `key == value` to the comparisons of its transaction, and sets `broken` if that comparison fails. Thread-safe.
+// One version of a collection's catalogue entry. A backend commits a fenced write only while that version is current. A
+// local engine calls check() under its writer lock, which costs two atomic loads and no lookup. A shared backend (etcd)
+// adds `key == value` to its transaction's comparisons, and sets `broken` if that fails. Thread-safe.
 struct Fence {
     std::string key{};
     std::optional<std::string> value{}; // empty if the key must be absent
@@ -27,7 +27,7 @@ struct Fence {
         return newest->load(std::memory_order_acquire) <= generation && !broken.load(std::memory_order_relaxed);
     }
 
-    // Errc::conflict: the definition has changed.
+    // Fails with Errc::conflict if the definition has changed.
     Result<void> check() const {
         if (holds()) [[likely]]
             return {};
@@ -37,8 +37,9 @@ struct Fence {
     std::shared_ptr<const Fence> share() const noexcept { return {owner.lock(), this}; }
 
     [[gnu::cold, gnu::noinline]] static std::unexpected<Error> stale() {
-        return failure(Errc::conflict, "write",
-                       "the definition of a map or table has changed since this write was prepared: prepare it again");
+        return failure(
+            Errc::conflict, "write",
+            "the definition of a map or table has changed since this write was prepared: prepare the write again");
     }
 };
 

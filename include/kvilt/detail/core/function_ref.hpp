@@ -1,4 +1,4 @@
-// A non-owning reference to a callable, like std::function_ref of C++26.
+// A non-owning reference to a callable, like C++26's std::function_ref.
 #pragma once
 
 #include <type_traits>
@@ -8,8 +8,8 @@ namespace kvilt::detail {
 template <class Signature>
 class FunctionRef;
 
-// A function that takes its callback as a FunctionRef is compiled once, and not once for each caller. Each call of the
-// callback is indirect, so hot paths take a template parameter instead. The callable must outlive the reference.
+// A function that takes its callback as a FunctionRef is compiled once rather than once per caller. The calls are
+// indirect, so hot paths use a template parameter instead. The callable must outlive the reference.
 template <class R, class... Args>
 class FunctionRef<R(Args...)> {
 public:

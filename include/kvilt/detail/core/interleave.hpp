@@ -1,12 +1,12 @@
-// Runs several look-ups in turn, so that their cache misses overlap.
+// Interleaves several lookups, so that their cache misses overlap.
 #pragma once
 
 #include <span>
 
 namespace kvilt {
 
-// Calls step() of all look-ups in turn until all are done. Each step reads what the step before has prefetched,
-// prefetches what the next one reads, and returns whether there is a next one.
+// Calls step() on each lookup in turn until all are done. A step reads the data that the previous step prefetched,
+// prefetches the data for the next step, and returns whether there is a next step.
 // docs/decisions/0013-waiting-for-memory-together.md
 template <class Steps>
 void interleave(std::span<Steps> several) {

@@ -1,5 +1,4 @@
-// Merges several sorted sources into one: the memtables and runs that a scan reads, or the runs that a compaction
-// reads.
+// A k-way merge of sorted sources: the memtables and sorted runs of a scan, or the input runs of a compaction.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -14,9 +13,9 @@
 
 namespace kvilt::detail {
 
-// What the tree of a merge compares: the first sixteen bytes of a source's key. They decide nearly every match, without
-// access to the source itself; eight bytes would often be equal, as in decimal numbers or keys with a common prefix.
-// Backwards the bits are inverted. A source at its end has the highest value.
+// A source's entry in the loser tree: the first 16 bytes of its current key. These decide nearly every match without
+// touching the source. Eight bytes would tie too often, for example on decimal numbers or keys with a common prefix. In
+// a backward merge, the bits are inverted. An exhausted source has the highest value.
 struct Player {
     static constexpr std::uint64_t highest = ~std::uint64_t{0};
     static constexpr std::size_t no_source = ~std::size_t{0};
@@ -28,14 +27,15 @@ struct Player {
     bool ties(const Player& other) const noexcept { return ((first ^ other.first) | (second ^ other.second)) == 0; }
 };
 
-// A loser tree (tournament tree) over cursors. Forwards it yields all records by ascending key, and those of one key by
-// descending sequence. Of equal records it yields first that of the source with the lower index, so pass the newest
-// source first. Backwards it yields exactly the reverse order. Only a seek changes the direction.
+// A loser tree (tournament tree) over cursors. Moving forward, it yields records by ascending key and then by
+// descending sequence number. Ties go to the source with the lower index, so pass the newest source first. Moving
+// backward yields exactly the reverse order. Only a seek can change the direction.
 //
 // A Source is movable and has seek(key), seek_first(), next(), seek_before(key), seek_last(), previous(), valid(),
-// record() and status(), as table/concept.hpp describes them. Its record must stay valid until the source moves.
-// If one source fails the merge ends, because records of the other sources may be hidden by some that cannot be read.
-// A step costs log2(k) comparisons for k sources, none for a single source. For one thread at a time.
+// record() and status(), as described in table/concept.hpp. Its record must stay valid until the source moves.
+//
+// If one source fails, the merge ends, because the unreadable records might shadow records in the other sources. A step
+// costs log2(k) comparisons for k sources. Not thread-safe.
 template <class Source>
 class Merge {
 public:
@@ -43,11 +43,11 @@ public:
         : sources_(std::move(sources)), count_(sources_.size()), leaves_(std::bit_ceil(count_)),
           losers_(count_ > 1 ? leaves_ : 0), next_players_(losers_.size()), winner_(sources_.data()) {}
 
-    Merge(Merge&&) noexcept = default; // no copies: winner_ would point into the original
+    Merge(Merge&&) noexcept = default; // not copyable: winner_ points into sources_
     Merge& operator=(Merge&&) noexcept = default;
 
-    // If the sources can seek in three steps (see table/concept.hpp), each step is done for all of them before the next
-    // one: so their cache misses overlap.
+    // If the sources support a three-phase seek (see table/concept.hpp), each phase runs on all sources before the next
+    // one starts, so that their cache misses overlap.
     void seek(Bytes key) {
         if constexpr (requires(Source& source) { source.seek_index(key); }) {
             for (std::size_t at = 0; at < count_; ++at) sources_[at].seek_index(key);
@@ -71,8 +71,8 @@ public:
         build(false);
     }
 
-    // Both need a valid() merge: next() one that seek() or seek_first() has positioned, previous() one that
-    // seek_before() or seek_last() has.
+    // Both require valid(). next() must follow seek() or seek_first(), and previous() must follow seek_before() or
+    // seek_last().
     [[gnu::always_inline]] void next() {
         winner_->next();
         replay();
@@ -92,7 +92,7 @@ private:
     static constexpr std::uint64_t highest = Player::highest;
     static constexpr std::size_t no_source = Player::no_source;
 
-    // The player of a source at its current record. Leaves beyond the last source are always at their end.
+    // Returns the player for a source's current record. Padding leaves beyond the last source are always exhausted.
     Player player(std::size_t at) {
         if (has_record(at)) return player(at, sources_[at].record().key);
         if (at < count_)
@@ -105,7 +105,7 @@ private:
         return {coding::head(key) ^ inverted, second ^ inverted, at};
     }
 
-    // After a source has moved we already compute its next player, so that the next match does not wait for its memory.
+    // Precomputes a source's next player right after it moves, so that the next match does not stall on a cache miss.
     void peek_next(std::size_t at) {
         if constexpr (requires(Source& source) { source.peek_next(true); }) {
             const Record* const record = sources_[at].valid() ? sources_[at].peek_next(forwards_) : nullptr;
@@ -113,9 +113,8 @@ private:
         }
     }
 
-    // Leaves are numbered from `leaves_` on, and node n has the children 2n and 2n+1. Each inner node stores the loser
-    // of its match, and the winner moves up. The number of leaves is a power of two, so that all paths to the root have
-    // one length.
+    // Leaves are numbered from `leaves_`, and node n has the children 2n and 2n+1. Each inner node stores the loser of
+    // its match, and the winner moves up. The number of leaves is a power of two, so all paths have the same length.
     void build(bool forwards) {
         forwards_ = forwards;
         status_ = {};
@@ -135,7 +134,7 @@ private:
     }
 
     [[gnu::always_inline]] void replay() { count_ == 1 ? set_winner() : replay_path(); }
-    // The winner has moved: it plays against the losers on its path to the root.
+    // Replays the matches on the path from the previous winner, which has just moved, to the root.
     void replay_path() {
         const std::size_t moved = winner_index();
         Player winner = next_players_[moved];
@@ -145,8 +144,7 @@ private:
         set_winner(winner);
         peek_next(moved);
     }
-    // Without branches: where the sources hold equally many records the result is random, and a branch would be
-    // mispredicted.
+    // Branch-free: with sources of similar size, the outcome is random and a branch would often be mispredicted.
     [[gnu::always_inline]] void match(Player& loser, Player& winner) const {
         std::uint64_t swaps = static_cast<std::uint64_t>(loser.first < winner.first) |
                               (static_cast<std::uint64_t>(loser.first == winner.first) &
@@ -158,7 +156,7 @@ private:
         conditional_swap(loser.second, winner.second, mask);
         conditional_swap(loser.source, winner.source, mask);
     }
-    template <class Word> // std::size_t is another type than std::uint64_t on macOS
+    template <class Word> // std::size_t and std::uint64_t are different types on macOS
     static void conditional_swap(Word& a, Word& b, std::uint64_t mask) noexcept {
         const Word bits = (a ^ b) & mask;
         a ^= bits;
@@ -180,7 +178,7 @@ private:
 
     bool has_record(std::size_t at) const { return at < count_ && sources_[at].valid(); }
 
-    // Compares two sources whose players are equal: true if `a` comes first.
+    // Breaks a tie between two players. Returns true if `a` comes first.
     bool precedes(std::size_t a, std::size_t b) const {
         if (!has_record(a) || !has_record(b)) return has_record(a);
         const Record& left = sources_[a].record();
@@ -193,10 +191,9 @@ private:
     std::vector<Source> sources_;
     std::size_t count_; // number of sources
     std::size_t leaves_;
-    std::vector<Player> losers_; // indexed by node, from 1 on; empty for a single source
-    std::vector<Player>
-        next_players_; // indexed by source: its player after its next step, or no source if that is not known
-    Source* winner_;   // points into sources_
+    std::vector<Player> losers_;       // indexed by node, starting at 1; empty for a single source
+    std::vector<Player> next_players_; // each source's player after its next step, or no_source if unknown
+    Source* winner_;                   // points into sources_
     bool forwards_ = true;
     bool valid_ = false;
     Result<void> status_{};

@@ -1,5 +1,4 @@
-// Allocates the nodes of an index: a few fixed sizes, cut from large pages. Retired nodes return when no reader sees
-// them.
+// A slab allocator for index nodes of a few fixed sizes. Retired nodes are reused once no reader can see them.
 #pragma once
 
 #include <kvilt/core/storage/epoch.hpp>
@@ -15,19 +14,19 @@
 
 namespace kvilt::detail {
 
-// Only the writer of the index allocates and retires nodes; any thread may call bytes(). A node whose size is a
-// multiple of 128 is aligned to 128 bytes, any other to the largest power of two that divides its size. Memory returns
-// to the system when the pool and all that it retired are gone, or through compact().
+// Only the index's writer may allocate and retire nodes; any thread may call bytes(). A node whose size is a multiple
+// of 128 is aligned to 128 bytes, and any other node to the largest power of two that divides its size. Memory is
+// returned to the system by compact(), or once the pool and all its retired nodes are gone.
 template <ThreadsTag Threads, std::size_t Classes>
 class NodePool {
 public:
-    // `class_bytes` are the sizes of nodes, multiples of 8.
+    // `class_bytes` lists the node sizes, which must be multiples of 8.
     NodePool(Epochs<Threads>& epochs, const std::array<std::size_t, Classes>& class_bytes)
         : epochs_(epochs), birth_epoch_(epochs.now()), class_bytes_(class_bytes) {}
     NodePool(const NodePool&) = delete;
     NodePool& operator=(const NodePool&) = delete;
 
-    // Returns the memory of a node; its content is unspecified. Throws std::bad_alloc.
+    // Returns uninitialized memory for a node. Throws std::bad_alloc.
     void* allocate(std::size_t size_class) {
         Free*& first = state_.free[size_class];
         if (first == nullptr) reclaim_returned();
@@ -38,14 +37,14 @@ public:
         return node;
     }
 
-    // For a node that no reader can have seen.
+    // Frees a node that no reader can have seen.
     void deallocate(void* node, std::size_t size_class) noexcept {
         state_.bytes_in_use -= class_bytes_[size_class];
         set_free(node, size_class);
     }
 
-    // For a node that new readers can no longer reach. The pool hands retired nodes to the epochs in batches, because
-    // each call takes a lock. If memory is short the node stays unused until the pool is destroyed.
+    // Retires a node that new readers can no longer reach. Nodes are passed to epoch reclamation in batches, because
+    // each call takes a lock. If allocation fails, the node is not reused until the pool is destroyed.
     void retire(void* node, std::size_t size_class) noexcept {
         if constexpr (!Threads::many) {
             if (epochs_.idle()) {
@@ -65,31 +64,31 @@ public:
         KVILT_CATCH(const std::bad_alloc&) {}
     }
 
-    // The memory that the pool has taken from the system, used or free.
+    // The total memory obtained from the system, whether in use or free.
     std::size_t bytes() const noexcept { return bytes_.load(std::memory_order_relaxed); }
 
-    // Whether the pool is large and less than half of it is used: then the index should call compact(). For the writer.
+    // Whether the pool is large and less than half full, so that the index should call compact(). Writer only.
     bool mostly_free() const noexcept { return bytes() >= sparse_bytes_min && state_.bytes_in_use < bytes() / 2; }
 
-    // Moves the index to new memory. `move` allocates copies of all nodes and publishes them in its last step; then the
-    // pool retires all old memory at once. If `move` throws std::bad_alloc nothing changes.
+    // Moves the index to new memory. `move` must allocate copies of all nodes and publish them as its last step. The
+    // pool then retires all the old memory at once. If `move` throws std::bad_alloc, nothing changes.
     template <class Move>
     void compact(Move move) noexcept {
         KVILT_TRY_BLOCK {
-            State former;
+            State previous;
             auto holder = std::make_unique<Batch>();
-            const std::size_t former_bytes = bytes_.exchange(0);
-            std::swap(state_, former);
+            const std::size_t previous_bytes = bytes_.exchange(0);
+            std::swap(state_, previous);
             KVILT_TRY_BLOCK { move(); }
             KVILT_CATCH(const std::bad_alloc&) {
-                std::swap(state_, former);
-                bytes_.store(former_bytes);
+                std::swap(state_, previous);
+                bytes_.store(previous_bytes);
                 return;
             }
             if constexpr (!Threads::many) {
                 if (epochs_.idle()) return epochs_.advance_epoch();
             }
-            holder->memory = std::move(former.memory);
+            holder->memory = std::move(previous.memory);
             epochs_.retire(birth_epoch_, nullptr, holder.release(), return_batch);
         }
         KVILT_CATCH(const std::bad_alloc&) {}
@@ -111,8 +110,7 @@ private:
     };
     struct Memory;
     struct Batch {
-        std::shared_ptr<Memory>
-            memory{}; // keeps the memory while the batch waits in the epochs, which may outlive the pool
+        std::shared_ptr<Memory> memory{}; // keeps the memory alive, because a retired batch may outlive the pool
         std::unique_ptr<Batch> next{};
         std::size_t count = 0;
         std::size_t bytes = 0;
@@ -132,7 +130,7 @@ private:
         Memory() = default;
         Memory(const Memory&) = delete;
         Memory& operator=(const Memory&) = delete;
-        ~Memory() { // with loops, since recursion could overflow the stack
+        ~Memory() { // iterative, because recursion could overflow the stack
             while (returned != nullptr) returned = std::move(returned->next);
             while (chunks != nullptr) delete std::exchange(chunks, chunks->next);
         }
@@ -165,7 +163,7 @@ private:
         state_.free[size_class] = ::new (node) Free{state_.free[size_class]};
     }
 
-    // Moves the nodes that the epochs have returned to the free lists.
+    // Moves reclaimed nodes to the free lists.
     void reclaim_returned() {
         Memory& memory = *state_.memory;
         if (!memory.any_returned.load(std::memory_order_acquire)) return;
@@ -190,7 +188,7 @@ private:
         state_.at += wanted;
     }
 
-    // Chunks grow with the pool: so a small index takes little memory, and a large one gets huge pages.
+    // Chunks grow with the pool, so a small index takes little memory and a large one gets huge pages.
     void add_chunk(std::size_t wanted) {
         const std::size_t half = round_up(bytes() / 2, chunk_bytes_min);
         Chunk*& last = state_.memory->chunks;
@@ -201,7 +199,7 @@ private:
     }
 
     Epochs<Threads>& epochs_;
-    const ReclaimEpoch birth_epoch_; // when the pool was created: a scan that began earlier cannot see its nodes
+    const ReclaimEpoch birth_epoch_; // a scan that started before this epoch cannot see the pool's nodes
     std::array<std::size_t, Classes> class_bytes_;
     State state_;
     typename Threads::template Atomic<std::size_t> bytes_{0};

@@ -1,4 +1,4 @@
-// Zeroed memory for arenas, tables of slots and log segments in memory. Large blocks come straight from the kernel.
+// Zeroed memory for arenas, hash tables and in-memory log segments. Large blocks come straight from the kernel.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -12,14 +12,15 @@
 
 namespace kvilt::detail {
 
-// Owns zeroed memory: a multiple of 4096 bytes, aligned to 128. Less than 128 KiB comes from the allocator, which has
-// pages ready: mapping costs page faults, and unmapping interrupts every processor that the process has run on. From 2
-// MiB on it asks for huge pages, on which pointer structures run 1.3 to 1.6 times faster. Throws std::bad_alloc.
+// Owns zeroed memory whose size is a multiple of 4096 bytes, aligned to 128 bytes. Blocks under 128 KiB come from
+// calloc(), because a new mapping costs page faults, and unmapping interrupts every CPU that the process has run on.
+// Blocks of 2 MiB or more request huge pages, on which pointer-heavy structures run 1.3 to 1.6 times faster. Throws
+// std::bad_alloc.
 class ZeroedPages {
 public:
     ZeroedPages() = default;
     explicit ZeroedPages(std::size_t bytes) : bytes_(round_up(bytes, 4096)) {
-        if (bytes_ == 0) return; // the kernel refuses to map zero bytes
+        if (bytes_ == 0) return; // mmap() rejects a length of zero
         if (bytes_ < mapped_bytes_min)
             allocate();
         else
@@ -45,7 +46,7 @@ public:
     std::size_t bytes() const noexcept { return bytes_; }
 
 private:
-    static constexpr std::size_t mapped_bytes_min = 128_KiB; // allocators, too, ask the kernel from this size on
+    static constexpr std::size_t mapped_bytes_min = 128_KiB; // the usual mmap threshold of allocators
     static constexpr std::size_t alignment = 128;
 
     void allocate() {
@@ -63,7 +64,7 @@ private:
 #endif
     }
 
-    void* block_ = nullptr; // what the allocator returned; null if the memory is mapped
+    void* block_ = nullptr; // the result of calloc(), or null if the memory is mapped
     char* data_ = nullptr;
     std::size_t bytes_ = 0;
 };

@@ -1,4 +1,4 @@
-// One object for each thread, which lives until the very end of the thread.
+// A per-thread object that lives until the very end of its thread.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -14,13 +14,12 @@
 
 namespace kvilt::detail {
 
-// The object is created when its thread first asks for it. It is destroyed after all thread_local objects, because
-// their destructors may still read a store. The object of the main thread is never destroyed, because destructors of
-// static objects may use it.
+// The object is created on first use. It is destroyed after all thread_local objects, because their destructors may
+// still read from a store. The main thread's object is never destroyed, because static destructors may use it.
 template <class T>
 class PerThread {
 public:
-    // Returns the object of the calling thread. Throws what the constructor of T throws, and std::bad_alloc.
+    // Returns the calling thread's object. Throws std::bad_alloc, or any exception from T's constructor.
     static T& current() {
         T*& own = pointer();
         if (own == nullptr) [[unlikely]]
@@ -28,7 +27,7 @@ public:
         return *own;
     }
 
-    // Whether current() has created the object of the calling thread.
+    // Whether the calling thread's object has been created.
     static bool exists() noexcept { return pointer() != nullptr; }
 
 private:
@@ -37,7 +36,7 @@ private:
         return own;
     }
 
-    // The system runs the destructors of pthread keys after all others, and runs them again if they create new objects.
+    // pthread key destructors run after all others, and run again if they create new objects.
     struct Key {
         Key() {
             if (::pthread_key_create(&value, destroy) != 0) detail::throw_bad_alloc();
@@ -46,9 +45,9 @@ private:
         pthread_key_t value{};
     };
 
-    // Threads call destroy() when they end, so dlclose() must not unload a shared library that contains it. A
-    // thread_local object with a destructor would also prevent that, but glibc aborts the process if it has no memory
-    // to register the destructor. For that reason no thread_local object of kvilt has one.
+    // Threads call destroy() on exit, so dlclose() must not unload the shared library that contains it. A thread_local
+    // with a destructor would also prevent that, but glibc aborts if it runs out of memory while registering the
+    // destructor. That is why none of kvilt's thread_local objects has one.
     static void keep_library_loaded() noexcept {
 #if defined(__PIC__) && !defined(__PIE__)
         Dl_info library{};

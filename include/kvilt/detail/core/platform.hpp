@@ -1,12 +1,12 @@
-// What kvilt needs of the machine, the system and the compiler. Each refusal is one sentence.
+// Checks kvilt's requirements on the platform and compiler, and defines the macros for separate compilation.
 #pragma once
 
 #if defined(_WIN32)
 #error "kvilt does not run on Windows: it needs Linux"
 #elif __SIZEOF_POINTER__ < 8
-#error "kvilt needs a 64-bit system: it maps whole files into memory"
+#error "kvilt needs a 64-bit system, because it maps whole files into memory"
 #elif __BYTE_ORDER__ != __ORDER_LITTLE_ENDIAN__
-#error "kvilt needs a little-endian machine: its files are mapped into memory as they are"
+#error "kvilt needs a little-endian machine, because it reads mapped files without byte swapping"
 #elif __cplusplus <= 202002L
 #error "kvilt needs C++23: compile with -std=c++23"
 #endif
@@ -17,9 +17,9 @@
 #error "kvilt needs std::expected: compile with g++ 12 or clang 19, or with clang 16 and libc++"
 #endif
 
-// Marks the declaration (in x.hpp) and the definition (in x.ipp) of a cold function that is not a template. By default
-// x.hpp includes x.ipp. With KVILT_SEPARATE_COMPILATION it does not, and the program links the objects of kvilt/src/.
-// The macro must never change a type, so that files compiled with and without it can share a program.
+// Marks the declaration (in x.hpp) and definition (in x.ipp) of a cold, non-template function. By default, x.hpp
+// includes x.ipp. With KVILT_SEPARATE_COMPILATION it does not, and the program links the objects built from kvilt/src/.
+// The macro must never change a type, so that files compiled with and without it can be linked together.
 #ifdef KVILT_SEPARATE_COMPILATION
 #define KVILT_DECL
 #else
@@ -34,10 +34,10 @@
 #endif
 #endif
 
-// Lists an instantiation of a class template that most programs need. Unoptimized files with KVILT_SEPARATE_COMPILATION
-// link its members from kvilt/src/templates.cpp. Optimized files compile their own, so that inlining stays the same.
-// So do files with ThreadSanitizer, which reports false races if the library's atomics are not instrumented.
-// g++ still instantiates every member that it could inline, so large cold members are marked [[gnu::noinline]].
+// Declares a class template instantiation that most programs need. With KVILT_SEPARATE_COMPILATION, unoptimized files
+// link its members from kvilt/src/templates.cpp. Optimized files instantiate their own, so that inlining is unaffected.
+// So do files built with ThreadSanitizer, which reports false races if the library's atomics are not instrumented. g++
+// still instantiates every member that it could inline, so large cold members are marked [[gnu::noinline]].
 #if defined(KVILT_INSTANTIATE_TEMPLATES)
 #define KVILT_PRECOMPILED(...) template class __VA_ARGS__
 #elif defined(KVILT_SEPARATE_COMPILATION) && !defined(__OPTIMIZE__) && !defined(KVILT_THREAD_SANITIZER)

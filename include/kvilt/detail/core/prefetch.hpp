@@ -1,4 +1,4 @@
-// Prefetching: starts to load memory into the processor's caches long before it is read.
+// Software prefetching.
 #pragma once
 
 #include <cstddef>
@@ -8,9 +8,9 @@ namespace kvilt {
 
 inline constexpr std::size_t cache_line_bytes = 64;
 
-// Any address is safe: a prefetch reads nothing that the program sees, and does nothing where no memory is mapped.
-// GCC (12 at least) takes a function that only prefetches for one without effect, and drops those calls that it has not
-// inlined yet. The empty asm statement counts as an effect and compiles to no instruction.
+// Any address is safe, because a prefetch never faults and has no visible effect. GCC (at least version 12) treats a
+// function that only prefetches as having no side effects, and drops calls to it that are not yet inlined. The empty
+// asm statement counts as a side effect and generates no code.
 [[gnu::always_inline]] inline void prefetch_line(std::uintptr_t address) noexcept {
     asm volatile("" : : "r"(address));
     __builtin_prefetch(reinterpret_cast<const void*>(address));
@@ -19,7 +19,7 @@ inline constexpr std::size_t cache_line_bytes = 64;
     prefetch_line(reinterpret_cast<std::uintptr_t>(at));
 }
 
-// Prefetches `lines` cache lines from there on.
+// Prefetches `lines` consecutive cache lines, starting at `address`.
 [[gnu::always_inline]] inline void prefetch_lines(std::uintptr_t address, std::size_t lines) noexcept {
     for (std::size_t line = 0; line < lines; ++line) prefetch_line(address + cache_line_bytes * line);
 }

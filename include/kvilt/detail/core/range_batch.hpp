@@ -10,7 +10,7 @@
 
 namespace kvilt::detail {
 
-// The range tombstones for the store's own keys in `range`: two if the rows of maps are within it.
+// Returns range tombstones for the user's keys in `range`. If it spans the rows of collections, it is split in two.
 inline Batch range_tombstones(const Range& range) {
     Batch batch;
     const auto add = [&](Bytes from, Bytes to) {
@@ -19,7 +19,7 @@ inline Batch range_tombstones(const Range& range) {
     if (range.empty()) return batch;
     const Bytes to = range.to ? Bytes(*range.to) : Bytes();
     add(range.from, to.empty() ? row_marker : std::min(to, row_marker));
-    if (to.empty() || to > behind_rows) add(std::max<Bytes>(range.from, behind_rows), to);
+    if (to.empty() || to > rows_end) add(std::max<Bytes>(range.from, rows_end), to);
     return batch;
 }
 

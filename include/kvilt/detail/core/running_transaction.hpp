@@ -1,5 +1,5 @@
-// Knows whether this thread runs the function of a transact() or another callback of a store. So the store can refuse
-// calls that would silently not be part of the transaction, and a close() that would free what the caller still uses.
+// Tracks whether this thread is inside a transact() callback or another store callback. The store uses this to reject
+// calls that would silently bypass the transaction, and a close() that would free data that the caller is still using.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -8,11 +8,11 @@
 
 namespace kvilt::detail {
 
-// While it exists, this thread is inside a call of one kind on a store. Each `Kind` has its own stack of scopes.
+// Marks this thread as being inside a call on a store. Each `Kind` has its own stack of scopes.
 template <class Kind>
 class CallScope {
 public:
-    // `store` is what the Store forwards its calls to.
+    // `store` is the address of the store's backend.
     explicit CallScope(const void* store) noexcept : store_(store), outer_(std::exchange(innermost_, this)) {}
     CallScope(const CallScope&) = delete;
     CallScope& operator=(const CallScope&) = delete;
@@ -32,21 +32,22 @@ private:
     const CallScope* outer_;
 };
 
-// For a call that runs a callback of the user, and uses the store again afterwards. Point reads of a local engine need
-// none, because their epoch pin shows the same at no cost.
+// Marks a call that runs a user callback and then uses the store again. Point reads on a local engine do not need it,
+// because their epoch pin provides the same information for free.
 using RunningCallback = CallScope<struct CallbackKind>;
 
 [[gnu::cold]] inline std::unexpected<Error> closed_by_callback() {
-    return failure(Errc::invalid_argument, "close store", "a callback of this store has called this; close it later");
+    return failure(Errc::invalid_argument, "close store",
+                   "a store cannot be closed from one of its own callbacks; close it afterwards");
 }
 
-// While it exists, this thread runs the function of a transact().
+// Marks this thread as being inside a transact() callback.
 class RunningTransaction : detail::CallScope<RunningTransaction> {
 public:
     using CallScope::CallScope;
 
-    // Errc::invalid_argument: this thread runs a transaction of `store`. `advice` says what to do instead of
-    // `operation`.
+    // Fails with Errc::invalid_argument if this thread is running a transaction on `store`. `advice` tells the user
+    // what to do instead of `operation`.
     static Result<void> check_none(const void* store, const char* operation, const char* advice) {
         if (!any()) [[likely]]
             return {};
@@ -57,10 +58,9 @@ private:
     [[gnu::cold, gnu::noinline]] static Result<void> check_others(const void* store, const char* operation,
                                                                   const char* advice) {
         if (!exists_for(store)) return {};
-        return failure(
-            Errc::invalid_argument, operation,
-            std::string("the function of transact() has called this, and it would not be part of the transaction: ") +
-                advice);
+        return failure(Errc::invalid_argument, operation,
+                       std::string("this call was made inside transact(), but would not be part of the transaction: ") +
+                           advice);
     }
 };
 

@@ -5,8 +5,8 @@
 
 namespace kvilt {
 
-// The first index below `count` for which `reached` returns true, or `count` if there is none. From there on, it must
-// return true for all of them. Unlike std::partition_point, it compiles no functions for the iterators of a container.
+// Returns the first index below `count` for which `reached` is true, or `count` if there is none. `reached` must also
+// be true for all later indexes. Unlike std::partition_point, this instantiates no iterator code.
 template <class Reached>
 std::size_t first_index(std::size_t count, Reached reached) {
     std::size_t from = 0;

@@ -1,4 +1,4 @@
-// Small numbers for threads: no two running threads have the same one.
+// Assigns each running thread a small, unique number.
 #pragma once
 
 #include <kvilt/detail/core/per_thread.hpp>
@@ -10,13 +10,14 @@
 
 namespace kvilt::detail {
 
-// Numbers are dense, from 0 on. A thread returns its number at its very end, and a later thread gets it.
+// Numbers are dense and start at 0. A thread releases its number when it exits, and a later thread reuses it.
 class ThreadNumber {
 public:
     static std::size_t current() { return PerThread<ThreadNumber>::current().value_; }
 
-    // For tables in blocks that are allocated on demand: the place of the calling thread. Computed once, because every
-    // look-up asks for it several times. All numbers from `block * blocks_max` on have the block `blocks_max`.
+    // The calling thread's position in a two-level table whose blocks are allocated on demand. It is precomputed
+    // because every lookup needs it several times. Numbers of `block * blocks_max` and above all map to block
+    // `blocks_max`.
     struct Place {
         std::size_t block = 0;
         std::size_t in_block = 0;
@@ -53,7 +54,7 @@ private:
     };
     static Free& free() {
         static auto* const never_destroyed =
-            new Free; // never destroyed: threads of static stores may end after static objects
+            new Free; // leaked, because threads of static stores may outlive static objects
         return *never_destroyed;
     }
 

@@ -17,7 +17,7 @@ struct Stats;
 
 namespace kvilt::detail {
 
-// Refers to a callable for the duration of one call. Fits into two registers.
+// A non-owning reference to a callable, valid for one call. Fits in two registers.
 template <class... Arguments>
 struct Callback {
     template <class Function>
@@ -37,7 +37,7 @@ struct Callback {
     void (*call)(void*, Arguments...);
 };
 
-// A step stores the entry in `key` and `value`, so that it costs one virtual call instead of three.
+// Each step stores the entry in `key` and `value`, so that it costs one virtual call instead of three.
 class AnyCursor {
 public:
     virtual ~AnyCursor() = default;
@@ -45,15 +45,15 @@ public:
     virtual bool next() = 0;
     virtual bool prev() = 0;
     virtual Result<void> status() const = 0;
-    // The value with its deadline, for copies. The cursors of a transaction leave the deadline out.
+    // Returns the value with its deadline, for copying. A transaction's cursors omit the deadline.
     virtual Cell cell() = 0;
 
     Bytes key{};
     Bytes value{};
 };
 
-// The operations that stores and transactions share. A `snapshot` is null, or a result of take_snapshot(). Callers use
-// only the operations of the capabilities that the adapter was built for. Returned pointers belong to the caller.
+// The operations that stores and transactions share. `snapshot` is either null or a result of take_snapshot(). Callers
+// may use only the capabilities that the adapter was built for. The caller owns any returned pointer.
 class AnyBackend {
 public:
     AnyBackend(const void* backend, Capabilities capabilities) noexcept : identity(backend), actual(capabilities) {}
@@ -67,12 +67,12 @@ public:
                                   const ExpiringWriteOptions& options, const Fence* fence) = 0;
     virtual Result<void> commit(const Batch& batch, const WriteOptions& options) = 0;
     virtual Result<bool> commit_if(const Batch& batch, const AllEqual& condition, const WriteOptions& options) = 0;
-    // Without a `shard`, erases in all shards.
+    // Erases in all shards if `shard` is null.
     virtual Result<void> erase_ranges(const std::size_t* shard, const Batch& ranges, const WriteOptions& options) = 0;
     virtual Result<Deadline> deadline_of(const ExpiringWriteOptions& options) = 0;
 
-    // read() without a snapshot, for callers that need only the value. It is the hottest call, and all its arguments
-    // and those of its callback fit into registers.
+    // read() without a snapshot, for callers that need only the value. This is the hottest call, so its arguments and
+    // its callback's arguments all fit in registers.
     virtual Result<bool> view_newest(Bytes key, Callback<Bytes> use) const = 0;
     virtual Result<bool> read(Bytes key, const void* snapshot, const Callback<const Record&>& use) const = 0;
     virtual Result<void> read_many(std::span<const Bytes> keys, const void* snapshot,
@@ -97,7 +97,7 @@ public:
     virtual Result<bool> try_commit(const WriteOptions& options) = 0;
 };
 
-// Owns a store. Maintenance that does not apply to the store succeeds without doing anything, except checkpoint().
+// Owns a store. Maintenance calls that do not apply to the store are no-ops, except for checkpoint(), which fails.
 class AnyOwner : public AnyBackend {
 public:
     using AnyBackend::AnyBackend;

@@ -1,4 +1,4 @@
-// Implements the abstract classes of any_backend.hpp for one real backend.
+// Implements the abstract classes in any_backend.hpp for a concrete backend.
 // docs/decisions/0063-a-database-is-a-type-erased-backend.md
 #pragma once
 
@@ -43,9 +43,9 @@ private:
     Cursor cursor_;
 };
 
-// Forwards `Interface` to a backend of type B, which must outlive it. It compiles only the operations that both B and
-// the calling backend `Erased` provide. A vtable needs the others too, but the caller's static checks exclude them.
-// They abort, so that a missing check is never undefined behavior.
+// Forwards `Interface` to a backend of type B, which must outlive the adapter. Only the operations that both B and the
+// caller `Erased` provide are compiled. The vtable needs the others too, but the caller's static checks rule them out.
+// They abort, so that a missing check cannot cause undefined behavior.
 template <class Interface, class B, class Erased>
 class BackendAdapter : public Interface {
     // A handle that can hold maps must also be able to migrate and drop them.
@@ -96,8 +96,8 @@ public:
 
     // ---- reading
 
-    // A direct get inlines the lookup into its caller. Doing the same here pays for most of the two indirect calls. The
-    // read paths of rings and servers are too large for that.
+    // A direct get inlines the lookup into its caller. Inlining it here too recovers most of the cost of the two
+    // indirect calls. The read paths of rings and remote stores are too large to inline.
     [[gnu::flatten]] Result<bool> view_newest(Bytes key, Callback<Bytes> use) const final {
         const UseValue<Callback<Bytes>> use_value{use};
         if constexpr (Provides<B, Capability::embedded> && !Provides<B, Capability::replicated>)
@@ -184,7 +184,7 @@ private:
     }
 };
 
-// One attempt of a transaction on a backend of type B.
+// One transaction attempt on a backend of type B.
 template <class B, class Erased>
 class TransactionAdapter final : public BackendAdapter<AnyTransaction, typename B::Transaction, Erased> {
     static_assert(B::Transaction::provides.has(
@@ -202,7 +202,7 @@ private:
     typename B::Transaction transaction_;
 };
 
-// Owns an open store of type S, whose backend has type B. The store is only moved, so its handles stay valid.
+// Owns an open store of type S, whose backend has type B. The store is moved in, so its handles stay valid.
 template <class S, class B, class Erased>
 class StoreAdapter final : public BackendAdapter<AnyOwner, B, Erased> {
     static_assert(Backend<Erased>);
@@ -224,7 +224,7 @@ public:
     }
     std::shared_ptr<void>& collections_in_use() override { return backend_.collections_in_use(); }
 
-    // The catalogue of a sharded store needs these two, whichever capabilities the handle lists.
+    // A sharded store's catalogue needs these two functions, regardless of the handle's capabilities.
     Result<void> sync() override {
         if constexpr (Provides<B, Capability::syncs>) return backend_.sync();
         return {};
@@ -251,7 +251,7 @@ public:
     }
     Result<void> checkpoint(const std::string& directory) override {
         if constexpr (forwards<Capability::checkpoints>) return backend_.checkpoint(directory);
-        return failure(Errc::invalid_argument, "checkpoint", "a remote or replicated store has no checkpoints");
+        return failure(Errc::invalid_argument, "checkpoint", "remote and replicated stores do not support checkpoints");
     }
     Stats stats() const override {
         if constexpr (forwards<Capability::embedded>) return backend_.stats();

@@ -1,4 +1,4 @@
-// Backends whose type names capabilities instead of policies. Each operation is one virtual call.
+// Type-erased backends, parameterized by capabilities instead of policies. Each operation is one virtual call.
 // docs/decisions/0063-a-database-is-a-type-erased-backend.md
 #pragma once
 
@@ -16,7 +16,7 @@
 
 namespace kvilt::detail {
 
-// Owns an AnyCursor. A std::unique_ptr would do the same, but takes longer to compile than all of this class.
+// Owns an AnyCursor. A std::unique_ptr would work, but takes longer to compile than this whole class.
 class ErasedCursor {
 public:
     explicit ErasedCursor(AnyCursor* cursor) noexcept : cursor_(cursor) {}
@@ -39,8 +39,8 @@ private:
     AnyCursor* cursor_;
 };
 
-// The members of the Backend contract, forwarded to an AnyBackend. A derived class declares in `provides` which of them
-// may be called.
+// Implements the Backend contract by forwarding to an AnyBackend. A derived class declares in `provides` which
+// operations may be called.
 class ErasedOperations {
 public:
     struct ReadPoint {
@@ -176,7 +176,7 @@ public:
     Result<void> close() { return owner().close(); }
 };
 
-// One attempt of a transaction on the ErasedBackend `Store`.
+// One transaction attempt on the ErasedBackend `Store`.
 template <class Store>
 class ErasedTransaction : public ErasedOperations {
 public:
@@ -211,7 +211,7 @@ public:
     using ErasedOwner::ErasedOwner;
 };
 
-// Spelled out again by the base of Database, so that a map can name its backend while Database is incomplete.
+// Repeats the capabilities of Database's base class, so that a map can name its backend while Database is incomplete.
 using DatabaseBackend =
     ErasedBackend<Capability::ordered_keys, Capability::ordered_placement, Capability::durable, Capability::syncs,
                   Capability::threads_many, Capability::expires, Capability::transactions>;

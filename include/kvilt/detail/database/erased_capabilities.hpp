@@ -6,26 +6,26 @@
 
 namespace kvilt::detail {
 
-// These change the types or the set of operations of a backend in ways that AnyBackend does not cover.
+// These capabilities change a backend's types or operations in ways that AnyBackend cannot express.
 inline constexpr Capabilities never_erased{
     Capability::replicated,     Capability::siblings,       Capability::consistency_levels,
     Capability::in_transaction, Capability::monitored,      Capability::lists_keys,
     Capability::pipelining,     Capability::tagged_batches, Capability::schema_guard};
 
-// What the passes over all rows of a collection use, as far as the store has it.
+// The capabilities that passes over a collection's rows use, if the store has them.
 inline constexpr Capabilities row_work_capabilities{
     Capability::ordered_keys, Capability::sharded, Capability::conditional_writes,
     Capability::fences,       Capability::batches, Capability::conditional_batches,
     Capability::range_erase};
 
-// Completes the template arguments of a BasicDatabase with the capabilities on which their operations rely.
+// Adds the capabilities that a BasicDatabase's template arguments imply.
 constexpr Capabilities required_capabilities(Capabilities all) noexcept {
     if (all.has(Capability::transactions)) all |= {Capability::snapshots, Capability::conditional_batches};
     if (all.has({Capability::transactions, Capability::ordered_keys})) all |= {Capability::range_erase};
     if (all.has(Capability::conditional_batches))
         all |= {Capability::batches, Capability::conditional_writes, Capability::fences};
     if (all.has({Capability::conditional_writes, Capability::ordered_keys}))
-        all |= {Capability::snapshots}; // a query by an index and Table::verify() read at one
+        all |= {Capability::snapshots}; // index queries and Table::verify() read from a snapshot
     if (all.has({Capability::expires, Capability::batches})) all |= {Capability::deadlines};
     return all;
 }
@@ -44,14 +44,14 @@ constexpr Capabilities erased_transaction_capabilities(Capabilities store) noexc
                         Capability::embedded,     Capability::files, Capability::checkpoints};
 }
 
-// Returns Capability::count_ if nothing is missing. Policies' capabilities come first, and they name the cure best.
+// Returns Capability::count_ if nothing is missing. Policy capabilities come first, as they suggest the clearest fix.
 constexpr Capability first_missing(Capabilities required, Capabilities store) noexcept {
     unsigned number = 0;
     while (Capability(number) != Capability::count_ && !(required - store).has(Capability(number))) ++number;
     return Capability(number);
 }
 
-// Fails with one sentence, unless `missing` is Capability::count_.
+// Produces a single compile-time error, unless `missing` is Capability::count_.
 template <Capability missing>
 struct StoreLacks {
     static constexpr Capabilities explained{
@@ -81,20 +81,20 @@ struct StoreLacks {
                   "BasicDatabase that does not require it.");
 };
 
-// Maps and tables adapt their writes to some capabilities. A handle that can hold them must not hide these.
+// Maps and tables adapt their writes to certain capabilities, so a handle that can hold them must not hide those.
 template <class Erased, class Real>
 struct HidesNothing {
     static constexpr Capabilities hidden =
         Erased::provides.has(Capability::conditional_writes) ? Real::provides - Erased::provides : Capabilities();
 
     static_assert(!hidden.has(Capability::evicting),
-                  "kvilt: a cache needs a BasicDatabase with Capability::evicting, so that nobody opens a map in it.");
+                  "kvilt: a cache needs a BasicDatabase with Capability::evicting, which prevents opening maps in it.");
     static_assert(!hidden.has(Capability::expires),
-                  "kvilt: a store with TTLs needs a BasicDatabase with Capability::expires, so that its maps keep and "
-                  "clear them correctly.");
+                  "kvilt: a store with TTLs needs a BasicDatabase with Capability::expires, so that its maps preserve "
+                  "and clear TTLs correctly.");
     static_assert(!hidden.has(Capability::fences) || !Real::provides.has(Capability::remote),
                   "kvilt: etcd needs a BasicDatabase with Capability::fences or Capability::transactions, so that its "
-                  "maps notice the schema changes of other processes.");
+                  "maps notice schema changes made by other processes.");
 };
 
 } // namespace kvilt::detail

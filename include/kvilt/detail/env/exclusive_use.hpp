@@ -1,17 +1,18 @@
-// Stops a debug build when two threads are inside a threads::One store at the same time.
+// Aborts a debug build if two threads use a threads::One store at the same time.
 // docs/decisions/0065-durations-and-the-thread-check.md
 //
-// Each operation of an engine, a router or a ring begins with enter(). Front ends, collections and transactions reach
-// the data only through these operations, so they need no check of their own.
+// Every operation of an engine, router or ring starts with enter(). Front ends, collections and transactions reach the
+// data only through those operations, so they need no check of their own.
 //
 // Invariants:
-// 1. A thread owns the store from its outermost enter() until that scope ends. Between calls nobody owns it, so a store
-//    may be handed to another thread, and nested calls from a callback find their own thread as the owner.
-// 2. NDEBUG removes all code but no data member, so files that are compiled with and without it can share a store.
-// 3. A Scope is always a local variable, and its constructor and destructor are always inlined. Otherwise the linker
-//    could pair the constructor of a debug file with the destructor of a release file, and leave the store owned.
-// 4. All accesses are relaxed. The check must not synchronize the threads, or it would hide the race from TSan.
-// 5. No scope spans a callback that may close the store, because its destructor would then write to freed memory.
+//   1. A thread owns the store from its outermost enter() until that scope ends. Between calls the store has no owner,
+//      so it may be handed to another thread. A nested call from a callback finds its own thread as the owner.
+//   2. NDEBUG removes all code but no data members, so translation units compiled with and without it can share a
+//      store.
+//   3. A Scope is always a local variable, and its constructor and destructor are always inlined. Otherwise the linker
+//      could pair a debug constructor with a release destructor, and the store would stay owned.
+//   4. All accesses are relaxed. If the check synchronized the threads, it would hide the race from TSan.
+//   5. No scope spans a callback that may close the store, because its destructor would then write to freed memory.
 #pragma once
 
 #include <kvilt/core/threads.hpp>
@@ -23,12 +24,12 @@
 
 namespace kvilt::detail {
 
-// The primary template serves threads::Many, and checks nothing.
+// The primary template is for threads::Many and checks nothing.
 template <bool many>
 class ExclusiveUseOf {
 public:
     struct Scope {
-        [[gnu::always_inline]] ~Scope() {} // not trivial, so that compilers do not call the variable unused
+        [[gnu::always_inline]] ~Scope() {} // non-trivial, to avoid unused-variable warnings
     };
 
     [[gnu::always_inline]] static Scope enter() noexcept { return {}; }
@@ -65,13 +66,13 @@ public:
 
     [[gnu::always_inline]] Scope enter() const noexcept { return Scope(*owner_); }
 
-    // From now on, entering this part of a store counts as entering `whole`, which must outlive it.
+    // Makes entering this part of a store count as entering `whole`, which must outlive it.
     void share_with(ExclusiveUseOf& whole) noexcept { owner_ = whole.owner_; }
 
 private:
-    // Returns null if this thread is the owner already.
+    // Returns null if this thread is already the owner.
     static Owner* acquire(Owner& owner) noexcept {
-        // Unlike a thread_local variable of this header, errno has one address per thread in all shared libraries.
+        // Unlike a thread_local in this header, errno has the same per-thread address in every shared library.
         const void* const thread = &errno;
         const void* const previous = owner.exchange(thread, std::memory_order_relaxed);
         if (previous == nullptr) return &owner;

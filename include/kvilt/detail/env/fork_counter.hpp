@@ -1,4 +1,4 @@
-// Counts the forks of a process that locks no directory, so that fork_guard.hpp protects its connections too.
+// Counts forks in a process that locks no directory, so that fork_guard.hpp also protects remote connections.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>

@@ -1,6 +1,6 @@
-// Guards objects against use in a forked child process. The child has a copy of the parent's memory, but not its
-// threads. There, destructors would wait for threads that do not exist, and remove files that the parent still writes.
-// So objects are destroyed only in the process that created them.
+// Guards objects against use in a forked child. The child has a copy of the parent's memory but none of its threads, so
+// destructors would wait for threads that do not exist and remove files that the parent is still writing. Objects are
+// therefore destroyed only in the process that created them.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -11,7 +11,7 @@
 
 namespace kvilt::detail {
 
-// Changes in a forked child. It counts forks of processes that have locked a directory or opened a remote store.
+// Incremented in the child on each fork, once the process has locked a directory or opened a remote store.
 inline constinit std::atomic<std::uint32_t> forks{0};
 
 // Remembers the process that created an object.
@@ -29,13 +29,13 @@ public:
 private:
     [[gnu::cold, gnu::noinline]] static std::unexpected<Error> inherited() {
         return failure(Errc::closed, "use store",
-                       "the parent process opened it before fork(): open the store in this process instead");
+                       "the parent process opened the store before fork(): open it in this process instead");
     }
 
     std::uint32_t forks_ = forks.load(std::memory_order_relaxed);
 };
 
-// Gives up an object that a forked child must not destroy. It stays reachable, so that leak checkers do not report it.
+// Leaks an object that a forked child must not destroy. It stays reachable, so leak checkers do not report it.
 [[gnu::cold, gnu::noinline]] inline void leak(const void* object) noexcept {
     struct Leaked {
         const void* object;

@@ -11,8 +11,8 @@
 
 namespace kvilt::detail {
 
-// Links can be cut and healed, for tests and failure drills. Thread-safe, but no other thread may use the network while
-// it grows or an endpoint is attached. Endpoints must outlive the last message.
+// Links can be cut and healed, for tests and failure drills. Thread-safe, except that grow() and attach() need
+// exclusive access. Endpoints must outlive the last message.
 class InProcessNetwork final : public Network {
 public:
     explicit InProcessNetwork(std::size_t nodes)
@@ -59,7 +59,7 @@ public:
     }
 
 private:
-    // Used when only the way back is cut: the receiver carries out the request, and its reply is lost.
+    // Used when only the return link is cut: the receiver executes the request, but its reply is lost.
     struct DiscardReply final : ReplySink {
         void reply(const Message&) override {}
     };
@@ -73,7 +73,7 @@ private:
 
     std::vector<Endpoint*> endpoints_;
     std::unique_ptr<std::atomic<bool>[]> cut_;
-    std::atomic<std::size_t> cuts_{0}; // number of links that are cut now
+    std::atomic<std::size_t> cuts_{0}; // the number of links currently cut
 };
 
 } // namespace kvilt::detail

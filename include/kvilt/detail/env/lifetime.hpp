@@ -1,16 +1,16 @@
 // Lets maps, scans, snapshots and other handles outlive their store safely.
 // docs/decisions/0052-handles-outlive-their-store.md
 //
-// A store owns its backend through a BackendOwner. A handle refers to the backend through a BackendRef, and keeps
-// whatever must be given back to the backend (a cursor, a snapshot, unfinished files) in a Lease. All three share one
-// Lifetime.
+// A store owns its backend through a BackendOwner. A handle refers to the backend through a BackendRef, and uses a
+// Lease for any resource that must be returned to the backend, such as a cursor, a snapshot or unfinished files. All
+// three share one Lifetime.
 //
 // Invariants:
-// 1. The lifetime ends before the backend is closed or deleted. A BackendRef cannot be dereferenced afterwards.
-// 2. Ending the lifetime destroys the content of every lease, newest first, while the backend still works. So close()
-//    releases all files and memory at once, whichever handles remain.
-// 3. Any thread may create and destroy leases. Ending the lifetime, like close(), needs exclusive access.
-// 4. A forked child never destroys a lease that it has inherited from its parent: see fork_guard.hpp.
+//   1. The lifetime ends before the backend is closed or deleted. After that, a BackendRef cannot be dereferenced.
+//   2. Ending the lifetime destroys the contents of every lease, newest first, while the backend still works. close()
+//      therefore releases all files and memory immediately, even if handles remain.
+//   3. Any thread may create and destroy leases. Ending the lifetime, like close(), needs exclusive access.
+//   4. A forked child never destroys a lease that it inherited from its parent: see fork_guard.hpp.
 #pragma once
 
 #include <kvilt/core/policy.hpp>
@@ -30,12 +30,12 @@ namespace kvilt::detail {
 
 [[noreturn, gnu::cold]] KVILT_DECL void throw_handle_is_closed();
 
-// Whether a backend may still be used, and the list of its leases.
+// Tracks whether a backend is still open, and keeps the list of its leases.
 class Lifetime {
 public:
     struct Link {
         void (*release)(Link&) noexcept = nullptr;
-        std::shared_ptr<Lifetime> lifetime{}; // null unless it is in the list
+        std::shared_ptr<Lifetime> lifetime{}; // null unless the link is in the list
         Link* newer = nullptr;
         Link* older = nullptr;
     };
@@ -46,16 +46,16 @@ public:
 
     KVILT_DECL static void add(const std::shared_ptr<Lifetime>& lifetime, Link& link) noexcept;
 
-    // Takes the link out of its list and destroys its content, unless that has happened already.
+    // Removes the link from its list and destroys its contents. Does nothing if it was already released.
     KVILT_DECL static void release(Link& link) noexcept;
 
     KVILT_DECL void end() noexcept;
 
-    // Ends the lifetime of a backend that is leaked, so that its leases can stay as they are.
+    // Ends the lifetime of a leaked backend without releasing its leases.
     void abandon() noexcept { open_.store(false, std::memory_order_relaxed); }
 
 private:
-    // Held for three stores at most. Not a std::mutex, which a store with threads::One must not depend on.
+    // Held for at most three pointer writes. A threads::One store must not depend on std::mutex.
     struct SpinLock {
         void lock() noexcept {
             while (held.exchange(true, std::memory_order_acquire)) ::sched_yield();
@@ -70,8 +70,8 @@ private:
     Link* newest_ = nullptr;
 };
 
-// A copyable pointer to a backend that knows whether the backend is still open. Dereferencing it afterwards throws
-// kvilt::Exception, so a missing check() is never a use after free.
+// A copyable pointer to a backend that knows whether the backend is still open. Dereferencing it after the backend has
+// closed throws kvilt::Exception, so a missing check() never causes a use after free.
 template <class Backend>
 class BackendRef {
 public:
@@ -79,7 +79,7 @@ public:
     BackendRef(Backend* backend, std::shared_ptr<Lifetime> lifetime) noexcept
         : backend_(backend), lifetime_(std::move(lifetime)) {}
 
-    // For a handle that lives only during one call of the backend. Costs no reference count.
+    // For a handle that lives only during one backend call. Avoids reference counting.
     static BackendRef during_call(Backend& backend) noexcept {
         static constinit Lifetime endless;
         return {&backend, std::shared_ptr<Lifetime>(std::shared_ptr<Lifetime>(), &endless)};
@@ -152,7 +152,7 @@ public:
     }
     T* operator->() const { return std::addressof(**this); }
 
-    // Calls step(T&) until it returns false, or until it has caused the end of the lifetime. Cheaper than is_open() and
+    // Calls step(T&) until it returns false or ends the lifetime. This is cheaper than calling is_open() and
     // unchecked() in a loop, because the compiler can keep the address in a register.
     template <class Step>
     [[gnu::always_inline]] void repeat(Step step) const {
@@ -169,7 +169,7 @@ private:
     struct Body : Lifetime::Link {
         template <class Make>
         explicit Body(Make& make) : Link{.release = &destroy_value}, value(make()) {}
-        ~Body() {} // NOLINT: destroy_value() has destroyed the member of the union
+        ~Body() {} // NOLINT: destroy_value() has already destroyed the union member
 
         static void destroy_value(Link& link) noexcept { static_cast<Body&>(link).value.~T(); }
 
@@ -182,16 +182,16 @@ private:
     Body* body_ = nullptr;
 };
 
-// The pointer from a store to its backend. With `leaks_in_child`, a forked child leaks the backend instead of deleting
+// A store's owning pointer to its backend. With `leaks_in_child`, a forked child leaks the backend instead of deleting
 // it.
 template <class Backend, bool leaks_in_child = false>
 class BackendOwner {
 public:
-    BackendOwner() = default; // as after close()
+    BackendOwner() = default; // the closed state
     explicit BackendOwner(std::unique_ptr<Backend> backend)
         : lifetime_(Lifetime::make()), backend_(backend.release()) {}
 
-    // Does not delete the backend, which must outlive this object. Handles that come from here end with this object.
+    // Borrows a backend, which must outlive this object. Handles created from this owner are closed along with it.
     explicit BackendOwner(Backend& borrowed) : lifetime_(Lifetime::make()), backend_(&borrowed), owns_(false) {}
 
     BackendOwner(BackendOwner&& other) noexcept
@@ -217,8 +217,8 @@ public:
     const std::shared_ptr<Lifetime>& lifetime() const noexcept { return lifetime_; }
     const CreatorProcess& creator() const noexcept { return creator_; }
 
-    // Closes and deletes the backend. Leases go first: releasing one may free a WAL segment, which must not happen
-    // after the backend has listed its segments in the manifest.
+    // Closes and deletes the backend. Leases are released first, because releasing one may free a WAL segment, which
+    // must not happen after the backend has listed its segments in the manifest.
     Result<void> close() {
         end_lifetime();
         const BackendOwner closing = std::move(*this);
@@ -227,7 +227,8 @@ public:
 
 private:
     void end_lifetime() noexcept {
-        // The hook of a monitored backend, whose type may be erased, may be using handles in a background thread.
+        // A monitored backend (possibly type-erased) may be running its event hook, which may use handles, on another
+        // thread.
         constexpr Capabilities provides = Backend::provides;
         if constexpr (provides.has(Capability::monitored) ||
                       (provides.has(Capability::type_erased) && !provides.has(Capability::in_transaction)))

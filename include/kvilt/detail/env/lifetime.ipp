@@ -1,4 +1,4 @@
-// The list of leases of a lifetime, and the errors of handles that have outlived theirs.
+// Implements a lifetime's list of leases, and the error for a handle that has outlived its store.
 #pragma once
 
 #include <kvilt/detail/env/lifetime.hpp>
@@ -24,7 +24,7 @@ KVILT_DECL void Lifetime::release(Link& link) noexcept {
         (link.newer != nullptr ? link.newer->older : lifetime->newest_) = link.older;
         if (link.older != nullptr) link.older->newer = link.newer;
     }
-    link.release(link); // without the lock, because the content may own other leases
+    link.release(link); // outside the lock, because the contents may own other leases
 }
 
 KVILT_DECL void Lifetime::end() noexcept {
@@ -34,7 +34,7 @@ KVILT_DECL void Lifetime::end() noexcept {
 
 KVILT_DECL std::unexpected<Error> handle_is_closed() {
     return failure(Errc::closed, "use store",
-                   "this object was moved from, or its store was closed or its transaction has ended; get a new one "
+                   "this handle was moved from, or its store was closed, or its transaction has ended; get a new one "
                    "from an open store");
 }
 

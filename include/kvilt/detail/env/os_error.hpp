@@ -1,4 +1,4 @@
-// Turns an errno into an Error: an error code for the caller, the path, and a suggestion.
+// Converts an errno value to an Error with a code, the path and a suggested fix.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -21,7 +21,7 @@ constexpr Errc errc_of(int os_code) noexcept {
     }
 }
 
-// `operation` is a string literal.
+// `operation` must be a string literal.
 KVILT_DECL std::unexpected<Error> os_failure(const char* operation, std::string path, int os_code);
 
 KVILT_DECL std::unexpected<Error> removed_while_open(const char* operation, const std::string& path);

@@ -5,28 +5,28 @@
 
 namespace kvilt::detail {
 
-// A suggestion for the user; empty if the error's name is enough.
+// Returns a suggested fix, or an empty string if the error is self-explanatory.
 constexpr const char* suggestion_for(int os_code) noexcept {
     switch (os_code) {
     case ENOSPC:
-        return "free some space on its device";
+        return "free some disk space";
     case EDQUOT:
         return "free some space or raise the disk quota";
     case EFBIG:
-        return "raise the limit of file sizes of this process (ulimit -f)";
+        return "raise the process's file size limit (ulimit -f)";
     case EMFILE:
-        return "raise the limit of open files of this process (ulimit -n)";
+        return "raise the process's open file limit (ulimit -n)";
     case ENFILE:
-        return "raise the limit of open files of this system (fs.file-max)";
+        return "raise the system's open file limit (fs.file-max)";
     case ENOMEM:
-        return "raise vm.max_map_count or the memory limit of this process";
+        return "raise vm.max_map_count or the process's memory limit";
     case EACCES:
     case EPERM:
         return "give this user access, or open the store read-only";
     case EROFS:
-        return "open the store read-only, or mount the file system writable";
+        return "open the store read-only, or remount the file system read-write";
     case ELOOP:
-        return "files are not written through a symbolic link: use the path that it points to";
+        return "kvilt does not write through symbolic links: use the link's target instead";
     case EXDEV:
         return "use a path on the same file system";
     default:
@@ -41,7 +41,8 @@ KVILT_DECL std::unexpected<Error> os_failure(const char* operation, std::string 
 
 KVILT_DECL std::unexpected<Error> removed_while_open(const char* operation, const std::string& path) {
     return failure(Errc::not_found, operation,
-                   path + " was removed while it was open: copy what you need before you close it", ENOENT);
+                   path + " was removed while the store was open: copy any data you need before closing the store",
+                   ENOENT);
 }
 
 } // namespace kvilt::detail

@@ -1,4 +1,4 @@
-// System calls that Linux and macOS spell differently.
+// System calls that differ between Linux and macOS.
 #pragma once
 
 #include <cerrno>
@@ -10,16 +10,16 @@ namespace kvilt::detail {
 
 #if defined(__APPLE__)
 
-using PageStatus = char; // of mincore
+using PageStatus = char; // the element type of mincore()'s result
 
-// fsync would leave the data in the cache of the device.
+// On macOS, fsync() leaves the data in the device's cache.
 inline int sync_all(int descriptor) noexcept {
     const int returned = ::fcntl(descriptor, F_FULLFSYNC);
     return returned == -1 && errno == ENOTSUP ? ::fsync(descriptor) : returned;
 }
 inline int sync_data(int descriptor) noexcept { return sync_all(descriptor); }
 
-// Nothing there allocates the holes of a file, so the caller has to write zeros.
+// macOS cannot allocate a file's holes, so the caller has to write zeros.
 inline int allocate(int, off_t) noexcept {
     errno = EOPNOTSUPP;
     return -1;
@@ -35,8 +35,8 @@ inline int allocate(int descriptor, off_t bytes) noexcept { return ::fallocate(d
 
 #endif
 
-// The number of hard links of an open file; 1 if it is unknown. Where it can, it asks for nothing else: after a
-// question for a file's times, Linux writes the inode too at the next sync, which costs a quarter of a synced put.
+// Returns an open file's hard link count, or 1 if it is unknown. Uses statx() where possible to avoid querying the
+// timestamps: after such a query, Linux also writes the inode on the next sync, at a quarter of a synced put's cost.
 inline nlink_t link_count(int descriptor) noexcept {
 #if defined(STATX_NLINK)
     struct statx status{};

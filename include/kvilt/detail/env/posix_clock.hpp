@@ -1,4 +1,4 @@
-// The clocks of the operating system.
+// The operating system's clocks.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -14,7 +14,8 @@ namespace kvilt::detail {
 class PosixClock final : public Clock {
 public:
     std::chrono::microseconds monotonic_time() const override { return now(CLOCK_MONOTONIC); }
-    // Times before 1970 become 0, as in to_us(). The compiler then drops the clamps in WallTime and in the caller.
+    // Clamps times before 1970 to 0, as to_us() does. This lets the compiler drop the clamps in WallTime and the
+    // caller.
     WallTime wall_time() const override { return WallTime(from_us(to_us(now(CLOCK_REALTIME)))); }
 
     KVILT_DECL void sleep_for(Duration duration) override;
@@ -22,7 +23,7 @@ public:
     KVILT_DECL std::uint64_t boot_id() const override;
 
 private:
-    // The first bytes of a small file, or nothing.
+    // Returns the first bytes of a small file, or an empty string on error.
     KVILT_DECL static std::string read(const char* path);
 
     static std::chrono::microseconds now(clockid_t clock) noexcept {

@@ -1,4 +1,4 @@
-// One open file of the operating system.
+// An open POSIX file.
 #pragma once
 
 #include <kvilt/detail/env/os_error.hpp>
@@ -13,7 +13,7 @@
 
 namespace kvilt::detail {
 
-// Repeats a system call while signals interrupt it.
+// Retries a system call on EINTR.
 template <class Call>
 auto retry_interrupted(Call call) {
     auto returned = call();
@@ -21,12 +21,12 @@ auto retry_interrupted(Call call) {
     return returned;
 }
 
-// Whether a file may have this length under the process's size limit. We check it first, because the system kills a
-// process (SIGXFSZ) that starts a write behind the limit or extends a file past it.
+// Whether RLIMIT_FSIZE allows a file of this length. We check in advance because the kernel kills a process with
+// SIGXFSZ if it starts a write beyond the limit or extends a file past it.
 KVILT_DECL bool within_file_size_limit(std::uint64_t bytes) noexcept;
 
-// Owns a file descriptor; -1 means none. Never holds the number of a standard stream: if a program has closed those,
-// the system reuses their numbers for files, and printed text would end up in the file.
+// Owns a file descriptor, or -1 for none. It never holds descriptors 0 to 2: if a program has closed its standard
+// streams, the kernel reuses their numbers, and printed text would end up in our file.
 class FileDescriptor {
 public:
     FileDescriptor() = default;
@@ -40,7 +40,7 @@ public:
 
     int number() const noexcept { return number_; }
     explicit operator bool() const noexcept { return number_ != -1; }
-    // Not repeated after EINTR: the number is free by then, and another thread may already use it.
+    // Not retried on EINTR: the descriptor is already closed, and another thread may have reused it.
     int close() noexcept { return ::close(release()); }
     int release() noexcept { return std::exchange(number_, -1); } // the caller now owns the descriptor
 
@@ -48,7 +48,7 @@ private:
     int number_ = -1;
 };
 
-// Thread-safe except for close(). Continues after short reads and writes and after interruptions by signals.
+// Thread-safe, except for close(). Handles short reads, short writes and EINTR.
 class PosixFile final : public File {
 public:
     // `path` is for error messages.
@@ -59,7 +59,7 @@ public:
 
     KVILT_DECL Result<void> write_at(std::uint64_t offset, Bytes bytes) override;
 
-    // If the file system has no direct I/O, or refuses these bytes, they are written like any others.
+    // Falls back to a buffered write if the file system does not support direct I/O or rejects this write.
     Result<void> write_direct(std::uint64_t offset, Bytes bytes) override {
 #ifdef O_DIRECT
         const int flags = ::fcntl(fd(), F_GETFL);
@@ -77,7 +77,7 @@ public:
         return write_at(offset, bytes);
     }
 
-    // fdatasync also writes the length and the pages changed through shared mappings.
+    // fdatasync() also flushes the file's length and any pages modified through shared mappings.
     KVILT_DECL Result<void> sync() override;
 
     void start_writeback([[maybe_unused]] std::uint64_t offset,
@@ -93,8 +93,8 @@ public:
 #endif
     }
 
-    // Reserved space that was never written counts as a hole too. lseek is safe here, because no call uses the
-    // descriptor's own offset.
+    // Space that was reserved but never written also counts as a hole. lseek() is safe here because no other call uses
+    // the descriptor's file offset.
     std::uint64_t seek_data([[maybe_unused]] std::uint64_t offset) const noexcept override {
 #ifdef SEEK_DATA
         const off_t found = ::lseek(fd(), static_cast<off_t>(offset), SEEK_DATA);
@@ -110,9 +110,9 @@ public:
 
     KVILT_DECL Result<void> resize(std::uint64_t bytes) override;
 
-    // Also allocates space for holes below the current length. After an error the length is unchanged. Some file
-    // systems undo everything when a signal interrupts the call, so the signals of a profiler could make it repeat for
-    // ever: we give up after a few attempts and write zeros.
+    // Also allocates holes below the current length. On error, the length is unchanged. Some file systems undo the
+    // whole allocation when a signal interrupts it, so a profiler's signals could make it retry forever. After a few
+    // attempts, we write zeros instead.
     KVILT_DECL Result<void> reserve(std::uint64_t bytes) override;
 
     KVILT_DECL Result<std::unique_ptr<Mapping>> map(MapMode mode) override;

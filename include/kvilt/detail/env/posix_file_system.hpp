@@ -1,4 +1,4 @@
-// The file system of the operating system.
+// The POSIX implementation of FileSystem.
 #pragma once
 
 #include <kvilt/detail/env/posix_file.hpp>
@@ -10,8 +10,8 @@
 
 namespace kvilt::detail {
 
-// The umask decides who may access new files and directories. Symbolic links are followed within a path and for
-// reading, but never as the last part of the path of a file to be written.
+// The umask determines the permissions of new files and directories. Symbolic links are followed, except as the last
+// path component of a file that is opened for writing.
 class PosixFileSystem final : public FileSystem {
 public:
     PosixFileSystem() = default;
@@ -65,7 +65,7 @@ private:
 
     KVILT_DECL static std::string parent_of(std::string path);
 
-    FileDescriptor base_{}; // the directory that open_directory() keeps open, and the path it had then
+    FileDescriptor base_{}; // the directory pinned by open_directory(); base_path_ is its path at that time
     std::string base_path_{};
 };
 

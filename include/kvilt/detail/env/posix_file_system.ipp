@@ -73,8 +73,7 @@ KVILT_DECL Result<void> PosixFileSystem::create_directory(const std::string& pat
             return detail::os_failure("create_directory", path, errno);
         }
     }
-    // We may have no right to read the parent directory: then making the new entry durable is up to the parent's
-    // owner.
+    // If we cannot read the parent directory, making the new entry durable is left to the parent's owner.
     if (auto synced = sync_directory(parent_of(path)); !synced && synced.error().os_code != EACCES) return synced;
     return {};
 }
@@ -82,7 +81,7 @@ KVILT_DECL Result<void> PosixFileSystem::create_directory(const std::string& pat
 KVILT_DECL Result<void> PosixFileSystem::sync_directory(const std::string& path) {
     const detail::FileDescriptor directory = open_at(path, O_RDONLY | O_DIRECTORY);
     if (!directory) return detail::os_failure("sync_directory", path, errno);
-    // EINVAL: a file system that makes directory entries durable by itself and has no such call.
+    // EINVAL means that the file system makes directory entries durable on its own and does not support this call.
     if (detail::retry_interrupted([&] { return detail::sync_all(directory.number()); }) == -1 && errno != EINVAL)
         return detail::os_failure("sync_directory", path, errno);
     return {};

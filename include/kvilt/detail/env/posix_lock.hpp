@@ -1,4 +1,4 @@
-// The lock of a directory: one writer or many readers, between processes and within one process.
+// A directory lock that allows one writer or many readers, both across processes and within one process.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -13,25 +13,25 @@
 
 namespace kvilt::detail {
 
-// Locks both the directory itself and the file LOCK in it, with flock(). The lock on the directory needs no write
-// permission and survives the deletion of LOCK; LOCK is for network file systems that cannot lock directories. An
-// exclusive holder writes its process id into LOCK. The locks end with the process; a forked child holds none of them.
+// Uses flock() on both the directory and the LOCK file inside it. The directory lock needs no write permission and
+// survives the deletion of LOCK, while LOCK covers network file systems that cannot lock directories. An exclusive
+// holder writes its process ID to LOCK. The locks end with the process, and a forked child holds none of them.
 class PosixDirectoryLock final : public DirectoryLock {
 public:
     // `path` is the path of LOCK, for error messages.
     KVILT_DECL static Result<std::unique_ptr<DirectoryLock>> acquire(FileDescriptor directory, const std::string& path,
                                                                      LockMode mode);
 
-    // Unlocks explicitly: a process that was forked just now may still hold copies of the descriptors, so closing ours
-    // would not release the locks at once.
+    // Unlocks explicitly, because a newly forked child may still hold copies of the descriptors, in which case closing
+    // ours would not release the locks.
     KVILT_DECL ~PosixDirectoryLock() override;
 
 private:
-    // The locks that this process holds. Needed because flock() on a network file system treats a process as one
-    // holder.
+    // The locks that this process holds. On a network file system, flock() treats a whole process as one holder, so we
+    // have to detect conflicts within the process ourselves.
     struct Registry {
         std::mutex mutex;
-        PosixDirectoryLock* first = nullptr; // the others follow through next_
+        PosixDirectoryLock* first = nullptr; // linked through next_
 
         KVILT_DECL Registry();
 
@@ -41,7 +41,7 @@ private:
         KVILT_DECL void release_in_child();
     };
     static Registry& registry() {
-        static auto* const instance = new Registry; // never destroyed: stores of static lifetime unlock during exit
+        static auto* const instance = new Registry; // leaked, because static stores unlock during exit
         return *instance;
     }
 
@@ -59,7 +59,7 @@ private:
 
     FileDescriptor directory_;
     FileDescriptor file_;
-    dev_t device_{}; // of the directory, as the next one
+    dev_t device_{}; // with inode_, identifies the directory
     ino_t inode_{};
     PosixDirectoryLock* next_ = nullptr; // in the registry
     LockMode mode_ = LockMode::shared;

@@ -20,7 +20,7 @@ KVILT_DECL PosixDirectoryLock::~PosixDirectoryLock() {
     if (registered_ && directory_) ::flock(directory_.number(), LOCK_UN);
     file_ = {};
     directory_ = {};
-    if (registered_) { // last, so that the next lock in this process finds the files free
+    if (registered_) { // last, so that the next lock in this process finds the files unlocked
         const std::lock_guard guard(registry().mutex);
         PosixDirectoryLock** at = &registry().first;
         while (*at != nullptr && *at != this) at = &(*at)->next_;
@@ -68,14 +68,14 @@ KVILT_DECL Result<void> PosixDirectoryLock::take_directory(const std::string& pa
 KVILT_DECL Result<void> PosixDirectoryLock::take_file(const std::string& path, LockMode mode) {
     const bool writes = mode == LockMode::exclusive;
     file_ = open_file(writes ? O_RDWR | O_CREAT : O_RDONLY);
-    // No LOCK file to lock: the directory's lock is enough.
+    // Without a LOCK file, the directory lock is enough.
     if (!file_ && !writes && (errno == ENOENT || errno == EACCES)) return {};
     if (!file_) return detail::os_failure("lock", path, errno);
     KVILT_TRY(take(file_, path, mode));
     wrote_id_ = writes;
     if (writes) {
         const std::string id = std::to_string(::getpid()) + "\n";
-        // The id is only for error messages: on a full disk the lock works without it.
+        // The ID is only for error messages, so the lock still works on a full disk.
         if (::ftruncate(file_.number(), 0) == 0 && detail::within_file_size_limit(id.size()))
             static_cast<void>(!::pwrite(file_.number(), id.data(), id.size(), 0));
     }
@@ -94,7 +94,8 @@ KVILT_DECL Result<void> PosixDirectoryLock::take(const detail::FileDescriptor& w
     if (flock(mode == LockMode::exclusive ? LOCK_EX : LOCK_SH) == 0) return {};
     if (errno != EWOULDBLOCK) return detail::os_failure("lock", path, errno);
     const bool by_readers = flock(LOCK_SH) == 0;
-    return failure(Errc::locked, "lock", path + " is held by " + holder(by_readers) + ": close it there");
+    return failure(Errc::locked, "lock",
+                   path + " is held by " + holder(by_readers) + ": close the store in that process");
 }
 
 KVILT_DECL std::string PosixDirectoryLock::holder(bool by_readers) const {

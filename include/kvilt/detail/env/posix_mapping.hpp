@@ -1,4 +1,4 @@
-// A file mapped into memory by the operating system.
+// A memory-mapped file.
 #pragma once
 
 #include <kvilt/detail/env/posix_calls.hpp>
@@ -22,10 +22,10 @@ public:
 
     bool advise(Advice advice, std::size_t offset, std::size_t count) const noexcept override {
         if (offset >= bytes_ || (advice == Advice::dont_need && mode_ == MapMode::copy))
-            return false; // private pages exist only here: dropping them would lose data
+            return false; // dropping private pages would lose data
         static const auto page_bytes = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
         const std::size_t end = offset + std::min(count, bytes_ - offset);
-        // Only pages that lie completely in the range are dropped.
+        // Drop only pages that lie entirely within the range.
         const std::size_t first =
             advice == Advice::dont_need ? round_up(offset, page_bytes) : offset & ~(page_bytes - 1);
         const std::size_t last = advice == Advice::dont_need ? end & ~(page_bytes - 1) : end;
@@ -36,16 +36,16 @@ public:
     }
 
 private:
-    // Checks the first pages of the range and, if it is long, its last one. `first` is aligned to a page. A needless
-    // check costs a tenth of a needless read-ahead.
+    // Checks the first pages of the range and, for a long range, also the last page. `first` must be page-aligned. An
+    // unnecessary check costs a tenth as much as an unnecessary read-ahead.
     KVILT_DECL bool is_resident(std::size_t first, std::size_t last, std::size_t page_bytes) const noexcept;
 
     static int flag_of(Advice advice) noexcept {
         switch (advice) {
         case Advice::will_write:
 #ifdef MADV_POPULATE_WRITE
-            // Takes all write faults in one call. MAP_POPULATE takes only read faults, so that every store faults
-            // again: several times slower than no advice.
+            // Takes all write faults in one call. MAP_POPULATE takes only read faults, so each page would fault again
+            // on its first write, which is several times slower than giving no advice.
             return MADV_POPULATE_WRITE;
 #else
             return MADV_WILLNEED;

@@ -15,7 +15,7 @@ public:
     std::uint64_t next() override {
         std::uint64_t value = 0;
         if (::getentropy(&value, sizeof value) == 0) return value;
-        // The kernel lacks the call, or a sandbox forbids it. The numbers must still differ between stores, but need
+        // getentropy() is missing or blocked by a sandbox. The numbers must still differ between stores, but they need
         // not be secret.
         timespec now{};
         ::clock_gettime(CLOCK_MONOTONIC, &now);

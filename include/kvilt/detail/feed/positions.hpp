@@ -1,4 +1,4 @@
-// Encodes the position of a subscriber in a change feed.
+// Encodes a subscriber's position in a change feed.
 #pragma once
 
 #include <kvilt/detail/engine/read/commit_reader.hpp>
@@ -9,7 +9,7 @@
 
 namespace kvilt::cluster {
 
-// A position as users keep it: a version, then for each shard u64 timeline | u64 last commit | u64 place in the log.
+// An encoded position is a version byte followed, for each shard, by u64 timeline | u64 last commit | u64 WAL position.
 inline constexpr char position_version = 1;
 
 inline std::string encode_positions(std::span<const engine::HistoryPosition> positions) {
@@ -21,7 +21,7 @@ inline std::string encode_positions(std::span<const engine::HistoryPosition> pos
 inline Result<std::vector<engine::HistoryPosition>> decode_positions(Bytes text, std::size_t shards) {
     if (text.size() != 1 + shards * 24 || text.front() != position_version)
         return failure(Errc::invalid_argument, "subscribe",
-                       "these bytes are no position in the changes of a store with " + std::to_string(shards) +
+                       "the bytes are not a change feed position for a store with " + std::to_string(shards) +
                            " shards");
     std::vector<engine::HistoryPosition> positions;
     for (const char* at = text.data() + 1; positions.size() < shards; at += 24)

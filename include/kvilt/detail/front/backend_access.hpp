@@ -1,4 +1,4 @@
-// How the parts that belong to a store, but not to its class, reach what the store forwards its calls to.
+// Gives library code outside the store classes access to a store's backend.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -15,12 +15,12 @@ namespace kvilt::detail {
 
 // A friend of every front end.
 struct BackendAccess {
-    // Before a read.
+    // The precondition for a read.
     template <class S>
     [[gnu::always_inline]] static Result<void> check_usable(const S& store) {
         return store.check_usable();
     }
-    // Before a call that writes or waits for a thread, which a forked child must not make.
+    // The precondition for a call that writes or waits for a thread, which a forked child must not do.
     template <class S>
     [[gnu::always_inline]] static Result<void> check(const S& store) {
         return store.check_not_forked();
@@ -37,13 +37,13 @@ struct BackendAccess {
     static Result<void> close(S& store) {
         return store.backend_.close();
     }
-    // For handles that may outlive the store. Not open if the store was closed or moved from.
+    // Returns a reference for handles that may outlive the store. It is not open if the store was closed or moved from.
     template <class S>
     static auto ref(S& store) noexcept {
         return store.backend_.ref();
     }
-    // A second store object for the same backend, for helpers that call the store later. It stays valid when `store` is
-    // moved, and the lease is empty once `store` is closed or destroyed.
+    // Returns a second store object for the same backend, for helpers that call the store later. It stays valid when
+    // `store` is moved, and the lease becomes empty when `store` is closed or destroyed.
     template <class S>
     static Lease<S> borrow(S& store) {
         return {store.backend_.lifetime(), [&] { return S(decltype(store.backend_)(*store.backend_)); }};
@@ -52,7 +52,7 @@ struct BackendAccess {
     static const auto& requests(const auto& client) { return client.backend_.requests; }
 };
 
-// The type of the backend behind a front end, which must be complete.
+// The backend type of a front end. `S` must be a complete type.
 template <class S>
 using BackendIn = std::remove_cvref_t<decltype(BackendAccess::backend(std::declval<S&>()))>;
 

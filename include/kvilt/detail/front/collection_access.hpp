@@ -1,4 +1,4 @@
-// Binds a map or table to a transaction, snapshot, batch or bulk load, none of which include its header.
+// Binds a map or table to a transaction, snapshot, batch or bulk load, without including the collection's header.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -27,7 +27,7 @@ struct CollectionAccess {
         return collection.rebind(collection.in_snapshot(backend, guard));
     }
 
-    // For bulk loads, which may add rows with their index entries because the table is empty.
+    // For bulk loads, which can blindly add rows with their index entries because the table is empty.
     template <class Table, class Batch, class Row>
     static Result<void> load_row(const Table& table, Batch& batch, const Row& row) {
         return table.add_row(batch, row, {});

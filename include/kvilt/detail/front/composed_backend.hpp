@@ -1,5 +1,4 @@
-// Chooses what a Store forwards its calls to: an engine, or a router over shards. <kvilt/ring.hpp> adds the cluster of
-// nodes.
+// Selects a Store's backend: an engine, or a router over shards. <kvilt/ring.hpp> adds replicated clusters.
 #pragma once
 
 #include <kvilt/detail/engine/write/optimistic_commit.hpp>
@@ -16,7 +15,7 @@ namespace kvilt::detail {
 template <ReplicationKind kind>
 struct ReplicationNeedsRingHeader {
     static_assert(kind == ReplicationKind::none,
-                  "kvilt: a replicated store needs one more header: #include <kvilt/ring.hpp>");
+                  "kvilt: a replicated store needs an additional header: #include <kvilt/ring.hpp>");
 };
 
 template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
@@ -24,20 +23,20 @@ struct ComposedBackend : ReplicationNeedsRingHeader<Replication::kind> {
     using EnginePolicies = engine::EnginePolicies<MemTable, Log, Table, Conflict>;
     static_assert(!EnginePolicies::expires || Replication::kind != ReplicationKind::none ||
                       engine::Expiry<EnginePolicies>::supplied,
-                  "kvilt: a store with values that expire needs one more header: #include <kvilt/expiry.hpp>");
+                  "kvilt: a store with TTLs needs an additional header: #include <kvilt/expiry.hpp>");
     using type = std::conditional_t<Partition::provides.has(Capability::sharded),
                                     cluster::Router<EnginePolicies, Partition>, engine::Engine<EnginePolicies>>;
     using Options = typename engine::Expiry<EnginePolicies>::PutOptions;
     using Put = Result<void>;
 };
 
-// `Backend`, or what a store with a monitor has in its place: see <kvilt/monitoring.hpp>.
+// `Backend` itself, or its wrapper in a monitored store: see <kvilt/monitoring.hpp>.
 template <class EnginePolicies, class Backend>
 struct MonitoredBackendOf {
     using type = Backend;
 };
 
-// The options of each engine of a store with composition C.
+// Returns the options for each engine of a store with composition C.
 template <class C, class EnginePolicies>
 auto engine_options(const typename C::Options& options) {
     using Options = std::conditional_t<C::Replication::kind == ReplicationKind::none,

@@ -1,4 +1,4 @@
-// Decides which calls of a store are timed, because two looks at the clock take as long as a fast call.
+// Samples which store calls to time, because reading the clock twice costs as much as a fast operation.
 // docs/decisions/0037-a-monitor-is-part-of-the-type.md
 #pragma once
 
@@ -19,9 +19,10 @@ inline std::uint64_t steady_ns() noexcept {
             .count());
 }
 
-// Times about one in 64 calls of each thread and kind, and counts it as often as it stands for others. Two sorts of
-// calls are always timed: those that had to wait, because of which people look at latencies; and those after a slow
-// one, for which the clock costs little. The counts lag behind the calls by less than 128 for each thread and kind.
+// Times about one in 64 calls per thread and kind of call, and weights each sample by the number of calls that it
+// represents. Two kinds of calls are always timed: calls that had to wait, because those are why people look at
+// latencies, and calls that follow a slow one, where the clock's cost is negligible. The counts lag by fewer than 128
+// calls per thread and kind.
 template <ThreadsTag Threads>
 class CallSampler {
     template <class T>
@@ -30,25 +31,25 @@ class CallSampler {
     static constexpr std::uint32_t interval_max = 64;
     static constexpr std::uint64_t slow_ns = 10'000;
 
-    // Of one thread. Threads with the same slot may lose a few counts.
+    // Per-thread state. Threads that share a slot may lose a few counts.
     struct alignas(64) Slot {
-        std::array<Atomic<std::uint32_t>, calls> left{}; // calls that are not timed, before the next one that is
-        Atomic<std::uint64_t> waits_since_ns{0};         // when the present call began to wait; 0: it did not
+        std::array<Atomic<std::uint32_t>, calls> left{}; // calls to skip before the next sample
+        Atomic<std::uint64_t> waits_since_ns{0};         // when the current call started waiting, or 0
         std::array<Atomic<std::uint32_t>, calls> interval{};
-        std::array<Atomic<std::int32_t>, calls> uncounted{}; // former calls for which the next one that is timed stands
+        std::array<Atomic<std::int32_t>, calls> uncounted{}; // adjusts the weight of the next sample
         std::array<Atomic<std::uint32_t>, calls> timed{};
         Atomic<std::uint32_t> random{0x9e37'79b9};
         std::array<Atomic<std::uint64_t>, search_names.size()> searches{};
     };
 
 public:
-    // Begins with the call. A call that throws is not counted.
+    // Construct one at the start of a call. A call that throws is not counted.
     class Timer {
     public:
         Timer(CallSampler& sampler, StoreCall call)
             : sampler_(sampler), slot_(sampler.slot()), call_(static_cast<std::size_t>(call)) {
             if (slot_.waits_since_ns.load(std::memory_order_relaxed) != 0) [[unlikely]]
-                slot_.waits_since_ns.store(0, std::memory_order_relaxed); // of work that was no call
+                slot_.waits_since_ns.store(0, std::memory_order_relaxed); // left over from work outside a timed call
             const std::uint32_t left = slot_.left[call_].load(std::memory_order_relaxed);
             if (left == 0) [[unlikely]]
                 begin_ns_ = steady_ns();
@@ -58,7 +59,7 @@ public:
         Timer(const Timer&) = delete;
         Timer& operator=(const Timer&) = delete;
 
-        // Call it at the end. Returns whether the call has waited.
+        // Call this at the end. Returns whether the call had to wait.
         bool finish() noexcept {
             const bool waited = slot_.waits_since_ns.load(std::memory_order_relaxed) != 0;
             if (waited || begin_ns_ != 0) [[unlikely]]
@@ -73,13 +74,13 @@ public:
         std::uint64_t begin_ns_ = 0; // 0: not timed
     };
 
-    // The present call of this thread has waited since then.
+    // Records that this thread's current call has been waiting since `since_ns`.
     void note_wait(std::uint64_t since_ns) noexcept {
         auto& since = slot().waits_since_ns;
         if (since.load(std::memory_order_relaxed) == 0) since.store(since_ns, std::memory_order_relaxed);
     }
 
-    // Adds searches of this thread, which take no time worth a look at the clock.
+    // Adds to this thread's search counters. Searches are too fast to be worth timing.
     void count(const TableSearches& more) {
         Slot& own = slot();
         for (std::size_t n = 0; n < more.size(); ++n)
@@ -108,13 +109,13 @@ private:
     [[gnu::noinline]] void record(Slot& slot, std::size_t call, std::uint64_t begin_ns) noexcept {
         const std::uint64_t end_ns = steady_ns();
         const std::uint64_t wait_ns = slot.waits_since_ns.exchange(0, std::memory_order_relaxed);
-        if (begin_ns == 0) { // it is counted now, so the next one that is timed does not stand for it
+        if (begin_ns == 0) { // counted now, so the next sample must not count it again
             slot.uncounted[call].fetch_sub(1, std::memory_order_relaxed);
             histograms_[call].record(end_ns - wait_ns);
             return;
         }
         const auto others = static_cast<std::int32_t>(slot.interval[call].load(std::memory_order_relaxed));
-        if (wait_ns != 0) { // stands only for itself, because the others did not wait
+        if (wait_ns != 0) { // represents only itself, because the skipped calls did not wait
             slot.uncounted[call].fetch_add(others, std::memory_order_relaxed);
             histograms_[call].record(end_ns - begin_ns);
         } else {
@@ -127,7 +128,7 @@ private:
         slot.left[call].store(next, std::memory_order_relaxed);
     }
 
-    // Random, because calls may be slow at regular distances. The first calls are all timed.
+    // The interval is random, to avoid aliasing with periodic slow calls. The first calls are all timed.
     static std::uint32_t choose_interval(Slot& slot, std::size_t call) noexcept {
         const std::uint32_t timed = slot.timed[call].fetch_add(1, std::memory_order_relaxed);
         const std::uint32_t mean = std::min(timed / 16, interval_max - 1);

@@ -1,4 +1,4 @@
-// Shared code of the policies with a fixed number of hash slots.
+// Code shared by the partition policies that have a fixed number of hash slots.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -11,12 +11,12 @@
 
 namespace kvilt::partition::detail {
 
-inline constexpr std::size_t slots_max = std::size_t{1} << 20; // a table of 2 MiB
+inline constexpr std::size_t slots_max = std::size_t{1} << 20; // a 2 MiB slot table
 
 // Mixes the hash once more, for the reason given in HashMod.
 template <std::size_t Q>
 ShardId slot_of(Bytes key) noexcept {
-    static_assert(Q >= 1 && Q <= slots_max, "kvilt: a partition has 1 to 1,048,576 slots.");
+    static_assert(Q >= 1 && Q <= slots_max, "kvilt: the number of slots must be between 1 and 1,048,576.");
     return static_cast<ShardId>(mix(hash_key(key)) % Q);
 }
 
@@ -26,7 +26,7 @@ inline Result<void> check_slots(const char* policy, const NodeList& nodes, std::
     if (nodes.size() <= slots) return {};
     return failure(Errc::invalid_option, policy,
                    std::to_string(nodes.size()) + " nodes share " + std::to_string(slots) +
-                       " slots: give the policy more slots, a few hundred for each node");
+                       " slots: give the policy more slots, ideally a few hundred per node");
 }
 
 // A compact table of owner(slot) for each slot.

@@ -1,4 +1,4 @@
-// Validates node lists for all partition policies, and writes them as text for a layout.
+// Validates node lists for all partition policies, and formats them for the stored layout.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -10,10 +10,10 @@
 
 namespace kvilt::partition::detail {
 
-// Capacities are relative to each other. Within these bounds their sums stay finite and exact enough.
+// Capacities are relative. Within these bounds, their sums stay finite and sufficiently precise.
 inline constexpr double capacity_min = 1e-9;
 inline constexpr double capacity_max = 1e9;
-inline constexpr std::size_t location_bytes_max = 255; // for the name of a rack or site, which the layout stores
+inline constexpr std::size_t location_bytes_max = 255; // the length of a rack or site name
 
 KVILT_DECL std::string text_of(double number);
 
@@ -29,8 +29,7 @@ KVILT_DECL bool all_plain(const NodeList& nodes);
 // change.
 KVILT_DECL std::string text_of(const NodeList& nodes);
 
-// Returns an empty text for the default nodes of an empty list, so that old layouts, written before there were node
-// lists, still match.
+// Returns an empty string for the default node list, so that layouts written before node lists existed still match.
 KVILT_DECL std::string text_unless_default(const NodeList& nodes, std::size_t count_if_none);
 
 } // namespace kvilt::partition::detail

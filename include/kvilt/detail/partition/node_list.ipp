@@ -16,21 +16,21 @@ KVILT_DECL Result<void> check_node_list(const char* policy, const NodeList& node
     };
     if (nodes.size() > nodes_max)
         return failure(Errc::invalid_option, policy,
-                       "the number of nodes is negative or more than " + std::to_string(nodes_max) +
+                       "the number of nodes is negative or exceeds " + std::to_string(nodes_max) +
                            ": each node is an engine with its own log and index, so use fewer");
     std::uint32_t number = 0;
     for (const NodeSpec& node : nodes) {
-        if (!(node.capacity >= capacity_min && node.capacity <= capacity_max)) // also refuses NaN
-            return refuse(number, "has capacity " + text_of(node.capacity) + ", but must have one from " +
-                                      text_of(capacity_min) + " to " + text_of(capacity_max) +
-                                      ": state its size relative to the others'");
+        if (!(node.capacity >= capacity_min && node.capacity <= capacity_max)) // also rejects NaN
+            return refuse(number, "has capacity " + text_of(node.capacity) + ", which is not between " +
+                                      text_of(capacity_min) + " and " + text_of(capacity_max) +
+                                      ": specify its size relative to the other nodes");
         if (node.rack.size() > location_bytes_max || node.site.size() > location_bytes_max)
-            return refuse(number, "is in a rack or site whose name is longer than 255 bytes: shorten it");
+            return refuse(number, "has a rack or site name longer than 255 bytes: shorten it");
         for (const NodeSpec& earlier : nodes) {
             if (&earlier == &node || node.directory.empty()) break;
             if (earlier.directory == node.directory)
                 return failure(Errc::invalid_option, policy,
-                               "two nodes have the directory " + node.directory + ": give each its own");
+                               "two nodes share the directory " + node.directory + ": give each node its own");
         }
         ++number;
     }

@@ -1,4 +1,4 @@
-// Reads the nodes from the layout of a store that exists already.
+// Parses the node list in an existing store's layout.
 #pragma once
 
 #include <kvilt/detail/partition/node_list.hpp>
@@ -12,7 +12,7 @@
 
 namespace kvilt::partition::detail {
 
-// The opposite of text_of(). Returns nothing if the text is malformed.
+// The inverse of text_of(). Returns std::nullopt if the text is malformed.
 KVILT_DECL std::optional<NodeList> read_node_list(std::string_view text);
 
 } // namespace kvilt::partition::detail

@@ -13,7 +13,7 @@ KVILT_DECL std::optional<NodeList> read_node_list(std::string_view text) {
         const auto parsed = std::from_chars(rest.data(), rest.data() + rest.size(), to, base...);
         rest.remove_prefix(static_cast<std::size_t>(parsed.ptr - rest.data()));
     };
-    const auto take_name = [&] { // of a rack or site, behind an @
+    const auto take_name = [&] { // a rack or site, after an @
         std::string name;
         if (!rest.starts_with('@')) return name;
         for (rest.remove_prefix(1); !rest.empty() && rest.front() != '@' && rest.front() != ','; rest.remove_prefix(1))
@@ -31,7 +31,7 @@ KVILT_DECL std::optional<NodeList> read_node_list(std::string_view text) {
     take(count, 10);
     std::vector<NodeSpec> nodes(std::min(count, nodes_max));
     for (NodeSpec& node : nodes) {
-        if (rest.empty()) break; // all nodes are alike
+        if (rest.empty()) break; // no per-node options
         rest.remove_prefix(1);
         take(node.capacity);
         node.rack = take_name();

@@ -1,5 +1,5 @@
-// Assigns shards to nodes in proportion to their capacities. Rounds with a builtin of the compiler: <cmath> would make
-// every file of a user slower to compile.
+// Assigns shards to nodes in proportion to their capacities. Rounding uses a compiler builtin, because including
+// <cmath> would slow down every user's build.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -12,21 +12,21 @@
 
 namespace kvilt::partition::detail {
 
-// Returns how many of `total` shards each node gets, by the Sainte-Lague method: the nth share of a node has the
-// priority (2n - 1) / capacity, and the lowest priorities win; among equal ones the lower node number wins. A priority
-// does not depend on other nodes. So adding a node only takes shards from others, and removing one only gives shards to
-// others. No expression here adds to a product: a compiler could fuse the two steps and round differently.
+// Returns how many of `total` shards each node gets, using the Sainte-Lague method. A node's nth share has the priority
+// (2n - 1) / capacity. The lowest priorities win, and ties go to the lower node number. Priorities do not depend on
+// other nodes, so adding a node only takes shards from the others, and removing one only gives shards to them. The code
+// avoids adding to a product, because a fused multiply-add would round differently.
 KVILT_DECL std::vector<std::size_t> apportion(const std::vector<double>& capacities, std::size_t total);
 
 KVILT_DECL std::vector<double> capacities_of(const NodeList& nodes);
 
-// The same shares, but the nodes take turns: 0, 1, 2, 0, 1, 2 with equal capacities.
+// Deals out the shares from apportion() in turn: 0, 1, 2, 0, 1, 2 for equal capacities.
 KVILT_DECL std::vector<NodeId> assign_in_turn(const NodeList& nodes, std::size_t total);
 
-// The same shares, but each node gets consecutive shards, in the order of the node numbers.
+// Gives each node its share from apportion() as consecutive shards, in node order.
 KVILT_DECL std::vector<NodeId> assign_runs(const NodeList& nodes, std::size_t total);
 
-// Consecutive shards whose boundaries are those of the exact shares, rounded.
+// Gives each node consecutive shards, rounding the boundaries between the exact shares.
 KVILT_DECL std::vector<NodeId> assign_by_borders(const NodeList& nodes, std::size_t total);
 
 } // namespace kvilt::partition::detail

@@ -9,10 +9,10 @@
 
 namespace kvilt::partition {
 
-// Each node owns its share of the slots by capacity, to within one slot. A join moves slots only to the new node, a
-// leave only from the leaving node; which slots move depends only on the history of the table. Slots of the same node
-// are kept apart: with equal capacities, and as long as no node leaves, no two neighbouring slots have the same owner.
-// A join takes a few times the number of slots.
+// Each node owns slots in proportion to its capacity, to within one slot. A join moves slots only to the new node, and
+// a leave only from the departing node. Which slots move depends only on the table's history. Each node's slots are
+// spread out: with equal capacities, and as long as no node has left, no two adjacent slots have the same owner. The
+// cost of a join is a small multiple of the number of slots.
 class SlotTable {
 public:
     explicit SlotTable(std::size_t slots) : owners_(slots, no_node) {}
@@ -25,20 +25,20 @@ public:
     // The new node gets the next number.
     KVILT_DECL void join(double capacity);
 
-    // The number of the node is not used again. At least one other node must remain.
+    // Node numbers are never reused. At least one other node must remain.
     KVILT_DECL void leave(NodeId node);
 
 private:
-    // How far to look for slots of the same owner. The replicas of a shard are in neighbouring slots.
+    // How far to search for slots with the same owner. A shard's replicas are in adjacent slots.
     static constexpr std::size_t apart_max = 8;
 
-    KVILT_DECL std::vector<std::size_t> shares_of_present() const;
+    KVILT_DECL std::vector<std::size_t> current_shares() const;
 
-    // Takes slots at even distances, to spread those of the new node. Near each position it prefers a slot whose owner
-    // has another one nearby, which spreads the slots of the old nodes.
+    // Takes evenly spaced slots, to spread out the new node. Near each position, it prefers a slot whose owner has
+    // another one nearby, which spreads out the existing nodes too.
     KVILT_DECL void take_slots(NodeId node, const std::vector<std::size_t>& next);
 
-    // Finds a slot near `centre`, but rather far away than beside another slot of `node`.
+    // Finds a slot near `centre`, but accepts a distant one to avoid being adjacent to another slot of `node`.
     KVILT_DECL std::size_t find(NodeId node, std::size_t centre, std::size_t step, const std::vector<std::size_t>& left,
                                 const std::vector<std::size_t>& all) const;
 
@@ -48,11 +48,11 @@ private:
     // Distance to the nearest other slot of `node`, or most + 1 if it is greater than `most`.
     KVILT_DECL std::size_t distance(std::size_t slot, NodeId node, std::size_t most) const noexcept;
 
-    // Gives each remaining node its new share, in slots that are far from its others.
+    // Hands the node's slots to the remaining nodes, choosing for each slot a node with no other slot nearby.
     KVILT_DECL void release_slots(NodeId node, const std::vector<std::size_t>& next);
 
     std::vector<NodeId> owners_;
-    std::vector<double> capacities_{}; // 0: the node has left
+    std::vector<double> capacities_{}; // 0 if the node has left
     std::vector<std::size_t> shares_{};
     PlacementVersion version_ = 0;
 };

@@ -7,7 +7,7 @@ namespace kvilt::partition {
 
 KVILT_DECL void SlotTable::join(double capacity) {
     capacities_.push_back(capacity);
-    std::vector<std::size_t> next = shares_of_present();
+    std::vector<std::size_t> next = current_shares();
     const NodeId node{static_cast<std::uint32_t>(shares_.size())};
     if (node.number == 0)
         owners_.assign(owners_.size(), node);
@@ -19,13 +19,13 @@ KVILT_DECL void SlotTable::join(double capacity) {
 
 KVILT_DECL void SlotTable::leave(NodeId node) {
     capacities_[node.number] = 0;
-    std::vector<std::size_t> next = shares_of_present();
+    std::vector<std::size_t> next = current_shares();
     release_slots(node, next);
     shares_ = std::move(next);
     ++version_;
 }
 
-KVILT_DECL std::vector<std::size_t> SlotTable::shares_of_present() const {
+KVILT_DECL std::vector<std::size_t> SlotTable::current_shares() const {
     std::vector<double> present;
     for (const double capacity : capacities_)
         if (capacity > 0) present.push_back(capacity);
@@ -75,8 +75,7 @@ KVILT_DECL std::size_t SlotTable::best_within(NodeId node, std::size_t centre, s
         const std::size_t donor = owners_[slot].number;
         if (owners_[slot] == node || left[donor] == 0) continue;
         if (apart > 1 && distance(slot, node, apart - 1) < apart) continue;
-        // Prefer the slot whose owner has another slot nearest; among equals, the owner that still has most to
-        // give.
+        // Prefer the slot whose owner has another slot closest. Break ties by who has the most left to give.
         const double cost = static_cast<double>(distance(slot, owners_[slot], apart_max)) -
                             static_cast<double>(left[donor]) / static_cast<double>(all[donor]);
         if (best < slots() && cost >= best_cost) continue;

@@ -1,4 +1,4 @@
-// Finds a key among sorted splits without comparing whole strings.
+// Locates a key among sorted split keys, usually without comparing whole strings.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -12,11 +12,11 @@
 
 namespace kvilt::partition::detail {
 
-// Keeps eight bytes of each split, behind the bytes that all splits begin with. These numbers have the order of the
-// splits, and lie side by side in memory. Only splits whose eight bytes are those of the key are compared as a whole.
+// For each split key, stores the eight bytes that follow the prefix common to all splits. These heads sort like the
+// splits and are contiguous in memory. Full keys are compared only when their heads are equal.
 class SplitIndex {
 public:
-    // `splits` are ascending. Call it again when they have changed.
+    // `splits` must be in ascending order. Rebuild the index whenever they change.
     explicit SplitIndex(const std::vector<std::string>& splits) {
         if (splits.empty()) return;
         const std::string& first = splits.front();
@@ -27,7 +27,7 @@ public:
         for (const std::string& split : splits) heads_.push_back(head_of(Bytes(split).substr(common_.size())));
     }
 
-    // How many of the splits are not above `key`. They must be those that the index was made of.
+    // Returns the number of splits that are at most `key`. `splits` must be the keys that the index was built from.
     std::size_t place_of(const std::vector<std::string>& splits, Bytes key) const noexcept {
         if (const int order = key.substr(0, common_.size()).compare(common_); order != 0) [[unlikely]]
             return order < 0 ? 0 : splits.size();
@@ -42,7 +42,7 @@ public:
     }
 
 private:
-    // The first eight bytes, as a number with the order of strings. Zeros stand for missing ones.
+    // Returns the first eight bytes as a big-endian number, padded with zeros.
     static std::uint64_t head_of(Bytes text) noexcept {
         std::uint64_t head = 0;
         if (text.size() >= sizeof head) [[likely]]
@@ -52,7 +52,7 @@ private:
         return coding::byte_swap(head);
     }
 
-    // How many heads are below this one. Without branches, which could not be predicted.
+    // Counts the heads that are less than `head`. Branch-free, because the branches would be unpredictable.
     std::size_t below(std::uint64_t head) const noexcept {
         const std::uint64_t* begin = heads_.data();
         for (std::size_t count = heads_.size(); count > 0;) {

@@ -17,7 +17,7 @@ struct Endpoint {
     }
     friend bool operator==(const Endpoint&, const Endpoint&) = default;
 
-    // The port is behind the last colon. The host may be empty: servers use this in their answers.
+    // Splits at the last colon. The host may be empty, as it is in some server replies.
     static Endpoint split(Bytes text) {
         const std::size_t colon = std::min(text.rfind(':'), text.size());
         Bytes host = text.substr(0, colon);
@@ -25,11 +25,11 @@ struct Endpoint {
         return {std::string(host), std::string(text.substr(std::min(colon + 1, text.size())))};
     }
 
-    // For endpoints that a user has written. Errc::invalid_option: host or port is missing.
+    // Parses a user-supplied endpoint. Fails with Errc::invalid_option if the host or port is missing.
     static Result<Endpoint> parse(Bytes text) {
         Endpoint endpoint = split(text);
         const bool is_number = endpoint.port.find_first_not_of("0123456789") == std::string::npos;
-        const bool is_host = !endpoint.host.empty() && endpoint.host.find('/') == std::string::npos; // and no URL
+        const bool is_host = !endpoint.host.empty() && endpoint.host.find('/') == std::string::npos; // rejects URLs
         if (is_host && !endpoint.port.empty() && endpoint.port.size() <= 5 && is_number) return endpoint;
         return failure(Errc::invalid_option, "open store",
                        "the endpoint \"" + std::string(text) + "\" must be a host and a port, as in \"10.0.0.1:6379\"");

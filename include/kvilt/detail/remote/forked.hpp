@@ -1,4 +1,4 @@
-// The error for a store on other machines that a forked child has inherited.
+// Rejects calls on a remote store that a child process inherited through fork().
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -6,14 +6,14 @@
 
 namespace kvilt::remote {
 
-/// @retval Errc::closed This process is a forked child of the one that opened the store.
+// Fails with Errc::closed if this process is a forked child of the one that opened the store.
 inline Result<void> check_connected_here(const kvilt::detail::CreatorProcess& creator) {
     if (creator.is_current()) [[likely]]
         return {};
-    // "Open it again here" would be wrong for etcd: see etcd::RpcLibrary.
+    // Advising the user to reopen the store in the child would be wrong for etcd: see etcd::RpcLibrary.
     return failure(Errc::closed, "use store",
-                   "the parent process opened it before fork(), and its connections cannot be shared: fork first, then "
-                   "open the store in each process");
+                   "the parent process opened the store before fork(), and its connections cannot be shared: fork "
+                   "first, then open the store in each process");
 }
 
 } // namespace kvilt::remote

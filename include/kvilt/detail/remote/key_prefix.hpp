@@ -1,12 +1,14 @@
-// Keeps stores apart that share servers, even if the prefix of one starts with the prefix of another.
+// Isolates stores that share servers, even if one store's prefix starts with another's.
 //
 // In the plain layout, key "2x" of the store "shop" and key "x" of the store "shop2" have the same name on the server.
-// The terminated layout inserts a terminator behind the prefix. Invariants:
-//  1. No prefix contains `reserved_word`, and no suffix of that word is also a prefix of it. So the key spaces of two
-//     terminated stores are disjoint, and a plain store can recognize the keys of every terminated store.
-//  2. The first open() records the layout with a compare-and-set, so all clients agree on it, even while the store is
-//     empty.
-//  3. A store that already has plain keys stays plain. Opening never moves or hides its data.
+// The terminated layout avoids this by inserting a terminator after the prefix.
+//
+// Invariants:
+//   1. No prefix contains `reserved_word`, and no suffix of that word is also a prefix of it. The key spaces of two
+//      terminated stores are therefore disjoint, and a plain store can recognize the keys of every terminated store.
+//   2. The first open() records the layout with a compare-and-set, so all clients agree on it, even while the store is
+//      empty.
+//   3. A store that already has plain keys stays plain. Opening never moves or hides its data.
 // docs/formats/remote.md
 #pragma once
 
@@ -27,17 +29,17 @@ namespace kvilt::remote {
 inline constexpr Bytes reserved_word("#kvilt:");
 inline constexpr Bytes prefix_terminator("#kvilt:keys/");
 
-/// Follows `Options::prefix` in the name of the layout record. No row has this key: eight bytes would follow FF.
+// The layout record is stored at `Options::prefix` plus this key. A row key would have eight bytes after 0xFF.
 inline constexpr Bytes layout_key("\xffkvilt:m\xfflayout");
 inline constexpr Bytes plain_layout("plain");
 inline constexpr Bytes terminated_layout("terminated");
 
-/// The bytes that precede every key of a store on the server.
+// The bytes that precede every key of a store on the server.
 struct KeyPrefix {
     std::string bytes{};
-    bool shared = false; ///< Names that start with `bytes` may belong to stores with other prefixes.
+    bool shared = false; // names that start with `bytes` may belong to other stores
 
-    /// Returns false for layout records and for keys of terminated stores. `key` is a name without `bytes`.
+    // Returns false for layout records and for keys of terminated stores. `key` is a name without `bytes`.
     bool owns(Bytes key) const noexcept {
         if (!shared) return key != layout_key;
         if (is_row_key(key)) return key != layout_key;
@@ -45,8 +47,8 @@ struct KeyPrefix {
                completed_bytes(prefix_terminator, key) == 0 && completed_bytes(layout_key, key) == 0;
     }
 
-    /// If `word` begins within `bytes` and ends within `key`, returns how many of its bytes are in `key`; otherwise 0.
-    /// For example, the store "shop#" finds the key "x" of the terminated store "shop" as "kvilt:keys/x".
+    // If `word` straddles the boundary between `bytes` and `key`, returns how many of its bytes are in `key`, and
+    // otherwise 0. For example, the store "shop#" sees the key "x" of the terminated store "shop" as "kvilt:keys/x".
     std::size_t completed_bytes(Bytes word, Bytes key) const noexcept {
         for (std::size_t split = 1; split < word.size(); ++split)
             if (key.starts_with(word.substr(split)) && Bytes(bytes).ends_with(word.substr(0, split)))
@@ -54,41 +56,41 @@ struct KeyPrefix {
         return 0;
     }
 
-    /// @retval Errc::invalid_argument The key would have a name that is reserved for another store.
+    // Fails with Errc::invalid_argument if the key's name on the server is reserved for another store.
     Result<void> check_owns(Bytes key) const {
         if (!shared || owns(key)) [[likely]]
             return {};
         return failure(Errc::invalid_argument, "use key",
-                       "the prefix and this key form a name with \"#kvilt:\", which belongs to another store: use "
-                       "another key");
+                       "the prefix and this key form a name that contains \"#kvilt:\", which is reserved for other "
+                       "stores: use another key");
     }
 };
 
-/// If `key` is the layout record, the catalogue or a row of a store with a longer prefix, returns the additional bytes
-/// of that prefix.
+// If `key` is the layout record, the catalogue or a row of a store with a longer prefix, returns the additional bytes
+// of that prefix.
 inline std::optional<Bytes> nested_prefix_of(Bytes key) noexcept {
     const std::size_t at = key.find(row_marker);
     if (at == 0 || at == Bytes::npos) return std::nullopt;
     return key.substr(0, at);
 }
 
-/// @retval Errc::invalid_option The prefix could reach into the key space of a terminated store.
+// Fails with Errc::invalid_option if the prefix could reach into the key space of a terminated store.
 inline Result<void> check_prefix(Bytes prefix) {
     if (prefix.find(reserved_word) == Bytes::npos) return {};
     return failure(Errc::invalid_option, "open store", "\"#kvilt:\" is reserved: choose a .prefix without it");
 }
 
-/// Determines the layout of a store while it is being opened.
-///
-/// `Backend` reads and writes under the unmodified prefix. `List` is called as list(visit); it calls visit(Bytes key)
-/// for each name under that prefix, in any order, until visit returns Visit::stop, and returns a Result<void>.
+// Determines the layout of a store while it is being opened.
+//
+// `Backend` reads and writes under the unmodified prefix. `List` is called as list(visit); it calls visit(Bytes key)
+// for each name under that prefix, in any order, until visit returns Visit::stop, and returns a Result<void>.
 template <class Backend, class List>
 class LayoutChooser {
 public:
     LayoutChooser(Backend& backend, List list) : backend_(backend), list_(std::move(list)) {}
 
-    /// Costs one read. The first call for a store adds one write and, unless the prefix ends with '/' or ':', lists the
-    /// keys under the prefix.
+    // Costs one read. The first call for a store adds one write and, unless the prefix ends with '/' or ':', lists the
+    // keys under the prefix.
     Result<KeyPrefix> choose(const std::string& prefix, KeyLayout wanted) {
         const bool automatic = wanted == KeyLayout::automatic;
         const auto result = [&](Bytes layout) {
@@ -99,7 +101,7 @@ public:
             KVILT_TRY_ASSIGN(layout, find_or_record(prefix));
             if (layout == plain_layout || layout == terminated_layout) return result(layout);
             return failure(Errc::incompatible, "open store",
-                           "the store has a key layout that this version of kvilt does not know: use a newer version");
+                           "this version of kvilt does not recognize the store's key layout: use a newer version");
         }
         const Bytes layout = wanted == KeyLayout::terminated ? terminated_layout : plain_layout;
         // Here the record only announces the store to others, so a user who cannot write it may still open the store.
@@ -120,7 +122,7 @@ private:
                                    detected.error().subject,
                                detected.error().os_code);
             const Result<bool> written = record(*detected);
-            if (written && !*written) continue; // another client was faster
+            if (written && !*written) continue; // another client recorded it first
             // Read-only users and full servers must not prevent reading.
             if (written || written.error().os_code == EACCES || written.error() == Errc::full)
                 return std::string(*detected);

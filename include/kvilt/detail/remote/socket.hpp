@@ -1,4 +1,4 @@
-// A TCP connection whose calls end at a time limit. It raises no signals.
+// A TCP connection with time limits. It never raises SIGPIPE.
 #pragma once
 
 #include <kvilt/detail/remote/endpoint.hpp>
@@ -17,7 +17,7 @@
 
 namespace kvilt::remote {
 
-// What a call to the system has done. `error` is an errno or 0. Without an error, 0 bytes mean that the other side has
+// The result of a send or receive. `error` is an errno value or 0. Zero bytes without an error means that the peer
 // closed the connection.
 struct Transfer {
     std::size_t bytes = 0;
@@ -26,7 +26,7 @@ struct Transfer {
     bool would_block() const noexcept { return error == EAGAIN || error == EWOULDBLOCK; }
 };
 
-// For one thread at a time.
+// Not thread-safe.
 class Socket {
 public:
     Socket() = default;
@@ -40,7 +40,7 @@ public:
         if (descriptor_ != -1) ::close(descriptor_);
     }
 
-    // Tries all addresses of the host. Looking up a name may take longer than `until`. Errc::unavailable.
+    // Tries each of the host's addresses. Name resolution may overrun `until`. Fails with Errc::unavailable.
     static Result<Socket> connect(const Endpoint& to, const TimeLimit& until) {
         addrinfo hints{};
         hints.ai_socktype = SOCK_STREAM;
@@ -59,14 +59,14 @@ public:
         return connected;
     }
 
-    // These two do not wait.
+    // send() and receive() never block.
     Transfer send(Bytes bytes) noexcept {
         return transfer([&] { return ::send(descriptor_, bytes.data(), bytes.size(), no_signal | MSG_DONTWAIT); });
     }
     Transfer receive(char* to, std::size_t bytes_max) noexcept {
         return transfer([&] { return ::recv(descriptor_, to, bytes_max, MSG_DONTWAIT); });
     }
-    // Waits at most as long as set_wait() says. A signal ends the wait: restarting it would also restart the timeout.
+    // Blocks for at most the set_wait() timeout. A signal ends the wait, because a restart would reset the timeout.
     Transfer receive_or_wait(char* to, std::size_t bytes_max) noexcept {
         const ssize_t bytes = ::recv(descriptor_, to, bytes_max, 0);
         if (bytes >= 0) return {static_cast<std::size_t>(bytes), 0};
@@ -80,7 +80,7 @@ public:
         ::setsockopt(descriptor_, SOL_SOCKET, SO_RCVTIMEO, &time, sizeof time);
     }
 
-    // Waits for POLLIN or POLLOUT. Returns false if the time is over.
+    // Waits for POLLIN or POLLOUT. Returns false on timeout.
     bool wait(short events, const TimeLimit& until) const {
         for (;;) {
             pollfd one{descriptor_, events, 0};
@@ -90,7 +90,7 @@ public:
         }
     }
 
-    // What the other side has sent without being asked: `none`, some bytes, or the end of the connection.
+    // Peeks for unsolicited input from the peer: nothing, some bytes, or the end of the connection.
     enum class Pending { none, bytes, end };
     Pending pending() const noexcept {
         char one = 0;
@@ -103,7 +103,7 @@ private:
 #if defined(MSG_NOSIGNAL)
     static constexpr int no_signal = MSG_NOSIGNAL;
 #else
-    static constexpr int no_signal = 0; // SO_NOSIGPIPE does it
+    static constexpr int no_signal = 0; // SO_NOSIGPIPE is used instead
 #endif
 
     template <class Call>

@@ -1,4 +1,4 @@
-// Until when a call to other machines may last.
+// The deadline of a remote call.
 #pragma once
 
 #include <algorithm>
@@ -16,14 +16,14 @@ public:
     Clock::duration left() const { return std::max(end_ - Clock::now(), Clock::duration::zero()); }
     bool passed() const { return Clock::now() >= end_; }
 
-    // For a part of the call. Is not later than this limit.
+    // Returns a limit for one step of the call, never later than this limit.
     TimeLimit at_most(Clock::duration from_now) const {
         TimeLimit part(from_now);
         part.end_ = std::min(part.end_, end_);
         return part;
     }
 
-    // As poll() wants it: rounded up, so that a wait does not end too early.
+    // The remaining time for poll(), rounded up so that the wait does not end early.
     int left_ms() const {
         const auto milliseconds = std::chrono::ceil<std::chrono::milliseconds>(left()).count();
         return static_cast<int>(std::min<decltype(milliseconds)>(milliseconds, 1'000'000'000));

@@ -25,8 +25,9 @@ Result<bool> use_value(const Cell& cell, Use&& use) {
         return true;
     } else {
         return failure(Errc::siblings, "read",
-                       std::to_string(values) + " concurrent values: take them with fetch(), and put one with its "
-                                                "context, or give conflict::VectorClock a merge");
+                       std::to_string(values) +
+                           " concurrent values: read them with fetch() and put() the resolved value with the returned "
+                           "context, or give conflict::VectorClock a merge function");
     }
 }
 
@@ -36,7 +37,7 @@ Result<bool> use_value_of([[maybe_unused]] Bytes key, const Cell& cell, Use&& us
     if constexpr (!C::total_order)
         if (is_in_catalogue(key) && C::values(cell) > 1)
             return failure(Errc::siblings, "read",
-                           "the catalogue has concurrent versions: call map_names(), which merges them");
+                           "the catalogue has concurrent versions: call map_names() to merge them");
     return use_value<C>(cell, use);
 }
 

@@ -384,7 +384,7 @@ public:
             KVILT_TRY_ASSIGN(engine, opening_.open_engine(node, false));
             return opening_.admit(node, *engine);
         }
-        return failure(Errc::not_found, "open node", "its data was only in memory");
+        return failure(Errc::not_found, "open node", "the node kept its data only in memory");
     }
     // Opens a node with the data on its disk. Errc::not_found or corruption: it must be rebuilt.
     Result<std::unique_ptr<Node>> open_existing(NodeId node) {
@@ -459,7 +459,7 @@ public:
                 entered = std::min(entered, member.metadata().fence_epoch());
                 front_->learn_fence_epoch(member.metadata().fence_epoch()); // the next one is new
             });
-            if (!ready) return failure(Errc::unavailable, "purge", "a node is down, or stores hints");
+            if (!ready) return failure(Errc::unavailable, "purge", "a node is down or has undelivered hints");
         }
         KVILT_TRY(begin_generation()); // so that an older backup of a node is recognised: it has the purged keys
         std::optional<typename Gate::Closed> closed; // no request may run into the fence
@@ -655,12 +655,11 @@ private:
     Result<void> repair_all_pairs() {
         const Result<void> repaired = exchange_all_pairs();
         if (repaired) return {};
-        return failure(
-            Errc::unavailable, "open store",
-            "earlier writes have fewer replicas than reads rely on now, and all nodes must be running to repair "
-            "that (" +
-                repaired.error().message() +
-                "): open the store with its former policies, and repair or rebuild the nodes first");
+        return failure(Errc::unavailable, "open store",
+                       "existing data is on fewer replicas than the new read quorum requires, and repairing it needs "
+                       "all nodes to be running (" +
+                           repaired.error().message() +
+                           "): open the store with its previous policies and repair or rebuild the nodes first");
     }
 
     // Delivers hints that were stored before the ring was opened, and prunes long stamps. repair() does later what

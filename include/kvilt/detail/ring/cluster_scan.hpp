@@ -201,8 +201,8 @@ private:
         std::erase_if(cursor.page.pairs, [](const auto& pair) { return is_row_key(pair.first); });
         if (!cursor.from) return;
         const Bytes from = *cursor.from;
-        if (reverse_ ? from > row_marker && from <= behind_rows : is_row_key(from))
-            cursor.from.emplace(reverse_ ? row_marker : behind_rows);
+        if (reverse_ ? from > row_marker && from <= rows_end : is_row_key(from))
+            cursor.from.emplace(reverse_ ? row_marker : rows_end);
     }
 
     bool before(const PageCursor& a, const PageCursor& b) const noexcept {

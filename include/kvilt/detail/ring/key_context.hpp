@@ -47,7 +47,7 @@ inline Result<Bytes> unbind_context(Bytes key, Bytes bound) {
             return context;
     }
     return failure(Errc::invalid_argument, "write",
-                   "the context does not come from a read of this key: fetch the key, and pass its context unchanged");
+                   "the context does not come from a read of this key: fetch() the key and pass its context unchanged");
 }
 
 } // namespace kvilt::cluster

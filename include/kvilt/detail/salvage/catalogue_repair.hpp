@@ -1,4 +1,4 @@
-// Makes the catalogue of maps and tables agree with the rows that a salvage has copied.
+// Reconciles the catalogue of maps and tables with the rows that salvage has copied.
 // docs/formats/maps.md
 #pragma once
 
@@ -14,24 +14,24 @@
 
 namespace kvilt::salvaging {
 
-// Two things must hold afterwards:
-//   1. No index is readable whose entries, or whose table's rows, may be lost or stale.
-//   2. No new collection or index gets the number of keys that the catalogue does not know, or it would adopt them.
-//      Numbers derive from generations, so all generations leap beyond those that may have been lost.
+// Invariants after the repair:
+//   1. An index is disabled if any of its entries, or any rows of its table, may be lost or stale.
+//   2. No new collection or index can get a number that orphaned keys still use, because it would adopt those keys.
+//      Numbers are derived from generations, so every generation jumps past any that may have been lost.
 class CatalogueRepair {
 public:
-    // Call it for each record that is copied.
+    // Must be called for each record that is copied.
     KVILT_DECL Result<void> observe(const Record& record);
 
-    // Takes from a record of this store or of an older copy those parts of the catalogue that are not known yet.
+    // Adds any catalogue data in `record` that is not yet known. The record may come from an older copy of the store.
     KVILT_DECL Result<void> add_missing(const Record& record);
 
     KVILT_DECL static bool touches_catalogue(const SalvageLoss& loss);
 
-    // Whether there are rows whose entry may have been among the losses.
+    // Whether there are orphaned rows whose catalogue entry may be among the losses.
     KVILT_DECL bool lost(const SalvageReport& report) const;
 
-    // Returns the pairs to write. Adds the names of collections to the report.
+    // Returns the catalogue keys and values to write, and adds the names of the affected collections to the report.
     KVILT_DECL std::map<std::string, std::string> repair(SalvageReport& report) const;
 
 private:
@@ -45,7 +45,7 @@ private:
     std::map<std::string, collections::CatalogueEntry> entries_{};
     collections::CatalogueRoot root_{}; // without names
     bool has_root_ = false;
-    std::set<std::uint64_t> numbers_{}; // of the collections and indexes that have keys
+    std::set<std::uint64_t> numbers_{}; // the collections and indexes that have keys
 };
 
 } // namespace kvilt::salvaging

@@ -1,4 +1,4 @@
-// Reads a file of a damaged store, for salvage.
+// Reads a file from a damaged store, tolerating bad sectors.
 #pragma once
 
 #include <kvilt/env/file_system.hpp>
@@ -10,9 +10,9 @@
 
 namespace kvilt::salvaging {
 
-// Sectors that the device cannot read come back as zeros, which no checksum accepts, and a missing file is empty. Other
-// errors, such as a lack of permission, say nothing about the data and are returned. Nothing is mapped, because a bad
-// sector would then raise SIGBUS.
+// Unreadable sectors come back as zeros, which fail every checksum, and a missing file reads as empty. Other errors,
+// such as missing permissions, say nothing about the data and are returned to the caller. The file is never mapped,
+// because a bad sector would raise SIGBUS.
 class DamagedFile {
 public:
     static Result<DamagedFile> open(FileSystem& files, const std::string& path) {
@@ -47,7 +47,7 @@ private:
     std::uint64_t size_ = 0;
 };
 
-// The first `bytes_max` bytes of a file. The default is the most that a WAL segment or a manifest can address.
+// Reads up to `bytes_max` bytes of a file. The default is the largest size that a WAL segment or manifest can have.
 inline Result<std::string> read_file(FileSystem& files, const std::string& path,
                                      std::uint64_t bytes_max = 0xffff'fff0) {
     KVILT_TRY_ASSIGN(file, DamagedFile::open(files, path));

@@ -1,4 +1,4 @@
-// Finds out which files make up a damaged engine, with as much of its manifest as can be read.
+// Determines which files make up a damaged engine, using whatever part of its manifest is readable.
 // docs/formats/manifest.md
 #pragma once
 
@@ -14,21 +14,21 @@
 
 namespace kvilt::salvaging {
 
-// All valid frames of file `number`, wherever they begin.
+// Returns every valid frame in file `number`, resynchronizing after damage.
 KVILT_DECL std::vector<Frame> find_frames(Bytes file, std::uint64_t identity, std::uint32_t number);
 
-// The files in the directory of one engine, or in the directory above the shards.
+// The files in one engine's directory, or in the parent directory of the shards.
 class Inventory {
 public:
-    // Errc::incompatible: a backup, an unfinished copy, or a later format. A missing directory has no files.
+    // Fails with Errc::incompatible for a backup, an unfinished copy or a newer format. A missing directory is empty.
     KVILT_DECL static Result<Inventory> take(const Environment& environment, const std::string& directory);
 
     std::string directory{};
-    engine::ManifestState manifest{};              // without formats if not even those could be read
+    engine::ManifestState manifest{};              // its formats are empty if nothing was readable
     bool lists_all_files = false;                  // whether `manifest` says which files are live
     std::vector<std::string> logs{};               // paths
     std::map<std::uint64_t, std::string> tables{}; // paths by number
-    std::size_t shard_directories = 0;             // one more than the highest number in a name "shard-N"
+    std::size_t shard_directories = 0;             // one more than the highest N of any "shard-N"
     bool has_clock = false;
 
     KVILT_DECL bool empty() const noexcept;
@@ -36,21 +36,22 @@ public:
 private:
     Inventory(FileSystem& files, std::string path) : directory(std::move(path)), files_(&files) {}
 
-    KVILT_DECL static std::optional<std::uint32_t> number_behind(Bytes prefix, Bytes name);
+    KVILT_DECL static std::optional<std::uint32_t> number_after(Bytes prefix, Bytes name);
 
     KVILT_DECL Result<void> list();
 
     std::string manifest_path(std::uint32_t number) const { return directory + "/" + engine::manifest_name(number); }
 
-    // Every checksum depends on the identity of the store, and every header and footer has it. One whose own checksum
-    // fails still gets a small vote, because its damage is probably elsewhere. A wrong result validates nothing.
+    // Every checksum depends on the store's identity, which every header and footer contains, so they vote on it. A
+    // header that fails its own checksum still gets a small vote, because the damage is probably in another field. A
+    // wrong result is harmless: no checksum will match.
     KVILT_DECL Result<void> elect_identity();
 
-    // Applies every edit of which the frame or its copy is intact. Needs neither CURRENT nor the header of the file.
+    // Applies every edit whose frame or backup copy is intact. Needs neither CURRENT nor the file header.
     KVILT_DECL Result<void> replay(std::uint32_t number);
 
     FileSystem* files_;
-    std::vector<std::uint32_t> manifests_{}; // their numbers, ascending
+    std::vector<std::uint32_t> manifests_{}; // file numbers, ascending
 };
 
 } // namespace kvilt::salvaging

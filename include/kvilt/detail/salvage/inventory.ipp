@@ -22,7 +22,8 @@ KVILT_DECL Result<Inventory> Inventory::take(const Environment& environment, con
     KVILT_TRY_ASSIGN(current, read_file(files, engine::Manifest::current_path(directory), 64));
     if (engine::Manifest::is_marked(current))
         return failure(Errc::incompatible, "salvage",
-                       directory + " is a backup or an unfinished copy, not a store: restore it, or copy again");
+                       directory +
+                           " is a backup or an unfinished copy, not a store: restore the backup, or repeat the copy");
     const auto manifest = engine::Manifest::read(environment, directory);
     if (!manifest && manifest.error() == Errc::incompatible) return std::unexpected(manifest.error());
     if (manifest) {
@@ -40,7 +41,7 @@ KVILT_DECL bool Inventory::empty() const noexcept {
     return manifests_.empty() && logs.empty() && tables.empty() && shard_directories == 0;
 }
 
-KVILT_DECL std::optional<std::uint32_t> Inventory::number_behind(Bytes prefix, Bytes name) {
+KVILT_DECL std::optional<std::uint32_t> Inventory::number_after(Bytes prefix, Bytes name) {
     if (!name.starts_with(prefix)) return std::nullopt;
     std::uint32_t number = 0;
     const auto parsed = std::from_chars(name.data() + prefix.size(), name.data() + name.size(), number);
@@ -57,8 +58,8 @@ KVILT_DECL Result<void> Inventory::list() {
             Bytes(name).substr(0, name.ends_with(table_file::new_table_suffix) ? name.rfind('.') : name.npos);
         if (const auto table = table::number_of(stem)) tables.emplace(*table, path);
         if (log::detail::segment_file_number(name)) logs.push_back(path);
-        if (const auto number = number_behind("manifest-", name)) manifests_.push_back(*number);
-        if (const auto shard = number_behind("shard-", name))
+        if (const auto number = number_after("manifest-", name)) manifests_.push_back(*number);
+        if (const auto shard = number_after("shard-", name))
             shard_directories = std::max(shard_directories, std::size_t{*shard} + 1);
         has_clock = has_clock || name == "CLOCK";
     }
@@ -95,8 +96,8 @@ KVILT_DECL Result<void> Inventory::replay(std::uint32_t number) {
     KVILT_TRY_ASSIGN(bytes, read_file(*files_, manifest_path(number)));
     manifest = {.identity = manifest.identity};
     lists_all_files = true;
-    std::size_t applied = 0;                   // where the last edit begins
-    std::size_t frame_end = FileHeader::bytes; // of its first frame; version 0.1.0 wrote no copy behind that
+    std::size_t applied = 0;                   // the offset of the last edit applied
+    std::size_t frame_end = FileHeader::bytes; // the end of its first frame; kvilt 0.1.0 wrote no copy after it
     std::size_t copy_end = FileHeader::bytes;
     for (const Frame& frame : find_frames(bytes, manifest.identity, number)) {
         const std::size_t begin = frame.kind == FrameKind::copy ? frame.synced.offset : frame.position.offset;

@@ -1,4 +1,4 @@
-// Finds the intact frames of a write-ahead log (WAL), and the commits that are missing between them.
+// Finds the intact frames of a write-ahead log (WAL), and works out which commits are missing between them.
 // docs/formats/log.md
 #pragma once
 
@@ -13,22 +13,23 @@
 
 namespace kvilt::salvaging {
 
-// One shard's part of a commit over several shards.
+// One shard's part of a cross-shard commit.
 struct CommitPart {
     cluster::BatchParts all{};
     SalvageLoss if_incomplete{};
 };
 
-// Unlike recovery it continues behind a gap, since each frame has a checksum of its own. Keeps the segments in memory.
+// Unlike recovery, the scanner continues past a gap, which is safe because each frame has its own checksum. It keeps
+// all segments in memory.
 class LogScanner {
 public:
-    // Commits up to `flushed` are in SSTables, and are skipped. `cleaned`: the store has no SSTables.
+    // Skips commits up to `flushed`, which are in SSTables. `cleaned` means that the store has no SSTables.
     LogScanner(FileSystem& files, const Inventory& inventory, Sequence flushed, bool cleaned)
         : files_(&files), inventory_(&inventory), flushed_(flushed), cleaned_(cleaned), last_commit_(flushed) {}
 
     KVILT_DECL Result<void> run();
 
-    std::vector<Record> records{}; // in the order of the log; they point into this object
+    std::vector<Record> records{}; // in log order; they point into this object
     std::vector<RangeTombstone> range_tombstones{};
     std::vector<CommitPart> parts{};
     std::vector<SalvageLoss> losses{};
@@ -49,17 +50,17 @@ private:
 
     KVILT_DECL Result<Segment> read_segment(const std::string& path) const;
 
-    // A failed rotation leaves a second file with the same number, which has no frames.
+    // A failed rotation leaves behind a second file with the same number and no frames.
     KVILT_DECL void add(SegmentNumber number, Segment segment);
 
-    // The checksum of a frame depends on the number of its segment, which was in the header. So this tries all likely
-    // numbers, the highest first, because a recycled file also has frames of its former segments.
+    // A frame's checksum depends on its segment number, which was in the lost header. So this tries all likely numbers,
+    // highest first, because a recycled file still contains frames from its earlier segments.
     KVILT_DECL Result<void> load_headerless(const std::string& path);
 
-    // The segments that must exist: the listed ones, and unlisted ones before the last that does exist.
+    // Returns the segments that must exist: those in the manifest, and unlisted ones that precede an existing segment.
     KVILT_DECL std::set<SegmentNumber> expected() const;
 
-    // Where the manifest or the next segment says that a segment ends; 0 if neither does.
+    // Returns the end of a segment according to the manifest or the next segment's header, or 0 if neither knows.
     KVILT_DECL std::size_t known_end(SegmentNumber number) const;
 
     KVILT_DECL void walk(SegmentNumber number, const Segment& segment);
@@ -71,8 +72,8 @@ private:
 
     KVILT_DECL void add_gap(const std::string& path, std::size_t offset, Bytes bytes);
 
-    // The gaps since the last readable commit held the commits up to `last`. If there are none, they held no records at
-    // all, unless the cleaner has copied some.
+    // Attributes the missing commits up to `last` to the gaps since the last readable commit. If no commits are
+    // missing, the gaps held no records, unless the log cleaner had copied some there.
     KVILT_DECL void close_gaps(Sequence last);
 
     FileSystem* files_;

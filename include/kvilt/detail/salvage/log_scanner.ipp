@@ -30,7 +30,7 @@ KVILT_DECL Result<void> LogScanner::load() {
         KVILT_TRY_ASSIGN(first, read_file(*files_, path, FileHeader::bytes));
         const auto header = FileHeader::read(first, "log");
         if (header && header->version != log::detail::segment_format_version)
-            return failure(Errc::incompatible, "salvage", path + " was written by a later version of kvilt");
+            return failure(Errc::incompatible, "salvage", path + " was written by a newer version of kvilt");
         if (!header) headerless.push_back(path);
         if (!header || header->identity != identity() || !counts(header->number)) continue;
         KVILT_TRY_ASSIGN(segment, read_segment(path));
@@ -76,7 +76,7 @@ KVILT_DECL Result<void> LogScanner::load_headerless(const std::string& path) {
 }
 
 KVILT_DECL std::set<SegmentNumber> LogScanner::expected() const {
-    constexpr SegmentNumber gap_max = 64; // missing segments in a row are one loss anyway
+    constexpr SegmentNumber gap_max = 64; // consecutive missing segments count as one loss anyway
     std::set<SegmentNumber> numbers;
     if (!inventory_->lists_all_files) return numbers;
     for (const SealedSegment& sealed : state().sealed) numbers.insert(sealed.number);
@@ -99,7 +99,7 @@ KVILT_DECL void LogScanner::walk(SegmentNumber number, const Segment& segment) {
     const Bytes bytes = *segment.bytes;
     const std::size_t end = known_end(number);
     std::size_t at = FileHeader::bytes;
-    bool marked = false; // the last frame is a seal or a sync mark, which the next commit would have overwritten
+    bool marked = false; // the last frame is a mark that the next commit would have overwritten
     const auto skip_to = [&](std::size_t next) {
         if (next >= at + commit_bytes_min)
             add_gap(segment.path, at, bytes.substr(std::min(at, bytes.size()), next - at));
@@ -111,14 +111,14 @@ KVILT_DECL void LogScanner::walk(SegmentNumber number, const Segment& segment) {
         at = frame.end();
         marked = frame.records.empty() && frame.kind != FrameKind::seal;
     }
-    // Without a known end, damage to the last commit looks like a torn tail or old content. All three are reported.
+    // If the end is unknown, a damaged last commit looks like a torn write or stale data, so all three are reported.
     const Bytes tail = bytes.substr(std::min(at, bytes.size()), commit_bytes_min);
     if (end != 0)
         skip_to(end);
     else if (!marked && !table_file::zeros(tail))
         skip_to(bytes.size());
     else if (state().reopened.number == number)
-        skip_to(state().reopened.offset); // it was durable up to there
+        skip_to(state().reopened.offset); // the segment was durable up to this offset
 }
 
 KVILT_DECL void LogScanner::take(const Frame& frame, const std::string& path) {

@@ -1,4 +1,4 @@
-// Salvages all shards of a store, given only the formats of its files.
+// Salvages all shards of a store, knowing only the formats of its files.
 // docs/decisions/0056-salvage-merges-by-sequence.md
 #pragma once
 
@@ -21,27 +21,43 @@ namespace salvaging {
 // The properties of a composition that salvage depends on.
 struct Layout {
     engine::Formats formats{};
-    std::vector<std::string> shard_directories{}; // none without shards; an empty name stands for "shard-N"
+    std::vector<std::string> shard_directories{}; // empty if unsharded; an empty name means "shard-N"
     std::size_t catalogue_shard = 0;              // holds map_catalogue_key
     Decompressor decompressor{};
-    bool allows_ttl = true; // false if the composition is known, and cannot open a store that has TTLs
+    bool allows_ttl = true; // false if the composition is known and does not support TTLs
 };
 
 KVILT_DECL std::string format_of(const engine::Formats& formats, Bytes slot);
 
-// Without the formats that a store gets by its use, or by the place of a shard.
+// Removes the formats that depend on how a store was used, or on a shard's position, rather than on its policies.
 KVILT_DECL engine::Formats of_composition(engine::Formats formats);
 
-// The formats in any manifest of the store that can still be read; empty if there is none.
+// Returns the formats from any readable manifest of the store, or an empty list if there is none.
 KVILT_DECL Result<engine::Formats> stored_formats(const Environment& environment, const std::string& directory);
 
+// Salvage
+//
+// Salvage copies everything that is still readable into a new store. For each shard, Inventory lists the files and
+// replays what is left of the manifest, LogScanner and TableScanner extract the intact WAL frames and SSTable blocks,
+// ShardReader merges them, and ShardWriter writes the result. CatalogueRepair then fixes up the maps and tables.
+//
+// Invariants:
+//   1. The original is only read, under a shared lock, so salvage can be repeated.
+//   2. A record is copied only if its frame or block passes its checksum. Checksums cover the store's identity, the
+//      file number and the offset, so stale or misplaced data is never mistaken for live data.
+//   3. The readable version of a key with the highest sequence number wins. If a newer version or a tombstone is lost,
+//      an older value can therefore reappear.
+//   4. Damage that may have cost data is reported as a SalvageLoss. An I/O error that says nothing about the data, such
+//      as a missing permission, fails the salvage instead.
+//   5. The new directory is marked as unfinished until its manifest is written last, so an interrupted salvage never
+//      opens as a store.
 class Salvager {
 public:
     Salvager(Layout layout, SalvageOptions options)
         : layout_(std::move(layout)), options_(std::move(options)), files_(options_.environment.files),
           tables_(format_of(layout_.formats, "table") != "none") {}
 
-    // Call it once. See kvilt::salvage().
+    // May be called only once. See kvilt::salvage().
     KVILT_DECL Result<SalvageReport> run(const std::string& given_from, const std::string& given_to);
 
 private:
@@ -50,28 +66,30 @@ private:
     // Locks the original and checks everything that can be checked before the new directory is created.
     KVILT_DECL Result<std::vector<Inventory>> inspect(const std::string& from, const std::string& to);
 
-    // Under another composition, salvage would leave out files without noticing, or write a store that nobody can open.
+    // With the wrong composition, salvage would silently skip files or write a store that cannot be opened.
     KVILT_DECL Result<void> check_composition(const Inventory& found, bool root) const;
 
-    // Called for each sign that the original has TTLs. Dropping them would make expired values permanent.
+    // Called on any evidence that the original has TTLs. Dropping them would make expired values permanent.
     KVILT_DECL Result<void> found_ttl(const std::string& directory);
 
     KVILT_DECL Result<void> copy_shard(const Inventory& original, const std::string& to);
 
-    // Later commits may have been computed from such a part, so dropping it would not restore a consistent state
-    // either.
+    // Partly lost cross-shard commits are kept and reported. Later commits may depend on the surviving parts, so
+    // dropping those would not restore a consistent state either.
     KVILT_DECL void report_partial_commits();
 
     KVILT_DECL Result<void> write_catalogue(const std::string& from);
 
     KVILT_DECL static bool is_catalogue_record(const Record& record) noexcept;
 
-    // The tool cannot compute the shard of a key for every partition policy, but the catalogue was where a loss is.
+    // The command-line tool cannot compute a key's shard for every partition policy, but a lost catalogue must have
+    // been in a shard with a matching loss.
     KVILT_DECL void locate_lost_catalogue();
 
     KVILT_DECL Result<void> read_older_catalogue();
 
-    // The stored time keeps expired values expired if the system's clock is behind. Without it, that clock counts.
+    // The stored clock keeps expired values expired if the system clock is behind. If it is lost, the system clock is
+    // used.
     KVILT_DECL Result<void> copy_clock(const std::string& from, const std::string& to) const;
 
     Layout layout_;
@@ -81,7 +99,7 @@ private:
     bool expires_ = false;
     std::unique_ptr<DirectoryLock> lock_{};
     std::deque<ShardWriter> writers_{};
-    std::vector<Sequence> highest_{}; // for each shard
+    std::vector<Sequence> highest_{}; // the highest sequence number of each shard
     std::vector<CommitPart> parts_{};
     CatalogueRepair catalogue_{};
     bool found_catalogue_shard_ = false;

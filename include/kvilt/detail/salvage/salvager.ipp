@@ -55,7 +55,8 @@ KVILT_DECL Result<SalvageReport> Salvager::run(const std::string& given_from, co
 
 KVILT_DECL Result<std::vector<Inventory>> Salvager::inspect(const std::string& from, const std::string& to) {
     if (is_within(to, from))
-        return failure(Errc::invalid_argument, "salvage", to + " is inside the damaged store: choose another place");
+        return failure(Errc::invalid_argument, "salvage",
+                       to + " is inside the damaged store: choose another directory");
     KVILT_TRY_ASSIGN(lock, files_->lock(from, LockMode::shared));
     lock_ = std::move(lock);
     KVILT_TRY_ASSIGN(root, Inventory::take(options_.environment, from));
@@ -69,7 +70,7 @@ KVILT_DECL Result<std::vector<Inventory>> Salvager::inspect(const std::string& f
     }
     if (!sharded()) shards.push_back(std::move(root));
     if (std::all_of(shards.begin(), shards.end(), [](const Inventory& one) { return one.empty(); }))
-        return failure(Errc::not_found, "salvage", from + " holds no files of a store");
+        return failure(Errc::not_found, "salvage", from + " contains no store files");
     for (const Inventory& shard : shards)
         if (shard.has_clock || engine::has_format(shard.manifest.formats, engine::expiry_format))
             KVILT_TRY(found_ttl(shard.directory));
@@ -87,8 +88,9 @@ KVILT_DECL Result<void> Salvager::check_composition(const Inventory& found, bool
         for (const auto& [slot, format] : layout_.formats)
             if (!engine::has_format(found.manifest.formats, slot.c_str())) return refuse(" has no " + slot);
     const bool has_records = !found.tables.empty() || !found.logs.empty();
-    if (root && sharded() && has_records) return refuse(" has no shards, or is one shard of a store");
-    if (root && found.shard_directories > layout_.shard_directories.size()) return refuse(" has more shards");
+    if (root && sharded() && has_records) return refuse(" is not sharded, or is a single shard of a store");
+    if (root && found.shard_directories > layout_.shard_directories.size())
+        return refuse(" has more shards than expected");
     if (!tables_ && !found.tables.empty()) return refuse(" has SSTables");
     if (format_of(layout_.formats, "log").empty() && !found.logs.empty()) return refuse(" has a WAL");
     return {};
@@ -148,7 +150,7 @@ KVILT_DECL Result<void> Salvager::write_catalogue(const std::string& from) {
         report_.losses.push_back({.kind = SalvageLoss::Kind::catalogue,
                                   .shard = layout_.catalogue_shard,
                                   .file = from,
-                                  .keys = {std::string(row_marker), std::string(behind_rows)}});
+                                  .keys = {std::string(row_marker), std::string(rows_end)}});
     for (const auto& [key, value] : catalogue_.repair(report_))
         KVILT_TRY(writers_[layout_.catalogue_shard].add_newest(key, value));
     return {};

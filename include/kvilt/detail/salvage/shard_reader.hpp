@@ -1,4 +1,4 @@
-// Merges everything readable of one engine into the newest version of each key.
+// Merges all readable data of one engine, yielding the newest version of each key.
 #pragma once
 
 #include <kvilt/detail/salvage/log_scanner.hpp>
@@ -10,21 +10,21 @@
 
 namespace kvilt::salvaging {
 
-// Of the versions of a key, the one with the highest sequence counts. That rule needs neither the levels of the
-// SSTables nor the order of the WAL, so it also works without a manifest.
+// The version with the highest sequence number wins. That rule depends on neither SSTable levels nor WAL order, so it
+// works even without a manifest.
 class ShardReader {
 public:
-    // `cleaned`: the store has no SSTables.
+    // `cleaned` means that the store has no SSTables.
     ShardReader(FileSystem& files, Inventory inventory, Decompressor decompressor, bool cleaned)
         : files_(&files), inventory_(std::move(inventory)), decompressor_(decompressor), cleaned_(cleaned) {}
 
-    // Calls `use` for each key that is present, in ascending order. Call it once.
+    // Calls `use` for each live key, in ascending order. May be called only once.
     KVILT_DECL Result<void> run(const std::function<Result<void>(const Record&)>& use);
 
-    // After run().
+    // Set by run().
     std::vector<SalvageLoss> losses{};
     std::vector<CommitPart> parts{};
-    Sequence highest = 0; // of all commits that are known
+    Sequence highest = 0; // the highest known sequence number
 
 private:
     struct Source {
@@ -39,9 +39,9 @@ private:
 
     KVILT_DECL std::optional<TableFile> find_listed(std::uint64_t number) const;
 
-    // Returns the sequence up to which the WAL was flushed. A manifest that has lost its last edits looks complete. But
-    // an SSTable gets its final name only after an edit has listed it, so such a file gives the loss away: it is newer
-    // than the manifest, or it has replaced a listed file that is gone.
+    // Returns the sequence number up to which the WAL was flushed. A manifest that has lost its last edits looks
+    // complete. However, an SSTable gets its final name only after an edit lists it, so an unlisted SSTable reveals the
+    // loss: it is either newer than the manifest, or has replaced a listed file that is now missing.
     KVILT_DECL Result<Sequence> check_manifest();
 
     KVILT_DECL Result<Sequence> highest_in(TableScanner::Table table) const;

@@ -1,4 +1,4 @@
-// Writes the files of a new engine from sorted records, without knowing the policies of the store.
+// Writes a new engine's files from sorted records, without knowing the store's policies.
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
@@ -13,21 +13,21 @@
 
 namespace kvilt::salvaging {
 
-// Writes SSTables, or WAL segments for a store without SSTables. The SSTables are uncompressed and have the default
-// filter: every composition reads those, and its compactions rewrite them in its own way.
+// Writes SSTables, or WAL segments if the store has no SSTables. The SSTables are uncompressed and use the default
+// filter. Every composition can read them, and its compactions later rewrite them with its own settings.
 class ShardWriter {
 public:
-    // `directory` was prepared by engine::prepare_checkpoint(), so it opens as a store only after finish().
+    // `directory` must come from engine::prepare_checkpoint(), so that it cannot be opened as a store before finish().
     ShardWriter(const Environment& environment, std::string directory, bool tables)
         : context_{environment, std::move(directory), environment.random->next() | 1}, tables_(tables) {}
 
-    // Keys ascend, and each comes once.
+    // Keys must be added in strictly ascending order.
     KVILT_DECL Result<void> add(const Record& record);
 
-    // After the last add(): writes a key that is newer than everything else. These keys ascend, too.
+    // Writes a key that is newer than all others. Call it after the last add(), again in ascending key order.
     KVILT_DECL Result<void> add_newest(Bytes key, Bytes value);
 
-    // Makes the files durable and writes the manifest. `highest` is the last commit of the original.
+    // Syncs the files and writes the manifest. `highest` is the sequence number of the original's last commit.
     KVILT_DECL Result<void> finish(engine::Formats formats, Sequence highest, bool expires);
 
     const std::string& directory() const noexcept { return context_.directory; }
@@ -37,8 +37,8 @@ private:
 
     KVILT_DECL Result<void> finish_table();
 
-    // The records keep their sequences, like those that the cleaner copies. Segments grow with the log, because the
-    // cleaner frees whole segments only.
+    // Records keep their sequence numbers, as they do when the log cleaner copies them. The segment size grows with the
+    // log, because the cleaner can only free whole segments.
     KVILT_DECL Result<void> add_to_segment(const Record& record);
 
     KVILT_DECL Result<void> finish_segment();
@@ -47,10 +47,10 @@ private:
     bool tables_;
     engine::ManifestState manifest_{};
     std::optional<Builder> builder_{};
-    DeadlineSummary deadlines_{};   // of builder_
-    std::uint32_t level_ = 1;       // of builder_; each level gets one run
-    std::uint64_t last_number_ = 1; // of a run or a file
-    std::string segment_{};         // not written yet; its number is manifest_.log.unlisted_from
+    DeadlineSummary deadlines_{};   // for the current SSTable
+    std::uint32_t level_ = 1;       // for the current SSTable; each level has one run
+    std::uint64_t last_number_ = 1; // the last run or file number used
+    std::string segment_{};         // buffered; its number is manifest_.log.unlisted_from
     std::size_t log_bytes_ = 0;
 };
 

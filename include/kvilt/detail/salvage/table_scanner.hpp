@@ -1,4 +1,4 @@
-// Finds the intact blocks of an SSTable, whatever has happened to its index, its footer and its other blocks.
+// Finds the intact blocks of an SSTable, even if its index, footer or other blocks are damaged.
 // docs/formats/table.md
 #pragma once
 
@@ -14,7 +14,7 @@
 
 namespace kvilt::salvaging {
 
-// A compression policy as a value, so that the rest of salvage is no template.
+// A type-erased compression policy, so that the rest of salvage does not have to be a template.
 struct Decompressor {
     bool (*reads)(compression::Kind) noexcept = nullptr;
     bool (*decompress)(compression::Kind, Bytes, char*, std::size_t) = nullptr;
@@ -25,9 +25,9 @@ struct Decompressor {
     }
 };
 
-// A block ends with a trailer that gives its size, and its checksum is valid only at its own offset of its own file. So
-// the scanner tries every multiple of eight as the end of a block, and needs no index. The file is open only during a
-// call, because a store may have more files than a process may open.
+// A block ends with a trailer that holds its size, and its checksum is valid only at its original offset in its
+// original file. The scanner therefore needs no index: it tries every multiple of eight as the end of a block. The file
+// is open only during a call, because a store may have more files than a process can keep open.
 class TableScanner {
 public:
     struct Table {
@@ -38,8 +38,8 @@ public:
 
     KVILT_DECL TableScanner(FileSystem& files, Table table, std::uint64_t identity, Decompressor decompressor);
 
-    // Fills `records` from the next intact blocks. The records stay valid until the next call. At the end of the
-    // file they are empty, and it must not be called again. Adds to `losses` what it had to skip.
+    // Fills `records` from the next intact blocks, and adds any skipped ranges to `losses`. The records stay valid
+    // until the next call. An empty `records` marks the end of the file, after which next() must not be called again.
     KVILT_DECL Result<void> next(std::vector<Record>& records, std::vector<SalvageLoss>& losses);
 
 private:
@@ -47,7 +47,7 @@ private:
 
     KVILT_DECL Result<void> read_footer(const DamagedFile& file);
 
-    // `before` are bytes of the file that end at searched_ + 8. Takes the block that ends there, if there is one.
+    // `before` holds the file's bytes up to searched_ + 8. Reads the block that ends there, if there is one.
     KVILT_DECL Result<void> try_block(const DamagedFile& file, Bytes before, std::vector<Record>& records,
                                       std::vector<SalvageLoss>& losses);
 
@@ -62,10 +62,10 @@ private:
     std::uint64_t identity_;
     Decompressor decompressor_;
     std::optional<table_file::Footer> footer_{};
-    std::uint64_t searched_ = 0;       // no further block ends at or before this offset
+    std::uint64_t searched_ = 0;       // every block that ends by this offset has been found
     std::uint64_t taken_ = 0;          // the end of the last intact block
-    std::string lost_from_{};          // the least key whose newest version may be in a later block
-    std::deque<std::string> bodies_{}; // of the current records
+    std::string lost_from_{};          // the smallest key whose newest version may be in a later block
+    std::deque<std::string> bodies_{}; // backs the current records
 };
 
 } // namespace kvilt::salvaging

@@ -18,7 +18,7 @@ KVILT_DECL Result<void> TableScanner::next(std::vector<Record>& records, std::ve
     const std::uint64_t end = footer_ ? footer_->data_bytes : file.size() / 8 * 8;
     while (records.empty() && searched_ < end) {
         const std::uint64_t from = searched_ - std::min<std::uint64_t>(searched_, Trailer::bytes);
-        // A merge keeps the first records of all files in memory at once.
+        // Keep the first read small, because a merge holds the first records of every file in memory at once.
         KVILT_TRY_ASSIGN(window,
                          file.read(from, std::min<std::uint64_t>(searched_ == 0 ? 8_KiB : 256_KiB, end - from)));
         if (from + window.size() < searched_ + 8) break; // the file has shrunk
@@ -36,7 +36,7 @@ KVILT_DECL Result<void> TableScanner::read_footer(const DamagedFile& file) {
     const auto footer = Footer::read(tail, file.size());
     if (!footer) return {};
     if (footer->format_version != table_file::version)
-        return failure(Errc::incompatible, "salvage", table_.path + " was written by a later version of kvilt");
+        return failure(Errc::incompatible, "salvage", table_.path + " was written by a newer version of kvilt");
     footer_ = *footer;
     return {};
 }
@@ -62,7 +62,7 @@ KVILT_DECL Result<void> TableScanner::try_block(const DamagedFile& file, Bytes b
     const Bytes kept = bodies_.emplace_back(std::move(body));
     const table_file::BlockView block(kept.substr(0, trailer.body_bytes), trailer.count, trailer.skip);
     if (block.body_defect() != nullptr) return {};
-    if (end - size != taken_) { // the lost blocks may have had a newer version of this block's first key
+    if (end - size != taken_) { // the lost blocks may have held a newer version of this block's first key
         const Bytes first = block.record(0).key;
         add_loss(losses, footer_ && footer_->single_version ? std::string(first) : after(first));
     }

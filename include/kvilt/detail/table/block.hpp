@@ -265,7 +265,7 @@ private:
 // Runs for every block that is read for the first time: 4 KiB of short entries. So it avoids calls, and compares eight
 // bytes at a time; behind each entry there are always eight readable bytes, at least those of a head.
 inline const char* BlockView::body_defect() const noexcept {
-    if (entries_bytes_ == 0) return "its sizes contradict each other";
+    if (entries_bytes_ == 0) return "the block's size fields are inconsistent";
     const char* at = data_;
     const char* prefix = nullptr;
     std::uint64_t head_before = 0;
@@ -279,7 +279,7 @@ inline const char* BlockView::body_defect() const noexcept {
         if (ordinal == 0) prefix = key;
         if (record.key.size() < skip_ || !alike(key, prefix, skip_)) return "a key lacks the common prefix";
         const std::uint64_t its_head = head_of(key + skip_, record.key.size() - skip_);
-        if (head(ordinal) != its_head) return "a head does not match its key";
+        if (head(ordinal) != its_head) return "a key head does not match its key";
         if (ordinal != 0 && its_head <= head_before) { // otherwise the heads prove the order
             const Record before = this->record(ordinal - 1);
             const int order = its_head < head_before ? 1 : before.key.compare(record.key);
@@ -288,7 +288,7 @@ inline const char* BlockView::body_defect() const noexcept {
         head_before = its_head;
         at = end;
     }
-    if (at != entries_end()) return "bytes follow the last entry";
+    if (at != entries_end()) return "unexpected bytes follow the last entry";
     const char* const offsets_end = entries_end() + count_ * std::size_t{10};
     if (!zeros({offsets_end, tail_bytes(count_) - count_ * std::size_t{10}})) return "padding is not zero";
     return nullptr;
@@ -339,14 +339,15 @@ struct BlockTrailer {
     const char* defect(Bytes stored, std::uint64_t seed) const noexcept {
         const Bytes covered = stored.substr(0, stored.size() - 8);
         if (coding::load<std::uint64_t>(stored.data() + covered.size()) != checksum64(covered, seed))
-            return "its checksum does not match";
+            return "the block's checksum does not match";
         const std::size_t room = stored.size() - bytes;
-        if (coding::load<std::uint32_t>(stored.data() + room + 12) != 0) return "its trailer is malformed";
-        if (static_cast<std::uint8_t>(compression) >= compression::kinds) return "its compression is unknown";
+        if (coding::load<std::uint32_t>(stored.data() + room + 12) != 0) return "the block's trailer is malformed";
+        if (static_cast<std::uint8_t>(compression) >= compression::kinds)
+            return "the block's compression type is unknown";
         if (BlockView::entries_bytes(body_bytes, count) == 0 || payload_bytes > room ||
             padded(payload_bytes, body_bytes) != room ||
             (compression == compression::Kind::none && payload_bytes != body_bytes))
-            return "its sizes contradict each other";
+            return "the block's size fields are inconsistent";
         if (!zeros(stored.substr(payload_bytes, room - payload_bytes))) return "padding is not zero";
         return nullptr;
     }

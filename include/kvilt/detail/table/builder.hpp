@@ -83,8 +83,8 @@ public:
                                        const TableFileOptions& options = {}) {
         const std::size_t block_bytes = options.block_bytes != 0 ? options.block_bytes : default_block_bytes;
         if (block_bytes < TableFileOptions::block_bytes_min || block_bytes > TableFileOptions::block_bytes_max)
-            return failure(Errc::invalid_option, "create table",
-                           "block_bytes is " + std::to_string(block_bytes) + "; it must be 512 to 262144");
+            return failure(Errc::invalid_option, "create SSTable",
+                           "block_bytes is " + std::to_string(block_bytes) + "; it must be between 512 and 262144");
         std::string path = table_path(context, number) + options.suffix;
         KVILT_TRY_ASSIGN(file, context.environment.files->open(path, OpenMode::create));
         return TableBuilder(context.identity, number, block_bytes,
@@ -144,10 +144,11 @@ private:
         const Cell& cell = record.cell;
         if (record.key.size() > key_bytes_max + key_prefix_bytes_max || cell.value.size() > value_bytes_max ||
             cell.stamp.size() > stamp_bytes_max || record.sequence > sequence_max)
-            return failure(Errc::invalid_argument, "build table", "a key, value, stamp or sequence is over its limit");
+            return failure(Errc::invalid_argument, "build SSTable",
+                           "a key, value, stamp or sequence number exceeds its limit");
         if (order < 0 || (order == 0 && record.sequence >= sequence_last_))
-            return failure(Errc::invalid_argument, "build table",
-                           "records must come by key ascending and sequence descending");
+            return failure(Errc::invalid_argument, "build SSTable",
+                           "records must be added in ascending key order, and newest first within a key");
         return {};
     }
 
@@ -188,7 +189,7 @@ private:
 template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression>
 Result<void> TableBuilder<Filter, Compression>::write_block() {
     const std::uint64_t offset = output_.bytes();
-    if (offset >= file_bytes_max) return failure(Errc::full, "build table", "a table file is limited to 8 TiB");
+    if (offset >= file_bytes_max) return failure(Errc::full, "build SSTable", "an SSTable cannot exceed 8 TiB");
     key_last_ = block_.key_last();
     BlockTrailer trailer;
     std::string* stored = &block_.finish(trailer);
@@ -212,7 +213,7 @@ Result<void> TableBuilder<Filter, Compression>::write_block() {
 template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression>
 Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File>* unsynced) {
     if (properties_.entries == 0)
-        return failure(Errc::invalid_argument, "build table", "a table file has at least one record");
+        return failure(Errc::invalid_argument, "build SSTable", "an SSTable must contain at least one record");
     KVILT_TRY(write_block());
     Footer footer;
     footer.compression = Compression::kind;
@@ -228,7 +229,7 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
     KVILT_TRY_ASSIGN(filter_checksum, append(built.bytes));
     footer.filter_checksum = filter_checksum;
     const std::string index = index_.finish(Compression::kind != compression::Kind::none);
-    if (index.empty()) return failure(Errc::full, "build table", "a table file is limited to 4 GiB of separators");
+    if (index.empty()) return failure(Errc::full, "build SSTable", "the index keys of an SSTable cannot exceed 4 GiB");
     footer.index_bytes = index.size();
     KVILT_TRY_ASSIGN(index_checksum, append(index));
     footer.index_checksum = index_checksum;

@@ -79,8 +79,8 @@ public:
     void refuse_two_values() noexcept { one_value_ = true; }
     static std::unexpected<Error> two_values() {
         return failure(Errc::exists, "bulk load",
-                       "two pairs have the same key: a row of a table with indexes may come only once, and so may the "
-                       "members of a unique index");
+                       "duplicate key: when loading a table with indexes, each primary key and each value of a unique "
+                       "index may appear only once");
     }
 
     bool empty() const noexcept { return pieces_.empty(); }

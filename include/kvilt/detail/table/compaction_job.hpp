@@ -35,7 +35,8 @@ public:
     // Reads and writes about `bytes_budget` bytes; a sync at the end of each file comes on top. Returns true when the
     // outputs are complete and durable. After an error the job can only be destroyed, which removes the outputs.
     [[gnu::noinline]] Result<bool> step(std::size_t bytes_budget) {
-        if (failed_) return failure(Errc::closed, "compact tables", "this job has failed before: plan a new one");
+        if (failed_)
+            return failure(Errc::closed, "compact SSTables", "this compaction job has already failed: plan a new one");
         if (done_) return true;
         auto result = work(bytes_budget);
         failed_ = !result;

@@ -79,9 +79,11 @@ public:
         for (const std::uint64_t number : leftovers_) {
             KVILT_TRY_ASSIGN(highest, highest_sequence_in(number));
             if (highest > newest)
-                return failure(Errc::corruption, "open tables",
-                               path(number) + " has records that are in no table of the manifest and not in the log: " +
-                                   "the manifest is damaged, or was replaced by an older one" + damage_cure);
+                return failure(
+                    Errc::corruption, "open SSTables",
+                    path(number) +
+                        " has records that are neither in the WAL nor in any SSTable listed by the manifest: " +
+                        "the manifest is damaged or was replaced by an older one" + damage_cure);
         }
         return {};
     }
@@ -115,7 +117,7 @@ public:
     Result<std::shared_ptr<Reader>> open(const TableFile& file) const {
         auto reader = Reader::open(context_, file, cache_);
         if (!reader && reader.error() == Errc::not_found)
-            return failure(Errc::corruption, "open table",
+            return failure(Errc::corruption, "open SSTable",
                            path(file.number) + " is missing, but the manifest lists it" + damage_cure);
         return reader;
     }

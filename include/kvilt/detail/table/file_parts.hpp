@@ -36,8 +36,7 @@ struct FileParts {
         auto opened = blocks.open(context, path);
         if (!opened && opened.error() == Errc::not_found) opened = blocks.open(context, path + new_table_suffix);
         KVILT_TRY_ASSIGN(bytes, std::move(opened));
-        if (bytes != file.bytes || bytes < Footer::bytes)
-            return damaged("its length differs from that in the manifest");
+        if (bytes != file.bytes || bytes < Footer::bytes) return damaged("the file size does not match the manifest");
         KVILT_TRY_ASSIGN(end, blocks.tail(path, bytes - Footer::bytes));
         const auto read = Footer::read(end, bytes);
         if (!read) return damaged(read.error());

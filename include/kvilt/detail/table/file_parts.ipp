@@ -6,12 +6,12 @@
 namespace kvilt::table_file {
 
 KVILT_DECL std::unexpected<Error> FileParts::damaged(std::uint64_t offset, const char* why) const {
-    return failure(Errc::corruption, "read table",
+    return failure(Errc::corruption, "read SSTable",
                    path + ": at offset " + std::to_string(offset) + ": " + why + damage_cure);
 }
 
 KVILT_DECL std::unexpected<Error> FileParts::damaged(const char* why) const {
-    return failure(Errc::corruption, "read table", path + ": " + why + damage_cure);
+    return failure(Errc::corruption, "read SSTable", path + ": " + why + damage_cure);
 }
 
 KVILT_DECL Result<BlockTrailer> FileParts::check_stored(std::size_t block, Bytes stored) const {
@@ -21,7 +21,7 @@ KVILT_DECL Result<BlockTrailer> FileParts::check_stored(std::size_t block, Bytes
     if (trailer.count != place.count || trailer.skip != place.skip)
         return damaged(place.offset, "the block does not match the index");
     if (trailer.compression != compression::Kind::none && trailer.compression != footer.compression)
-        return damaged(place.offset, "the block's compression differs from that of the file");
+        return damaged(place.offset, "the block's compression type does not match the footer");
     return trailer;
 }
 
@@ -31,13 +31,13 @@ KVILT_DECL Result<void> FileParts::check_sections(Bytes tail, std::uint64_t from
         return checksum64(part(offset, length), footer.seed(offset)) == checksum;
     };
     if (!zeros(part(footer.data_bytes, footer.filter_offset() - footer.data_bytes)))
-        return damaged("padding before its filter is not zero");
+        return damaged("the padding before the filter is not zero");
     if (!matches(footer.filter_offset(), footer.filter_bytes, footer.filter_checksum))
-        return damaged(footer.filter_offset(), "the checksum of its filter does not match");
+        return damaged(footer.filter_offset(), "the filter's checksum does not match");
     if (!matches(footer.index_offset(), footer.index_bytes, footer.index_checksum))
-        return damaged(footer.index_offset(), "the checksum of its index does not match");
+        return damaged(footer.index_offset(), "the index's checksum does not match");
     if (!matches(footer.properties_offset(), footer.properties_bytes, footer.properties_checksum))
-        return damaged(footer.properties_offset(), "the checksum of its properties does not match");
+        return damaged(footer.properties_offset(), "the checksum of the properties block does not match");
     if (const char* why = index.open(part(footer.index_offset(), footer.index_bytes), footer.data_bytes,
                                      footer.compression != compression::Kind::none))
         return damaged(footer.index_offset(), why);
@@ -47,28 +47,30 @@ KVILT_DECL Result<void> FileParts::check_sections(Bytes tail, std::uint64_t from
 KVILT_DECL Result<void> FileParts::check_footer(const TableContext& context, const TableFile& file,
                                                 bool readable) const {
     const auto refuse = [&](std::string why) {
-        return failure(Errc::incompatible, "open table", path + ": " + std::move(why));
+        return failure(Errc::incompatible, "open SSTable", path + ": " + std::move(why));
     };
     if (footer.format_version != version)
-        return refuse("is of format version " + std::to_string(footer.format_version) + ", this library reads " +
-                      std::to_string(version) + ": open it with the library that wrote it");
-    if (footer.identity != context.identity) return refuse("belongs to another store: open that one");
-    if (footer.number != file.number) return damaged("it is another file of this store, which was renamed");
+        return refuse("the file has format version " + std::to_string(footer.format_version) +
+                      ", but this build of kvilt reads version " + std::to_string(version) +
+                      ": open the store with the kvilt release that wrote it");
+    if (footer.identity != context.identity) return refuse("the file belongs to another store");
+    if (footer.number != file.number)
+        return damaged("the file is a different SSTable of this store that has been renamed");
     if (!readable)
-        return refuse(std::string("is compressed with ") + std::string(name_of(footer.compression)) +
-                      ": open the store with that compression");
+        return refuse(std::string("the file is compressed with ") + std::string(name_of(footer.compression)) +
+                      ": open the store with that compression policy");
     return {};
 }
 
 KVILT_DECL Result<void> FileParts::check_properties(Bytes properties_bytes, const TableFile& file) const {
     const auto properties = Properties::decode(properties_bytes);
-    if (!properties) return damaged(footer.properties_offset(), "its properties are malformed");
+    if (!properties) return damaged(footer.properties_offset(), "the properties block is malformed");
     TableFile stored = properties->table_file(file.number, file.bytes);
     stored.level = file.level;
     stored.run = file.run;
     stored.deadlines = file.deadlines;
     stored.erased_until = file.erased_until;
-    return stored == file ? Result<void>() : damaged("its properties differ from those in the manifest");
+    return stored == file ? Result<void>() : damaged("the properties block does not match the manifest");
 }
 
 } // namespace kvilt::table_file

@@ -85,9 +85,9 @@ struct Footer {
 inline std::expected<Footer, const char*> Footer::read(Bytes from, std::uint64_t file_bytes) noexcept {
     coding::Reader reader(from);
     if (from.size() != bytes || reader.bytes(magic.size()) != magic)
-        return std::unexpected("it does not end with a footer: it was cut short, or is not a table file");
+        return std::unexpected("the footer is missing: the file is truncated or is not an SSTable");
     if (coding::load<std::uint64_t>(from.data() + bytes - 8) != checksum64(from.substr(0, bytes - 8), 0))
-        return std::unexpected("the checksum of its footer does not match");
+        return std::unexpected("the footer's checksum does not match");
     Footer footer;
     footer.format_version = reader.fixed<std::uint32_t>();
     if (footer.format_version != version) return footer; // the rest may have another meaning there
@@ -96,7 +96,7 @@ inline std::expected<Footer, const char*> Footer::read(Bytes from, std::uint64_t
     const auto single_version = reader.fixed<std::uint8_t>();
     if (filter >= filter::kinds || compression >= compression::kinds || single_version > 1 ||
         reader.fixed<std::uint8_t>() != 0)
-        return std::unexpected("its footer is malformed");
+        return std::unexpected("the footer is malformed");
     footer.filter = static_cast<filter::Kind>(filter);
     footer.compression = static_cast<compression::Kind>(compression);
     footer.single_version = single_version == 1;
@@ -106,10 +106,10 @@ inline std::expected<Footer, const char*> Footer::read(Bytes from, std::uint64_t
         *field = reader.fixed<std::uint64_t>();
     for (const std::uint64_t part :
          {footer.data_bytes, footer.filter_bytes, footer.index_bytes, footer.properties_bytes})
-        if (part > file_bytes || part % 8 != 0) return std::unexpected("the sizes in its footer are malformed");
+        if (part > file_bytes || part % 8 != 0) return std::unexpected("the sizes in the footer are invalid");
     if (footer.data_bytes == 0 || footer.filter_bytes % filter_alignment != 0 ||
         footer.footer_offset() + bytes != file_bytes)
-        return std::unexpected("the sizes in its footer do not add up to the size of the file");
+        return std::unexpected("the sizes in the footer do not add up to the file size");
     return footer;
 }
 

@@ -118,7 +118,7 @@ private:
 };
 
 inline const char* IndexView::open(Bytes bytes, std::uint64_t data_bytes, bool with_addresses) {
-    constexpr const char* sizes = "the sizes in its index contradict each other";
+    constexpr const char* sizes = "the size fields of the index are inconsistent";
     if (bytes.size() < index_trailer_bytes || bytes.size() % 8 != 0) return sizes;
     const char* const trailer = bytes.data() + bytes.size() - index_trailer_bytes;
     const std::size_t blocks = coding::load<std::uint32_t>(trailer);
@@ -128,7 +128,7 @@ inline const char* IndexView::open(Bytes bytes, std::uint64_t data_bytes, bool w
     const std::size_t used = fixed + separators;
     if (blocks == 0 || round_up(used, 8) + index_trailer_bytes != bytes.size()) return sizes;
     if (!zeros(bytes.substr(used, round_up(used, 8) - used)) || coding::load<std::uint32_t>(trailer + 12) != 0)
-        return "padding in its index is not zero";
+        return "the padding in the index is not zero";
     leaves_ = bytes.data();
     addresses_ = with_addresses ? leaves_ + blocks * leaf_bytes : nullptr;
     separators_ = leaves_ + fixed;
@@ -147,28 +147,28 @@ inline const char* IndexView::open(Bytes bytes, std::uint64_t data_bytes, bool w
 }
 
 inline const char* IndexView::check_places() const noexcept {
-    if (place(0).offset != 0 || address(0) != 0) return "its first block is not at the beginning of the file";
+    if (place(0).offset != 0 || address(0) != 0) return "the first block does not start at the beginning of the file";
     for (std::size_t i = 0; i < blocks_; ++i) {
         const BlockPlace at = place(i);
         if (end(i) < at.offset + BlockTrailer::stored_bytes_min || at.count == 0)
-            return "its index lists a block of an impossible size";
+            return "the index lists a block with an invalid size";
         if (i > 0 && address(i) < address(i - 1) + BlockTrailer::body_bytes_min + BlockTrailer::bytes)
-            return "the addresses in its index are out of order";
+            return "the block addresses in the index are out of order";
     }
     return nullptr;
 }
 
 inline const char* IndexView::set_prefix(std::size_t prefix_bytes) noexcept {
-    if (head(0) != 0) return "a head in its index does not match its separator";
-    if (blocks_ == 1) return prefix_bytes == 0 ? nullptr : "the sizes in its index contradict each other";
+    if (head(0) != 0) return "a key head in the index does not match its separator";
+    if (blocks_ == 1) return prefix_bytes == 0 ? nullptr : "the size fields of the index are inconsistent";
     prefix_ = separator(1).substr(0, prefix_bytes);
     for (std::size_t i = 1; i < blocks_; ++i) {
         const Bytes key = separator(i);
         if (key.substr(0, prefix_bytes) != prefix_ || prefix_.size() != prefix_bytes)
-            return "a separator in its index lacks the common prefix";
-        if (key < separator(i - 1)) return "its index is out of order";
+            return "a separator in the index lacks the common prefix";
+        if (key < separator(i - 1)) return "the index is out of order";
         if (head(i) != coding::head(key.substr(prefix_bytes)))
-            return "a head in its index does not match its separator";
+            return "a key head in the index does not match its separator";
     }
     return nullptr;
 }

@@ -151,12 +151,12 @@ private:
             const Bytes separator = parts.index.separator(number);
             if (separator > block.record(0).key || (number > 0 && separator < key_before))
                 return parts.damaged(parts.index.place(number).offset,
-                                     "a separator in its index does not match the block");
+                                     "a separator in the index does not match the block");
             count(block, counted);
             key_before = block.record(block.count() - 1).key;
         }
         if (counted.entries != file_.entries || counted.tombstones != file_.tombstones)
-            return parts.damaged("it has more or fewer entries than its properties say");
+            return parts.damaged("the number of entries does not match the properties block");
         return file_.bytes;
     }
 

@@ -187,7 +187,8 @@ private:
         }
         valid_ = end_ != nullptr;
         if (!valid_) [[unlikely]] // it was valid when its block was checked
-            status_ = reader_->parts_.damaged(reader_->parts_.index.place(number_).offset, "an entry has changed");
+            status_ = reader_->parts_.damaged(reader_->parts_.index.place(number_).offset,
+                                              "an entry changed after its block was verified");
     }
     [[gnu::always_inline]] const char* read_entry(const char* at, Record& record) const noexcept {
         return table_file::entry::read(at, block_.entries_end(), record);

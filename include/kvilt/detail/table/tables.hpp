@@ -42,8 +42,8 @@ public:
         Files files;
         for (const TableFile& file : live) {
             if (file.level >= levels_max)
-                return failure(Errc::corruption, "open tables",
-                               tables->directory_.path(file.number) + " is listed at an impossible level");
+                return failure(Errc::corruption, "open SSTables",
+                               tables->directory_.path(file.number) + " is listed at an invalid level");
             KVILT_TRY_ASSIGN(reader, tables->directory_.open(file));
             files.emplace_back(std::move(reader), file.level, file.run);
         }
@@ -275,9 +275,9 @@ private:
             const TableFile& before = files[at - 1];
             const TableFile& file = files[at];
             if (before.level == file.level && before.run == file.run && before.key_last >= file.key_first)
-                return failure(Errc::corruption, "open tables",
+                return failure(Errc::corruption, "open SSTables",
                                directory_.path(before.number) + " and " + directory_.path(file.number) +
-                                   " are listed as one sorted run, but overlap");
+                                   " overlap, but the manifest lists them in the same sorted run");
         }
         return {};
     }

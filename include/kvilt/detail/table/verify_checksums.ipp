@@ -10,7 +10,7 @@ KVILT_DECL Result<void> verify_checksums(const File& file, const std::string& pa
     const auto read = [&](std::uint64_t offset, std::uint64_t count, std::string& to) -> Result<void> {
         to.resize(static_cast<std::size_t>(count));
         KVILT_TRY_ASSIGN(got, file.read_at(offset, to.data(), to.size()));
-        return got == count ? Result<void>() : parts.damaged("it was cut short");
+        return got == count ? Result<void>() : parts.damaged("the file is truncated");
     };
     KVILT_TRY_ASSIGN(bytes, file.size());
     std::string tail;
@@ -18,7 +18,8 @@ KVILT_DECL Result<void> verify_checksums(const File& file, const std::string& pa
     const auto footer = Footer::read(tail, bytes);
     if (!footer) return parts.damaged(footer.error());
     if (footer->format_version != version)
-        return failure(Errc::incompatible, "read table", path + " has a format version that this library cannot read");
+        return failure(Errc::incompatible, "read SSTable",
+                       path + " has a format version that this build of kvilt cannot read");
     parts.footer = *footer;
     KVILT_TRY(read(footer->data_bytes, bytes - footer->data_bytes, tail));
     KVILT_TRY(parts.check_sections(tail, footer->data_bytes));

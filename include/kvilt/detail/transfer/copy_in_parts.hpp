@@ -10,22 +10,22 @@
 
 namespace kvilt::detail {
 
-// Checked before all else, so that the compiler begins with the sentence.
+// Instantiated first, so that this message is the first compiler error.
 template <class From>
 struct CanBeCopied {
     static_assert(collections::StoreKeys<From>::can_be_found,
-                  "kvilt: this store keeps its keys in no order, so it cannot be copied piece by piece. Open it with "
+                  "kvilt: the keys of this store are unordered, so it cannot be copied incrementally. Open it with "
                   "memtable::Art.");
 };
 
-// What copy() and LiveCopy have in common: reads parts of the source, and keeps the state in the target.
+// Reads the source in chunks, and records its progress in the target.
 template <class From, class To>
 class CopyInParts : CanBeCopied<From> {
 public:
     CopyInParts(From& from, To& to, const CopyOptions& options)
         : from_(BackendAccess::borrow(from)), to_(BackendAccess::borrow(to)), options_(options) {}
 
-    // Errc::closed: one of the stores was closed, or belongs to the parent process.
+    // Fails with Errc::closed if either store is closed or was inherited through fork().
     Result<void> check() const {
         KVILT_TRY(from_.check());
         KVILT_TRY(to_.check());
@@ -33,8 +33,8 @@ public:
         return BackendAccess::check(*to_);
     }
 
-    // Reads where an earlier attempt has stopped. If there was none, calls begin(), which returns the position in the
-    // changes of the source, before anything is written to the target.
+    // Loads the progress of an earlier attempt. If there is none, calls begin() to get the source's change feed
+    // position, before anything is written to the target.
     template <class Begin>
     Result<void> resume(const char* kind, Begin begin) {
         KVILT_TRY(check());
@@ -50,12 +50,12 @@ public:
         return target.write_state(state);
     }
 
-    // Copies a store that only lists its keys. An error makes it begin again.
+    // Copies a store that can list its keys but not scan them in order. After an error, the copy starts over.
     Result<void> copy_list() {
         constexpr std::size_t keys_max = 256;
         std::vector<std::string> keys;
         const auto copy_keys = [&]() -> Result<void> {
-            KVILT_TRY_ASSIGN(values, collections::read_present(*from_, keys));
+            KVILT_TRY_ASSIGN(values, collections::read_current(*from_, keys));
             Batch records;
             for (std::size_t n = 0; n < keys.size(); ++n) {
                 if (!values[n].value) continue; // it has expired

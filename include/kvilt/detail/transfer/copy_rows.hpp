@@ -1,4 +1,4 @@
-// How the whole content of a store gets into another one, piece by piece: <kvilt/copy.hpp> and <kvilt/dual_store.hpp>.
+// Copies the entire contents of one store into another in chunks, for <kvilt/copy.hpp> and <kvilt/dual_store.hpp>.
 // docs/guides/moving_data.md
 #pragma once
 
@@ -28,11 +28,11 @@ namespace kvilt::collections {
 inline Result<void> check_fits_ring(const CatalogueEntry& entry) {
     if (entry.indexes.empty()) return {};
     return failure(Errc::incompatible, "copy store",
-                   "a ring cannot have the table " + entry.name +
+                   "a ring cannot hold the table " + entry.name +
                        ", because it has indexes: remove them with drop_index()");
 }
 
-// Errc::incompatible: this pair is a part of the catalogue, and describes an index.
+// Fails with Errc::incompatible if this is a catalogue record that describes an index.
 inline Result<void> check_fits_ring(Bytes key, Bytes value) {
     if (key.starts_with(entry_key_prefix)) {
         KVILT_TRY_ASSIGN(entry, decode_entry(value));
@@ -48,15 +48,16 @@ inline Result<void> check_fits_ring(Bytes key, Bytes value) {
     return {};
 }
 
-// Where a copy has come to. The target keeps it under this key. No map has rows there, because a number below 248 has
-// no byte F8 before it. The names of the members are part of the format. docs/formats/maps.md
+// The key under which the target stores the progress of a copy. It cannot collide with a map's rows, because a number
+// below 248 is never encoded with the byte 0xF8. The field names of CopyState are part of the format: see
+// docs/formats/maps.md.
 inline constexpr Bytes copy_state_key("\xffkvilt:m\xf8\0", 10);
 
 struct CopyState {
-    std::string kind{};      // who makes it
-    std::string position{};  // in the changes of the source; empty without a feed
-    std::uint64_t shard = 0; // of the source
-    std::string next{};      // the first key of this shard that may not be copied yet
+    std::string kind{};      // which kind of copy this is
+    std::string position{};  // in the source's change feed; empty without a feed
+    std::uint64_t shard = 0; // the source shard being copied
+    std::string next{};      // the first key in this shard that may still need copying
     bool complete = false;   // all shards are copied
     bool finished = false;   // the program may use the target
     std::uint64_t pairs = 0;
@@ -66,17 +67,17 @@ struct CopyState {
 
 // ---- reading
 
-// All keys of a store, also those of maps and tables. A ring is read as one shard.
+// Enumerates all keys of a store, including the rows of collections. A ring is read as a single shard.
 template <class S>
 struct StoreKeys {
-    // A weaker handle may hide TTLs, replicas, keys or files, and a copy would silently leave out what these need.
+    // A handle with fewer capabilities may hide TTLs, replicas, keys or files, which a copy would then silently ignore.
     static_assert(!Provides<BackendOf<S>, Capability::type_erased> ||
                       Provides<BackendOf<S>, Capability::ordered_keys, Capability::transactions, Capability::durable,
                                Capability::syncs>,
-                  "kvilt: this BasicDatabase may hide what a copy must preserve, so pass the store itself, or list "
+                  "kvilt: this BasicDatabase may hide data that a copy must preserve. Pass the store itself, or add "
                   "Capability::ordered_keys, transactions, durable and syncs.");
 
-    // Redis lists its keys in no order.
+    // Redis can list its keys, but not in order.
     static constexpr bool listed = Provides<BackendOf<S>, Capability::lists_keys>;
     static constexpr bool can_be_found = listed || S::template has<Capability::ordered_keys>;
 
@@ -111,9 +112,10 @@ struct StoreKeys {
     }
 };
 
-// Reads do not verify the WAL, and verify a mapped block only once, but the target gives new checksums to whatever it
-// gets. So a copy verifies its source before it starts, and again before it counts as complete. Maintenance never
-// removes damage from a file, so the second call finds all that arose in between. A server checks its own files.
+// Reads do not verify the WAL, and verify a mapped block only once, but the target computes fresh checksums for
+// everything it receives. A copy therefore verifies its source before it starts, and again before it completes.
+// Maintenance never removes corruption from a file, so the second pass finds any that occurred in between. Remote
+// servers check their own files.
 template <class S>
 Result<void> verify_source([[maybe_unused]] const S& from) {
     if constexpr (Provides<BackendOf<const S>, Capability::files>)
@@ -121,12 +123,12 @@ Result<void> verify_source([[maybe_unused]] const S& from) {
     return {};
 }
 
-// The second of these calls.
+// The second verification pass.
 template <class S>
 Result<void> verify_copied(const S& from) {
     auto verified = verify_source(from);
     if (!verified && verified.error() == Errc::corruption)
-        verified.error().subject += "; the new store may have received damaged values: begin again with an empty one";
+        verified.error().subject += "; the new store may have received corrupt values: start over with an empty store";
     return verified;
 }
 
@@ -134,7 +136,7 @@ inline DeadlineStamp deadline_after(std::chrono::microseconds left) {
     return DeadlineStamp(kvilt::deadline_after(left, system_time()));
 }
 
-// Adds the pair at which a scan is, with its deadline.
+// Adds the cursor's current entry to the batch, together with its deadline.
 template <class S, class Cursor>
 Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
     if constexpr (!S::template has<Capability::expires>) {
@@ -148,8 +150,8 @@ Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
     return {};
 }
 
-// Adds the next pairs to `records`, about so many bytes. Begins a scan for each part, so that the source need not keep
-// old versions for a long time.
+// Adds roughly `bytes_max` bytes of entries to `records`. Each chunk uses a new scan, so that the source does not have
+// to retain old versions for long.
 template <class S>
 Result<void> read_part(S& from, CopyState& state, Batch& records, std::size_t bytes_max) {
     for (; state.shard < StoreKeys<S>::shards(from); ++state.shard, state.next.clear()) {
@@ -157,7 +159,7 @@ Result<void> read_part(S& from, CopyState& state, Batch& records, std::size_t by
         while (rows.next()) {
             if (records.bytes().size() >= bytes_max) return {};
             state.next.assign(rows.key()).push_back('\0');
-            if (rows.key() == copy_state_key) continue; // the source is itself a copy that was not finished
+            if (rows.key() == copy_state_key) continue; // the source is itself an unfinished copy
             KVILT_TRY(add_scanned(from, rows, records));
             state.pairs += !is_catalogue_key(rows.key());
             state.bytes += rows.key().size() + rows.value().size();
@@ -168,13 +170,13 @@ Result<void> read_part(S& from, CopyState& state, Batch& records, std::size_t by
     return {};
 }
 
-// What a store has under a key.
-struct PresentValue {
+// A key's current value and deadline.
+struct CurrentValue {
     std::optional<std::string> value{};
     Deadline deadline = no_deadline;
 
-    // Some stores only say how long a value will last, and their answer takes time.
-    bool equals(const PresentValue& other) const {
+    // Deadlines are compared with a tolerance, because some stores report only the remaining TTL, after a delay.
+    bool equals(const CurrentValue& other) const {
         constexpr Deadline tolerance_us = 100'000;
         const auto [first, last] = std::minmax(deadline, other.deadline);
         return value == other.value && (!value || last - first <= tolerance_us);
@@ -188,11 +190,11 @@ struct PresentValue {
     }
 };
 
-// Reads the values of some keys.
+// Reads the current values of `keys`.
 template <class S>
-Result<std::vector<PresentValue>> read_present(S& from, const std::vector<std::string>& keys) {
+Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::string>& keys) {
     auto& backend = detail::BackendAccess::backend(from);
-    std::vector<PresentValue> values(keys.size());
+    std::vector<CurrentValue> values(keys.size());
     const auto take = [&](std::size_t n, const Record& record) {
         values[n] = {std::string(record.cell.value), DeadlineStamp::read(record.cell)};
     };
@@ -217,10 +219,10 @@ Result<std::vector<PresentValue>> read_present(S& from, const std::vector<std::s
 
 // ---- writing
 
-// Writes records of another store, with their deadlines, and returns when all are there. If the target commits batches,
-// the state is part of each. So it also is on one shard with a part of each, and no power loss can take away an older
-// batch and leave a later state. Else it is written after the records, so that after a crash some of them are
-// written again, which changes nothing.
+// Writes records from another store, with their deadlines. If the target commits batches of any size, the progress
+// state goes into the same batch. It then shares a shard with part of every batch, so a power failure cannot lose an
+// earlier batch and keep a later state. Otherwise the state is written after the records, and a crash causes some of
+// them to be written again, which is harmless.
 template <class S>
 class CopyTarget {
     using Backend = BackendOf<S>;
@@ -228,12 +230,12 @@ class CopyTarget {
     static constexpr bool commits =
         Provides<Backend, Capability::embedded, Capability::batches, Capability::range_erase>;
     static constexpr bool has_batches = Provides<Backend, Capability::batches>;
-    static constexpr bool each_by_itself = Provides<Backend, Capability::pipelining>;
+    static constexpr bool pipelined = Provides<Backend, Capability::pipelining>;
 
 public:
     explicit CopyTarget(S& store) : store_(store), backend_(detail::BackendAccess::backend(store)) {}
 
-    // `records` may write a key several times. This changes them.
+    // `records` may write a key more than once. The call may modify the batch.
     Result<void> write(Batch& records, const CopyState& state) {
         if (commits_any_size()) {
             records.add({.key = copy_state_key, .cell = {.value = ValueBytes<CopyState>(state)}});
@@ -257,30 +259,31 @@ public:
             backend_.write(copy_state_key, Bytes(ValueBytes<CopyState>(state)), Always(), typename S::PutOptions()));
         return {};
     }
-    // Returns the state of a copy that was begun, or an empty optional if the store is empty. Errc::exists: otherwise.
+    // Returns the state of an unfinished copy of this kind, or an empty optional if the store is empty. Fails with
+    // Errc::exists in all other cases.
     Result<std::optional<CopyState>> find_state(Bytes kind) const {
         KVILT_TRY_ASSIGN(state, detail::read_value<CopyState>(backend_, copy_state_key, {}));
         const char* reason = nullptr;
         if (!state) {
             KVILT_TRY_ASSIGN(empty, is_empty());
-            if (!empty) reason = "the new store has other keys already: begin with an empty one";
+            if (!empty) reason = "the new store already contains other keys: start with an empty store";
         } else if (state->finished) {
-            reason = "the new store has a complete copy already: use it, or begin with an empty one";
+            reason = "the new store already contains a complete copy: use it, or start with an empty store";
         } else if (state->kind != kind) {
-            reason = "the new store has a part of a copy that was begun in another way: go on in that way, or begin "
-                     "with an empty store";
+            reason = "the new store contains a partial copy that was started by a different method: resume it with "
+                     "that method, or start with an empty store";
         }
         if (reason == nullptr) return state;
         return failure(Errc::exists, "copy store", reason);
     }
-    // The program may write to the target from now on, so no copy may go on.
+    // Marks the copy as finished. The program may now write to the target, so the copy must never be resumed.
     Result<void> finish(CopyState& state) {
         KVILT_TRY(make_durable());
         state.finished = true;
         KVILT_TRY(write_state(state));
         return make_durable();
     }
-    // Nothing that was written gets lost any more, as far as the store can promise that.
+    // Makes everything written so far as durable as the store allows.
     Result<void> make_durable() {
         if constexpr (Provides<Backend, Capability::syncs>)
             return backend_.sync();
@@ -291,10 +294,10 @@ public:
     }
 
 private:
-    // A server limits the size of a batch, even if a Database hides it.
+    // A remote server limits the batch size, even when it is hidden behind a Database.
     bool commits_any_size() const { return commits && detail::actual_capabilities(backend_).has(Capability::embedded); }
 
-    // Writes may overtake each other, so each key is written once.
+    // Writes may be reordered, so only the last write to each key is sent.
     Result<void> write_in_parts(const Batch& records) {
         Records last;
         Result<void> done;
@@ -311,7 +314,7 @@ private:
         return write_all(last);
     }
 
-    // Whether the store has any key. One without scans is empty if it has no maps and tables.
+    // A store that cannot enumerate its keys counts as empty if it has no maps or tables.
     Result<bool> is_empty() const {
         KVILT_TRY_ASSIGN(has_maps, detail::view_value(backend_, map_catalogue_key, {}, [](Bytes) {}));
         bool any = has_maps;
@@ -330,30 +333,30 @@ private:
         records.for_each([&](const LogRecord& record) { has_deadlines |= !record.stamp().empty(); });
         return has_deadlines ? begin_deadlines() : Result<void>();
     }
-    // The first deadline of a store on disk changes its format.
+    // The first TTL in an on-disk store changes the store's format.
     Result<void> begin_deadlines() {
         if constexpr (!S::template has<Capability::expires>)
             return failure(Errc::incompatible, "copy store",
-                           "its values expire: give the new store the policy conflict::Expiring");
+                           "the source has values with a TTL: give the new store the policy conflict::Expiring");
         else if constexpr (Provides<Backend, Capability::deadlines>)
             KVILT_TRY(backend_.deadline_of({.expires_in = std::chrono::microseconds::max()}));
         return {};
     }
 
     Result<void> write_all(const Records& records) {
-        // etcd refuses a transaction with more than 128 writes or 1.5 MiB, unless its options say otherwise.
+        // By default, etcd rejects a transaction with more than 128 writes or 1.5 MiB.
         constexpr std::size_t count_max = 100;
         constexpr std::size_t bytes_max = 1_MiB;
         Batch some;
         for (const auto& [key, record] : records) {
             if constexpr (S::template has<Capability::replicated>)
                 if (record->kind() == Kind::put) KVILT_TRY(check_fits_ring(key, record->value()));
-            if constexpr (!each_by_itself && !has_batches) {
+            if constexpr (!pipelined && !has_batches) {
                 KVILT_TRY(write_one(*record));
                 continue;
             }
             const bool full = some.count() == count_max || some.bytes().size() + record->bytes() > bytes_max;
-            if (full && !some.empty() && !each_by_itself) {
+            if (full && !some.empty() && !pipelined) {
                 KVILT_TRY(write_some(some));
                 some.clear();
             }
@@ -362,15 +365,15 @@ private:
         return some.empty() ? Result<void>() : write_some(some);
     }
     Result<void> write_some(const Batch& some) {
-        if constexpr (each_by_itself)
+        if constexpr (pipelined)
             return backend_.write_each(some);
         else if constexpr (has_batches)
-            return name_refused(some, backend_.commit(some, Always(), WriteOptions()));
+            return add_key_to_error(some, backend_.commit(some, Always(), WriteOptions()));
         else
             return {};
     }
-    // A value that is too large for the target is written alone, and somebody has to find it in the source.
-    static Result<void> name_refused(const Batch& some, Result<void> done) {
+    // An oversized value ends up in a batch of its own. Add its key to the error, so that the user can find it.
+    static Result<void> add_key_to_error(const Batch& some, Result<void> done) {
         if (done || done.error() != Errc::invalid_argument || some.count() != 1) return done;
         std::string name;
         some.for_each([&](const LogRecord& record) { name = record.key().substr(0, 100); });
@@ -398,12 +401,13 @@ private:
             return backend_.erase_ranges(range, WriteOptions());
         }
         if constexpr (!StoreKeys<S>::can_be_found)
-            return failure(Errc::incompatible, "copy store",
-                           "a range of keys was erased, and the new store keeps its keys in no order");
+            return failure(
+                Errc::incompatible, "copy store",
+                "a range of keys was erased, but the new store's keys are unordered, so it cannot erase a range");
         else
             return erase_each({std::string(first), end.empty() ? std::nullopt : std::optional(std::string(end))});
     }
-    // Some keys at a time.
+    // Erases a range key by key, in batches.
     Result<void> erase_each(const Range& range) {
         constexpr std::size_t keys_max = 1'000;
         for (;;) {

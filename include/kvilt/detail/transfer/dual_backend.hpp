@@ -1,4 +1,4 @@
-// What a store that writes to two others forwards its calls to.
+// The backend of DualStore, which writes to two stores during a live migration.
 // docs/decisions/0041-two-stores-become-equal-without-locks.md
 #pragma once
 
@@ -18,16 +18,15 @@
 
 namespace kvilt::collections {
 
-// Checked before all else, so that the compiler begins with the sentence.
+// Instantiated first, so that this message is the first compiler error.
 template <class From, class To>
 struct CanWriteToBoth {
-    static_assert(
-        StoreKeys<From>::can_be_found && StoreKeys<To>::can_be_found,
-        "kvilt: one of these stores keeps its keys in no order and cannot list them, so nobody could copy what it has. "
-        "Use memtable::Art.");
+    static_assert(StoreKeys<From>::can_be_found && StoreKeys<To>::can_be_found,
+                  "kvilt: one of these stores can neither scan nor list its keys, so its contents cannot be copied. "
+                  "Use memtable::Art.");
 };
 
-// The cursor types of a backend, which has none unless it keeps its keys in order.
+// A backend's cursor types, or void if its keys are unordered.
 template <class B>
 struct CursorsOf {
     using Scan = void;
@@ -39,12 +38,23 @@ struct CursorsOf<B> {
     using Shard = detail::ShardCursorOf<B>;
 };
 
-// A Backend: see docs/design/backend.md. Reads and maintenance go to the first store.
+// The dual-write protocol
 //
-// After each write to the first store, the writer gives the second one what the first then has, and looks whether that
-// is still so; else it does it again. The copier treats all keys in the same way. So whoever writes a key to the second
-// store last sees afterwards that the first one has the same, whatever others write meanwhile. Nobody waits for a lock,
-// and several processes may do this.
+// The first store is the source of truth, and serves all reads and maintenance calls. After each write to it, the
+// writer propagates the key: it reads the key from the first store, writes that value to the second, and reads the
+// first again. If the value has changed, it repeats. copy() backfills the existing keys in the same way. No lock is
+// held across these steps, so several threads and processes can run the protocol at once.
+//
+// Invariants:
+//   1. The last writer of a key in the second store afterwards finds the same value in the first. The stores therefore
+//      converge, however the writes interleave.
+//   2. A failure of the second store never fails the caller's write. The key is added to `missed_` and retried later.
+//   3. A write with an unknown outcome, in either store, may still take effect later. Its key is added to `unsure_` and
+//      is propagated again by finish(), after the program has stopped writing.
+//   4. If a key may differ without being in either set (after an exception, or when a set is full), `lost_` is
+//      incremented. finish() fails unless a complete copy() pass has started since the last increment.
+//
+// Implements Backend: see docs/design/backend.md.
 template <class From, class To>
 class DualBackend {
     using First = BackendOf<From>;
@@ -57,7 +67,7 @@ public:
     using WriteResult = typename First::WriteResult;
     using ScanCursor = typename CursorsOf<First>::Scan;
     using ShardCursor = typename CursorsOf<First>::Shard;
-    // The second store gets one key at a time, so there is no write of several keys.
+    // The second store is updated one key at a time, so multi-key writes are not offered.
     static constexpr Capabilities provides =
         First::provides - Capabilities{Capability::batches,        Capability::conditional_batches,
                                        Capability::range_erase,    Capability::transactions,
@@ -70,10 +80,10 @@ public:
         static_assert(Backend<DualBackend>);
         KVILT_TRY(detail::BackendAccess::check(from));
         KVILT_TRY(detail::BackendAccess::check(to));
-        if constexpr (Provides<First, Capability::type_erased>) // maps would miss the schema changes of other processes
+        if constexpr (Provides<First, Capability::type_erased>) // maps would miss other processes' schema changes
             if (detail::actual_capabilities(detail::BackendAccess::backend(from)).has(Capability::remote))
                 return failure(Errc::invalid_argument, "write to both",
-                               "this database hides a remote store: pass that store itself as the first one");
+                               "this Database wraps a remote store: pass the remote store itself as the first store");
         CopyTarget<To> target(to);
         KVILT_TRY_ASSIGN(state, target.find_state(kind));
         if (!state) KVILT_TRY(target.write_state({.kind = kind}));
@@ -94,12 +104,12 @@ public:
         bool changed = written.has_value();
         if constexpr (!std::same_as<Condition, Always>) changed = changed && *written;
         const bool unsure = !written && written.error() != Errc::unavailable;
-        if (changed || unsure) pass_on_or_note(key, unsure);
+        if (changed || unsure) propagate_or_record(key, unsure);
         unfinished.lost = nullptr;
         return written;
     }
 
-    // ---- calls that are only forwarded
+    // ---- forwarded to the first store
 
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
@@ -137,37 +147,37 @@ public:
     void wait_for_checkpoint() { first_.wait_for_checkpoint(); }
     std::shared_ptr<void>& collections_in_use() noexcept { return first_.collections_in_use(); }
 
-    // ---- moving
+    // ---- migration
 
-    // After an error it goes on with what was missed. Else it reads all keys again, also if some were missed since the
-    // last call: other processes may have missed others.
+    // If the previous call failed only while retrying missed keys, this one resumes with them. Otherwise it makes a
+    // full pass over all keys, because other processes may have missed keys that we do not know about.
     Result<CopyProgress> copy(const CopyOptions& options) {
         const detail::RunningCallback in_first(
             detail::identity_of(detail::BackendAccess::backend(from_))); // for options.on_progress
         const detail::RunningCallback in_second(detail::identity_of(detail::BackendAccess::backend(to_)));
         const std::uint64_t lost = lost_.load();
-        if (copied_ != lost || !std::exchange(goes_on_, false)) {
+        if (copied_ != lost || !std::exchange(resumes_, false)) {
             copied_.reset();
             progress_ = {};
             KVILT_TRY(verify_source(from_));
-            KVILT_TRY(for_some(from_, options, [this](auto& keys) { equalize(keys); }));
+            KVILT_TRY(for_each_chunk(from_, options, [this](auto& keys) { propagate_batch(keys); }));
             KVILT_TRY(verify_copied(from_));
-            // What the first store no longer has, an earlier attempt may have copied.
-            KVILT_TRY(for_some(to_, options, [this](auto& keys) { erase_absent(keys); }));
+            // An earlier attempt may have copied keys that the first store no longer has.
+            KVILT_TRY(for_each_chunk(to_, options, [this](auto& keys) { erase_absent(keys); }));
             copied_ = lost;
         }
-        goes_on_ = true;
-        KVILT_TRY(write_again(missed_));
-        goes_on_ = false;
+        resumes_ = true;
+        KVILT_TRY(retry_keys(missed_));
+        resumes_ = false;
         return progress_;
     }
 
     Result<void> finish() {
         if (copied_ != lost_.load())
             return failure(Errc::invalid_argument, "finish move",
-                           "the new store may lack something: call copy() until it succeeds");
-        KVILT_TRY(write_again(missed_));
-        KVILT_TRY(write_again(unsure_));
+                           "the new store may be incomplete: call copy() until it succeeds");
+        KVILT_TRY(retry_keys(missed_));
+        KVILT_TRY(retry_keys(unsure_));
         CopyState state{.kind = kind, .complete = true};
         return CopyTarget<To>(to_).finish(state);
     }
@@ -180,7 +190,7 @@ public:
 private:
     static constexpr std::size_t missed_max = 1'000'000;
 
-    // Whoever leaves a write by an exception may leave the stores different.
+    // Increments `lost_` if an exception interrupts a write (invariant 4).
     struct Unfinished {
         std::atomic<std::uint64_t>* lost;
         ~Unfinished() {
@@ -188,12 +198,13 @@ private:
         }
     };
 
-    // An error of the second store must not stop the program. `unsure`: the first one may still change.
-    void pass_on_or_note(Bytes key, bool unsure = false) {
+    // Propagates a key, or records it for later (invariants 2 and 3). `unsure` means that the outcome of the write to
+    // the first store is unknown.
+    void propagate_or_record(Bytes key, bool unsure = false) {
         std::string copy(key);
-        const Result<void> passed = pass_on(copy);
+        const Result<void> passed = propagate(copy);
         if (passed && !unsure) return;
-        unsure = unsure || passed.error() == Errc::unknown; // or the second one
+        unsure = unsure || passed.error() == Errc::unknown; // the second store may still change
         const std::lock_guard lock(mutex_);
         std::set<std::string>& keys = unsure ? unsure_ : missed_;
         if (keys.size() < missed_max)
@@ -202,22 +213,22 @@ private:
             lost_.fetch_add(1);
     }
 
-    Result<void> pass_on(const std::string& key) {
+    Result<void> propagate(const std::string& key) {
         const std::vector<std::string> keys{key};
-        KVILT_TRY_ASSIGN(values, read_present(from_, keys));
+        KVILT_TRY_ASSIGN(values, read_current(from_, keys));
         for (;;) {
             Batch batch;
             values[0].add_to(batch, key);
             KVILT_TRY(CopyTarget<To>(to_).write(batch));
-            KVILT_TRY_ASSIGN(now, read_present(from_, keys));
+            KVILT_TRY_ASSIGN(now, read_current(from_, keys));
             if (now[0].equals(values[0])) return {};
             values = std::move(now);
         }
     }
 
-    // The same for many keys, in fewer steps.
-    void equalize(const std::vector<std::string>& keys) {
-        const auto values = read_present(from_, keys);
+    // The batched form of propagate_or_record().
+    void propagate_batch(const std::vector<std::string>& keys) {
+        const auto values = read_current(from_, keys);
         Result<void> written;
         Batch batch;
         for (std::size_t n = 0; values && n < keys.size(); ++n) {
@@ -227,19 +238,19 @@ private:
         progress_.entries += keys.size();
         if (values) written = CopyTarget<To>(to_).write(batch);
         const bool unsure = !written && written.error() == Errc::unknown;
-        const auto now = read_present(from_, keys);
+        const auto now = read_current(from_, keys);
         for (std::size_t n = 0; n < keys.size(); ++n)
-            if (!values || !written || !now || !(*now)[n].equals((*values)[n])) pass_on_or_note(keys[n], unsure);
+            if (!values || !written || !now || !(*now)[n].equals((*values)[n])) propagate_or_record(keys[n], unsure);
     }
     void erase_absent(const std::vector<std::string>& keys) {
-        const auto values = read_present(from_, keys);
+        const auto values = read_current(from_, keys);
         for (std::size_t n = 0; n < keys.size(); ++n)
-            if (!values || !(*values)[n].value) pass_on_or_note(keys[n]);
+            if (!values || !(*values)[n].value) propagate_or_record(keys[n]);
     }
 
-    // Calls act(keys) for all keys of a store, some at a time, whose values have about options.memory_bytes_max bytes.
+    // Calls act(keys) for all keys of a store, in chunks whose values total about options.memory_bytes_max bytes.
     template <class S, class Act>
-    Result<void> for_some(S& store, const CopyOptions& options, Act act) {
+    Result<void> for_each_chunk(S& store, const CopyOptions& options, Act act) {
         constexpr std::size_t count_max = 256;
         std::size_t count = 16;
         std::vector<std::string> keys;
@@ -260,14 +271,14 @@ private:
         return {};
     }
 
-    // Errc: why the second store still does not take some key.
-    Result<void> write_again(std::set<std::string>& keys) {
+    // Propagates the recorded keys again. Stops at the first failure and returns its error.
+    Result<void> retry_keys(std::set<std::string>& keys) {
         std::unique_lock lock(mutex_);
         while (!keys.empty()) {
             auto key = keys.extract(keys.begin());
             lock.unlock();
             Unfinished unfinished{&lost_};
-            const Result<void> passed = pass_on(key.value());
+            const Result<void> passed = propagate(key.value());
             unfinished.lost = nullptr;
             lock.lock();
             if (passed) continue;
@@ -282,13 +293,12 @@ private:
     First& first_;
     CopyProgress progress_{};
     mutable std::mutex mutex_{};
-    // Guarded by mutex_: keys that the second store may have otherwise. A write to the others may still happen, so they
-    // are written when the program has stopped.
+    // Keys that may differ between the stores (invariants 2 and 3). Guarded by mutex_.
     std::set<std::string> missed_{};
     std::set<std::string> unsure_{};
-    std::atomic<std::uint64_t> lost_{0};    // how often a key may have differed without being in missed_
-    std::optional<std::uint64_t> copied_{}; // lost_ when copy() has begun that has read all keys
-    bool goes_on_ = false;                  // it could then not write some that were missed
+    std::atomic<std::uint64_t> lost_{0};    // see invariant 4
+    std::optional<std::uint64_t> copied_{}; // the value of lost_ when the last complete pass started
+    bool resumes_ = false;                  // that pass still has missed keys to retry
 };
 
 } // namespace kvilt::collections

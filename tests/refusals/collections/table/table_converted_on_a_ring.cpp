@@ -1,4 +1,4 @@
-// expect: kvilt: a ring cannot convert the rows of a collection at once
+// expect: kvilt: a ring cannot migrate all rows at once
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/table.hpp>

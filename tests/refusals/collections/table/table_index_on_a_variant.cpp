@@ -1,4 +1,4 @@
-// expect: kvilt: a member of this index cannot be part of a key
+// expect: kvilt: a field of this index has a type that cannot be used in a key
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 

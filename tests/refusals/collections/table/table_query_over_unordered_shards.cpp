@@ -1,4 +1,4 @@
-// expect: kvilt: this store keeps its partitions in no order, so a query must name the first member
+// expect: kvilt: the partitions of this store are unordered, so a query must specify the first key field
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>

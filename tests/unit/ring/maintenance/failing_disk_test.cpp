@@ -128,7 +128,7 @@ TEST_CASE("a disk that dies while its node runs can be replaced, and the ring fi
     world.inject({.for_ever = true, .path = "node-1"});
     put_all(store); // the other nodes accept the writes
     maintain(store, world, 30, options);
-    CHECK(problems(store).find("mount another one there and rebuild() the node") != std::string::npos);
+    CHECK(problems(store).find("mount a replacement at the same path and rebuild() the node") != std::string::npos);
     world.clear_faults();
     lose_disk(world, "ring/node-1");
     maintain(store, world, 30, options);
@@ -141,14 +141,14 @@ TEST_CASE("files that are removed while their node runs are not replaced without
     put_all(store);
     lose_disk(world, "ring/node-1");
     maintain(store, world, 60); // notices it, although nobody writes
-    CHECK(problems(store).find("node 1 accepts no writes") != std::string::npos);
+    CHECK(problems(store).find("node 1 is read-only") != std::string::npos);
     maintain(store, world, 60, {.rebuild_after = 10min});
     check_all(store);
 }
 
 TEST_CASE("health() counts the writes that a node could not store, and maintain() brings them") {
     const auto writes_are_missing = [](Careful& store) {
-        return problems(store).find("node 1 could not store ") != std::string::npos;
+        return problems(store).find("node 1 failed to store ") != std::string::npos;
     };
     MemoryWorld world;
     Careful store = open(world);
@@ -196,7 +196,7 @@ TEST_CASE("a node with blocks that its disk cannot read any more is rebuilt") {
         store.flush().value();
         fail(world);
         for (int n = 0; n < keys; ++n) REQUIRE(store.get(key(n)).value() == value(n)); // the other replicas answer
-        CHECK(problems(store).find("node 1 has met damaged data") != std::string::npos);
+        CHECK(problems(store).find("node 1 has encountered corrupt data") != std::string::npos);
         mend_blocks_when_files_go(world);
         maintain(store, world, 10);
         world.on_call({});
@@ -237,7 +237,7 @@ TEST_CASE("close() does not wait for a rebuild, which goes on when the ring is o
         world.on_call({});
     }
     Careful store = open(world);
-    CHECK(problems(store).find("its rebuild did not finish") != std::string::npos);
+    CHECK(problems(store).find("rebuild did not finish") != std::string::npos);
     maintain(store, world, 1);
     check_all(store);
 }
@@ -261,7 +261,7 @@ TEST_CASE("a node is replaced in a time that grows with the data, and not with t
 
 TEST_CASE("a ring whose disks are full moves to larger ones, and then accepts writes again") {
     FullRing full;
-    CHECK(problems(*full.store).contains("node 0 accepts no writes because its disk is full"));
+    CHECK(problems(*full.store).contains("node 0 is rejecting writes because its disk is full"));
     SUBCASE("at once") {}
     SUBCASE("after a restart without close()") { full.open(); }
     SUBCASE("after a clean restart") {
@@ -343,7 +343,7 @@ TEST_CASE("health() names the node that a failed join or replace has left withou
     full.worlds[3].set_capacity(100_KiB);
     SUBCASE("join") {
         CHECK(full.store->cluster().join({.directory = "3"}).error() == Errc::full);
-        CHECK(problems(*full.store).contains("node 4 lacks the data of"));
+        CHECK(problems(*full.store).contains("node 4 has not received the data for"));
     }
     SUBCASE("replace") {
         CHECK(full.store->cluster().replace(NodeId{0}, {.directory = "3"}).error() == Errc::full);

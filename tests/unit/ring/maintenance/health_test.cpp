@@ -71,7 +71,7 @@ TEST_CASE("health() says which node is down, for how long, and what it makes oth
 
     for (int n = 0; n < 50; ++n) store.erase(key(n)).value();
     has(text(store, ProblemKind::tombstones_kept), "because node 1 is down");
-    has(text(store, ProblemKind::hints_waiting), "for nodes that were down");
+    has(text(store, ProblemKind::hints_waiting), "to nodes that were down");
     store.cluster().start(NodeId{1}).value();
     CHECK(kinds(store) == Kinds{{ProblemKind::replicas_differ, 1}, {ProblemKind::replicas_differ, 3}});
     store.cluster().repair().value();
@@ -86,8 +86,8 @@ TEST_CASE("health() says how many shards a lost disk concerns") {
     lose_disk(world, "ring/node-1");
     CHECK_FALSE(store.cluster().start(NodeId{1}));
     CHECK(kinds(store) == Kinds{{ProblemKind::node_lost, 1}});
-    has(text(store, ProblemKind::node_lost), "ring/node-1 has no data of node 1");
-    has(text(store, ProblemKind::node_lost), " shards have a copy less; start() it");
+    has(text(store, ProblemKind::node_lost), "ring/node-1 contains no data for node 1");
+    has(text(store, ProblemKind::node_lost), " shards have lost a replica; start() the node");
     CHECK(store.cluster().nodes()[1].directory == "ring/node-1");
     store.cluster().rebuild(NodeId{1}).value();
     CHECK(kinds(store).empty());
@@ -100,7 +100,7 @@ TEST_CASE("health() names a node that accepts no writes, with the reason") {
     world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .for_ever = true, .path = "node-2"});
     (void)store.sync();
     CHECK(kinds(store) == Kinds{{ProblemKind::node_read_only, 2}});
-    has(text(store, ProblemKind::node_read_only), "node 2 accepts no writes: ");
+    has(text(store, ProblemKind::node_read_only), "node 2 is read-only: ");
     has(text(store, ProblemKind::node_read_only), "resume()");
     world.clear_faults();
     store.resume().value();
@@ -118,7 +118,7 @@ TEST_CASE("health() names a node that has met damaged data, until its files were
         if (name.starts_with("table-")) world.flip("ring/node-0/" + name, 20'000, 0x10).value();
     store.cluster().start(NodeId{0}).value();
     for (int n = 0; n < 2000; ++n) CHECK(store.get(key(n)).value() == value(n)); // the other replicas answer
-    has(text(store, ProblemKind::node_damaged), "node 0 has met damaged data");
+    has(text(store, ProblemKind::node_damaged), "node 0 has encountered corrupt data");
     CHECK(store.cluster().scrub().value() == 1);
     CHECK(kinds(store).empty());
 }
@@ -164,9 +164,9 @@ TEST_CASE("health() counts the writes for which a node had no room, until all no
     put_all(store, 0, 100);
     store.cluster().stop(NodeId{2}).value();
     put_all(store, 100, 200);
-    has(text(store, ProblemKind::hints_refused), "had no room for ");
+    has(text(store, ProblemKind::hints_refused), "had no room to store hints for ");
     store.cluster().repair().value();
-    has(text(store, ProblemKind::hints_refused), "had no room for "); // node 2 lacks them
+    has(text(store, ProblemKind::hints_refused), "had no room to store hints for "); // node 2 lacks them
     store.cluster().start(NodeId{2}).value();
     store.cluster().repair().value();
     CHECK(kinds(store).empty());

@@ -213,7 +213,7 @@ TEST_CASE("if a copy has overtaken a ring, following the advice of health() lose
         auto store = Slotted::open(root / "ring", {}).value();
         const std::string advice = store.cluster().health().front().text;
         CHECK(advice.contains("out of the way"));
-        CHECK_FALSE(advice.contains("or else rebuild"));
+        CHECK_FALSE(advice.contains("back, or rebuild"));
     }
     std::filesystem::rename(root / "fourth", root / "aside");
     auto store = Slotted::open(root / "ring", {}).value();

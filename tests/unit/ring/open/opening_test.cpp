@@ -54,7 +54,7 @@ TEST_CASE("a disk that is not mounted gets no data, and its node goes on when it
         const auto health = store.cluster().health();
         REQUIRE(!health.empty());
         CHECK(health.front().kind == ProblemKind::node_lost);
-        CHECK(has(health.front().text, "b has no data of node 1: mount its disk there"));
+        CHECK(has(health.front().text, "b contains no data for node 1: mount its disk there"));
         store.put(key(0), "later").value();
         store.put(key(0), value(0)).value();
         while (store.cluster().maintain().more) {
@@ -74,7 +74,7 @@ TEST_CASE("a node that is only added to the options is refused, and the error na
     MemoryWorld world;
     make(world);
     const std::string why = refusal(world, on_disks({"a", "b", "c", "d"}));
-    CHECK(has(why, "3 nodes, and this program names 4"));
+    CHECK(has(why, "3 nodes, but the options list 4"));
     CHECK(has(why, "join()"));
     CHECK(!world.files().exists("d").value());
     CHECK(refusal(world, on_disks()) == "opened");
@@ -92,7 +92,7 @@ TEST_CASE("disks that were mounted in each other's place are refused, also after
     world.files().rename("a", "d").value();
     world.files().rename("e", "a").value();
     const std::string why = refusal(world, on_disks());
-    CHECK(has(why, "mount the disks where they were"));
+    CHECK(has(why, "mount the disks at their original paths"));
 }
 
 TEST_CASE("a ring opens on a full device, and erases make room") {

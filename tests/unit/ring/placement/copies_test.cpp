@@ -236,7 +236,7 @@ TEST_CASE("a ring with more replicas than before is usable at once, and maintena
     const auto health = store.cluster().health();
     REQUIRE(health.size() == 1);
     CHECK(health.front().kind == ProblemKind::under_replicated);
-    CHECK(health.front().text.find("64 shards have too few copies") == 0);
+    CHECK(health.front().text.find("64 shards have too few replicas") == 0);
     std::uint64_t moved = 0;
     for (int calls = 0; !store.cluster().health().empty(); ++calls) {
         REQUIRE(calls < 1'000);
@@ -260,7 +260,7 @@ TEST_CASE("a ring with too few nodes, or one that is down, keeps its replicas, a
         CHECK(store.error().message().find("open the store with Quorum<3, ...>") != std::string::npos);
     };
     use<3>(world, model); // with three nodes
-    refused("there are 3: let other nodes join first");
+    refused("the ring has 3: add nodes with join() first");
     {
         auto store = Copies<3>::open("ring", {}, world.environment()).value();
         store.cluster().join({.directory = "disk"}).value();

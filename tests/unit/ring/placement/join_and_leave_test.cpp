@@ -355,7 +355,7 @@ TEST_CASE("a ring with leaders refuses a program that wants another number of re
         if (joins) store.cluster().join().value();
         store.close().value();
         CHECK(refusal() == Errc::incompatible);
-        CHECK(refusal().message().find("3 copies of each key, and this program wants 5") != std::string::npos);
+        CHECK(refusal().message().find("replication factor 3, but this program uses 5") != std::string::npos);
     }
 }
 

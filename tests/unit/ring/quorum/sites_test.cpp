@@ -107,8 +107,7 @@ TEST_CASE("a site needs a majority of its own replicas, whatever the other one h
     auto here = store.via(owners[2]);
     const auto refused = here.put("k", "v");
     REQUIRE(!refused);
-    CHECK(refused.error().message().find("1 of 3 replicas of the key at the site of the coordinator") !=
-          std::string::npos);
+    CHECK(refused.error().message().find("1 of 3 replicas of the key at the coordinator's site") != std::string::npos);
     CHECK(here.get("k").error() == Errc::unavailable);
     CHECK(here.put("k", "v", level::one).value().replicas == 4);
     CHECK(store.put("k", "w").value().replicas == 4); // the coordinator of the store is in Oslo

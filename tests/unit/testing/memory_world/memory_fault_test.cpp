@@ -87,7 +87,7 @@ TEST_CASE("a fault can happen once, always, or only for some paths") {
     CHECK(file->write_at(0, "x"));
     const auto failed = file->write_at(0, "y");
     REQUIRE_FALSE(failed);
-    CHECK(failed.error().message() == "write: no space: log: free some space on its device (No space left on device)");
+    CHECK(failed.error().message() == "write: no space: log: free some disk space (No space left on device)");
     CHECK(file->write_at(0, "z"));
     world.inject({.kind = CallKind::sync, .call = 2, .for_ever = true});
     CHECK(file->sync());

@@ -1,4 +1,4 @@
-// Reads and changes the catalogue of a store's maps and tables.
+// Reads and updates the catalogue of a store's maps and tables. Its invariants are listed in ../collection.hpp.
 // docs/formats/maps.md
 #pragma once
 
@@ -18,27 +18,27 @@ namespace kvilt::collections {
 
 class CollectionsInUse;
 
-// An entry, with the key and value from which it was read.
+// A decoded entry, together with the key and bytes that it was read from.
 struct StoredEntry {
     CatalogueEntry entry{};
     std::string key{};
     std::optional<std::string> bytes{};
-    // A generation that this process had seen before the read, if known. It exceeds the entry's own if the catalogue
-    // was overwritten or evicted since.
+    // The highest generation that this process had seen before the read, if known. It exceeds the entry's generation if
+    // the catalogue has since been overwritten or evicted.
     std::uint64_t newest = 0;
 };
 
-// Each entry has a key of its own and changes by compare-and-set, so the cost of opening a collection does not depend
-// on how many there are. Entries are never erased: a dropped collection leaves its generation behind.
+// Each entry has its own key and is updated by compare-and-set, so opening a collection costs the same however many
+// collections there are. Entries are never erased: a dropped collection leaves its generation behind.
 //
-// The catalogue of kvilt 0.6.0 is read in place until its first change, which imports all of it.
+// A catalogue written by kvilt 0.6.0 is read in place. The first change imports all of it into the current format.
 //
-// Thread-safe and cheap to copy. The class is no template, so that a program compiles it only once.
+// Thread-safe and cheap to copy. The class is not a template, so a program compiles it only once.
 class Catalogue {
 public:
     using Value = std::optional<std::string>;
 
-    // For a store of type S. `backend` must outlive every call.
+    // Returns the catalogue of a store of type S. `backend` must outlive every call.
     template <class S>
     static Catalogue of(BackendOf<S>& backend) {
         return {&backend, {read_from<S>, swap_in<S>, sync_shards<S>, settle_shards<S>}, backend.collections_in_use()};
@@ -46,22 +46,23 @@ public:
 
     const std::shared_ptr<CollectionsInUse>& in_use() const noexcept { return in_use_; }
 
-    // Returns an entry without a kind if no collection has this name. Changes nothing.
+    // Returns an entry with an empty kind if no collection has this name. Does not modify the catalogue.
     KVILT_DECL Result<StoredEntry> find(std::string_view name) const;
 
-    // Finds a collection that may have been renamed. Errc::not_found: it was dropped.
+    // Finds a collection even if it has been renamed. Fails with Errc::not_found if it was dropped.
     KVILT_DECL Result<StoredEntry> find_again(const CatalogueEntry& known) const;
 
-    // Replaces the entry unless it has changed since `stored` was read. On success, `stored` is the new one. Over
-    // shards, the entry is durable when this call returns.
+    // Replaces the entry unless it has changed since `stored` was read, and updates `stored` on success. In a sharded
+    // store, the entry is durable when the call returns.
     KVILT_DECL Result<bool> replace(StoredEntry& stored, CatalogueEntry next) const;
 
-    // Does what must precede a write to the key of `stored`. Returns false if the caller must find() it again.
+    // Prepares for a write to the key of `stored` by importing a legacy catalogue and listing a new name in the root.
+    // Returns false if the caller must find() the entry again.
     KVILT_DECL Result<bool> prepare(const StoredEntry& stored) const;
 
     KVILT_DECL std::uint64_t next_generation(std::uint64_t stored, std::uint64_t number) const;
 
-    // The sorted names of all collections of this kind. `candidates` are further names to try.
+    // Returns the sorted names of all collections of this kind. `candidates` lists additional names to check.
     KVILT_DECL Result<std::vector<std::string>> names(std::string_view kind,
                                                       std::vector<std::string> candidates = {}) const;
 
@@ -74,14 +75,14 @@ public:
     // `change` may run several times.
     KVILT_DECL Result<void> change_root(const std::function<void(CatalogueRoot&)>& change) const;
 
-    // Gives each entry of a LegacyList its own key. The first step freezes the list and locks out kvilt 0.6.0; after a
-    // crash, the next call continues. Returns whether there was such a list.
+    // Moves each entry of a LegacyList to its own key. The first step freezes the list and locks out kvilt 0.6.0. After
+    // a crash, the next call resumes the import. Returns whether there was a list to import.
     KVILT_DECL Result<bool> import_legacy_list() const;
 
-    // Whether apply() copies the catalogue from another store. That ends when the user erases the key of the position.
+    // Whether apply() replicates the catalogue from another store. Erasing the feed position key ends replica status.
     KVILT_DECL Result<bool> is_replica() const;
 
-    // Over shards, a device may keep a row and lose the entry that describes it, which is on another shard.
+    // Syncs a sharded store. Otherwise a crash could preserve a row but lose its catalogue entry on another shard.
     KVILT_DECL Result<void> make_durable() const;
 
 private:
@@ -106,11 +107,11 @@ private:
 
     KVILT_DECL Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use);
 
-    // On a ring with vector clocks, a key of the catalogue has siblings if a write has missed an earlier one, as after
-    // a network partition. Every reader merges them in the same way, and stores the result as read repair does.
+    // On a ring with vector clocks, concurrent writes (during a network partition, say) give a catalogue key siblings.
+    // Every reader merges them deterministically and writes the result back, like read repair.
     KVILT_DECL static Result<Value> merge_siblings(Bytes key, std::vector<std::string> siblings);
 
-    // Makes kvilt 0.6.0 refuse a table whose entry it can no longer see.
+    // Overwrites a table's legacy entry, so that kvilt 0.6.0 fails to open the table instead of using stale metadata.
     KVILT_DECL Result<void> retire_ring_entry(std::string_view name) const;
 
     template <class S>
@@ -120,7 +121,7 @@ private:
             KVILT_TRY(static_cast<BackendOf<S>*>(backend)->read_unmerged(key, siblings));
             const bool has_several = siblings.size() > 1;
             KVILT_TRY_ASSIGN(merged, merge_siblings(key, std::move(siblings)));
-            if (has_several) static_cast<void>(swap_in<S>(backend, key, merged, *merged)); // else the next read does
+            if (has_several) static_cast<void>(swap_in<S>(backend, key, merged, *merged)); // best effort
             return merged;
         } else {
             Value value;
@@ -161,8 +162,8 @@ private:
         return {};
     }
 
-    // Before an entry says something about all rows, they must be durable. A checkpoint copies one shard after the
-    // other and the catalogue last, so none may be running that has copied a shard before these rows were written.
+    // Rows must be durable before an entry makes a claim about all of them. A checkpoint copies the shards one by one
+    // and the catalogue last, so we also wait for any running checkpoint, which may have missed these rows.
     template <class S>
     static Result<void> settle_shards(void* backend) {
         if constexpr (Provides<BackendOf<S>, Capability::type_erased> ||
@@ -176,14 +177,14 @@ private:
     std::shared_ptr<CollectionsInUse> in_use_;
 };
 
-// Errc::closed: the store is closed, or belongs to the parent process. Errc::invalid_argument: the function of a
-// transact() has called, and changes of the catalogue cannot be part of a transaction.
+// Fails with Errc::closed if the store is closed or was inherited through fork(), and with Errc::invalid_argument
+// inside a transact() callback, because catalogue changes cannot be part of a transaction.
 template <class S>
 Result<Catalogue> catalogue_of(S& store) {
     KVILT_TRY(detail::BackendAccess::check(store));
     auto& backend = detail::BackendAccess::backend(store);
     KVILT_TRY(detail::RunningTransaction::check_none(detail::identity_of(backend), "use collections",
-                                                     "open, list, rename and drop maps and tables before transact()"));
+                                                     "open, list, rename and drop maps and tables outside transact()"));
     return Catalogue::of<S>(backend);
 }
 

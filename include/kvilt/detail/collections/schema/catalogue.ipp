@@ -1,4 +1,4 @@
-// The members of Catalogue that do not depend on the type of the store.
+// The parts of Catalogue that do not depend on the store type.
 #pragma once
 
 #include <kvilt/detail/collections/schema/catalogue.hpp>
@@ -19,7 +19,7 @@ inline Result<StoredEntry> with_entry(StoredEntry&& stored, Result<CatalogueEntr
     return std::move(stored);
 }
 
-// Whether the change may rest on a pass over the rows, unlike a new collection or a new schema.
+// Whether the change may depend on a completed pass over the rows. Adding a collection or a schema does not.
 inline bool describes_rows(const CatalogueEntry& before, const CatalogueEntry& after) {
     const auto is_retired = [](const CatalogueSchema& schema) { return schema.state == SchemaState::retired; };
     return !before.upgrader.empty() || before.staging != 0 || before.garbage.size() > after.garbage.size() ||
@@ -116,7 +116,7 @@ KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view ki
     candidates.insert(candidates.end(), root.root.names.begin(), root.root.names.end());
     for (std::uint64_t page = 0; page < root.root.pages; ++page) {
         KVILT_TRY_ASSIGN(bytes, calls_.read(backend_, page_key(page)));
-        if (!bytes) return failure(Errc::corruption, "list collections", "a page of their names is lost");
+        if (!bytes) return failure(Errc::corruption, "list collections", "a page of collection names is missing");
         KVILT_TRY_ASSIGN(more, ValueCodec<std::vector<std::string>>::decode(*bytes));
         candidates.insert(candidates.end(), more.begin(), more.end());
     }
@@ -137,12 +137,12 @@ KVILT_DECL Result<Catalogue::StoredRoot> Catalogue::read_root() const {
 }
 
 KVILT_DECL Result<void> Catalogue::change_root(const std::function<void(CatalogueRoot&)>& change) const {
-    constexpr std::size_t page_names = 32; // every open() reads the root, so it stays small
+    constexpr std::size_t page_names = 32; // keep the root small, because every open() reads it
     for (;;) {
         KVILT_TRY_ASSIGN(stored, read_root());
         CatalogueRoot& root = stored.root;
-        // Names are only appended, and a full page is written before the next append. So concurrent writers of a
-        // page agree on its content.
+        // Names are append-only, and a full page is written out before the next append, so concurrent writers of a page
+        // always write the same contents.
         if (root.names.size() >= page_names) {
             const std::string key = page_key(root.pages++);
             const std::string page(ValueBytes<std::vector<std::string>>{std::exchange(root.names, {})});
@@ -197,9 +197,9 @@ inline void merge_into(CatalogueRoot& root, const CatalogueRoot& other) {
     merge_into(root.names, other.names);
 }
 
-// The number of a collection follows from its name, so both entries describe the same rows, and the result must list
-// the schemas of both. If they disagree on the kind or the key, the later generation wins; the program of the other
-// entry then fails to open the collection. A ring has no indexes, upgrades or drops.
+// A collection's number is derived from its name, so both entries describe the same rows, and the result must list the
+// schemas of both. If they disagree on the kind or key type, the later generation wins, and the program that wrote the
+// other entry can no longer open the collection. Rings have no indexes, upgrades or drops to merge.
 inline void merge_into(CatalogueEntry& entry, CatalogueEntry other) {
     if (other.generation > entry.generation) std::swap(entry, other);
     if (entry.kind.empty() || entry.kind != other.kind || entry.key != other.key || entry.number != other.number ||

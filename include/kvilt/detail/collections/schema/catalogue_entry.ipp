@@ -1,4 +1,4 @@
-// The functions of catalogue entries and of their keys.
+// Helper functions for catalogue entries and their keys.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>

@@ -1,4 +1,4 @@
-// Decodes the catalogue, also that of kvilt 0.6.0. Safe for arbitrary bytes.
+// Decodes the catalogue, including the legacy format of kvilt 0.6.0. Safe on arbitrary input.
 // docs/formats/maps.md
 #pragma once
 
@@ -13,7 +13,7 @@
 
 namespace kvilt::collections {
 
-// The names and the order of the fields of these structs are part of the format.
+// The names and order of the fields in these structs are part of the on-disk format.
 
 // The catalogue of kvilt 0.6.0 and earlier: one LegacyList, or on a ring one LegacyEntry per table.
 struct LegacyIndex {
@@ -38,10 +38,10 @@ struct LegacyList {
 };
 
 inline std::unexpected<Error> damaged_catalogue() {
-    return failure(Errc::corruption, "read catalogue", "an entry of a map or table contradicts itself");
+    return failure(Errc::corruption, "read catalogue", "the catalogue entry of a map or table is inconsistent");
 }
 
-// Number 0 would select the rows of all tables, and the catalogue.
+// Number 0 is invalid: its prefix would cover the rows of every table, and the catalogue too.
 inline bool has_zero(const std::vector<std::uint64_t>& numbers) {
     return std::find(numbers.begin(), numbers.end(), std::uint64_t{0}) != numbers.end();
 }
@@ -76,7 +76,7 @@ inline bool is_legacy_list(Bytes root) noexcept {
     return coding::Reader(root).fixed<std::uint32_t>() == ValueCodec<LegacyList>::schema;
 }
 
-// Also takes a LegacyList, which it returns as a root whose import has not begun.
+// Also accepts a LegacyList, which it returns as a root whose import has not started.
 inline Result<CatalogueRoot> decode_root(Bytes bytes) {
     CatalogueRoot root;
     if (is_legacy_list(bytes)) {

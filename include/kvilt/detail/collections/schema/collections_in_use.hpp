@@ -1,4 +1,4 @@
-// Per-process state of a store's maps and tables: their newest generations, and which programs use them.
+// Per-process state for a store's collections: the newest known generation of each, and the handles that use it.
 // docs/decisions/0049-schema-changes.md
 #pragma once
 
@@ -16,34 +16,34 @@
 
 namespace kvilt::collections {
 
-// Thread-safe. No call runs code of the store or of the user.
+// Thread-safe. Never calls into the store or into user code.
 class CollectionsInUse {
 public:
-    // The one of this store. `backend` is what a Store forwards its calls to.
+    // Returns the instance that belongs to `backend`.
     template <class Backend>
     static std::shared_ptr<CollectionsInUse> of(Backend& backend) {
         return at(backend.collections_in_use());
     }
 
-    // The one in a backend's collections_in_use(), which is created on first use.
+    // Returns the instance stored in `place`, a backend's collections_in_use(), creating it on first use.
     KVILT_DECL static std::shared_ptr<CollectionsInUse> at(std::shared_ptr<void>& place);
 
-    // Raises the newest known generation of a collection, which breaks the fences of all earlier ones. Whoever has read
-    // an entry calls this before writing a row for it. The result lives as long as this object.
+    // Raises a collection's newest known generation, which breaks the fences of all earlier generations. After reading
+    // an entry, call this before writing any row for it. The returned reference lives as long as this object.
     KVILT_DECL const std::atomic<std::uint64_t>& observe(std::uint64_t number, std::uint64_t generation);
 
-    // Breaks all fences, after the catalogue was overwritten with that of another store.
+    // Breaks all fences. Called after the catalogue has been overwritten with another store's.
     KVILT_DECL void invalidate();
 
-    // `signature` identifies the user's type and indexes. An `exclusive` use rewrites rows or indexes, and tolerates
-    // only users with the same signature. The use lasts until the last copy of the result is gone.
-    // Errc::locked: another use is in the way.
+    // Registers a use, which lasts until the last copy of the result is destroyed. `signature` identifies the caller's
+    // row type and indexes. An `exclusive` use rewrites rows or indexes, so it can coexist only with uses that have the
+    // same signature. Fails with Errc::locked if there is a conflicting use.
     KVILT_DECL Result<std::shared_ptr<const void>> add(std::uint64_t number, const std::string& signature,
                                                        bool exclusive);
 
     KVILT_DECL bool is_used(std::uint64_t number);
 
-    // A ring has no compare-and-set, but all its nodes live in one process, so this mutex can stand in for it.
+    // Stands in for compare-and-set, which a ring lacks. This works because all of a ring's nodes are in one process.
     auto& ring_mutex() noexcept { return ring_mutex_; }
 
 private:

@@ -1,4 +1,4 @@
-// The members of CollectionsInUse.
+// Implements CollectionsInUse.
 #pragma once
 
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
@@ -27,11 +27,11 @@ KVILT_DECL Result<std::shared_ptr<const void>> CollectionsInUse::add(std::uint64
         const std::shared_ptr<const Use> other = one.lock();
         if (other == nullptr || other->signature == signature) continue;
         if (other->exclusive)
-            return failure(Errc::locked, "open", "it is being upgraded here with another type or other indexes");
+            return failure(Errc::locked, "open", "this process is upgrading it to a different type or set of indexes");
         if (exclusive)
             return failure(Errc::locked, "open",
-                           "it is open here with another type or other indexes: first destroy the other objects of "
-                           "this map or table, and their batches");
+                           "this process has it open with a different type or set of indexes: first destroy the other "
+                           "handles to this map or table, and any batches that use them");
     }
     auto added = std::make_shared<const Use>(Use{signature, exclusive});
     uses.push_back(added);

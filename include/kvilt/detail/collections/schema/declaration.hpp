@@ -1,4 +1,4 @@
-// A collection as one program declares it, and the tags that tell the schemas of its rows apart.
+// A program's declaration of a collection, and the tags that identify the schema of each row.
 // docs/formats/typed.md
 #pragma once
 
@@ -12,16 +12,16 @@
 
 namespace kvilt::collections {
 
-// A function of the user that turns an older type into a newer one.
+// A user-supplied function that converts an older type to a newer one.
 struct Conversion {
-    std::uint32_t number = 0; // of the migration; 0 for an unnumbered function
-    typed::ShapeWithDefaults from;
+    std::uint32_t number = 0; // the migration number, or 0 for an unnumbered function
+    typed::SchemaWithDefaults from;
     std::string to;
-    std::function<Result<std::string>(Bytes value)> convert; // takes and returns what ValueCodec encodes
+    std::function<Result<std::string>(Bytes value)> convert; // input and output are encoded by ValueCodec
 };
 
-// A collection as one program declares it to open(). Its special members are out of line, so that a file which opens
-// a collection instantiates none of these containers.
+// A collection as one program declares it to open(). The special member functions are out of line, so that a
+// translation unit that opens a collection does not instantiate these containers.
 struct Declaration {
     KVILT_DECL Declaration(std::string_view collection_name, std::string_view collection_kind);
     KVILT_DECL Declaration(Declaration&&) noexcept;
@@ -32,26 +32,27 @@ struct Declaration {
     std::string name;
     std::string kind;
     std::string key;
-    typed::ShapeWithDefaults type;
-    std::vector<CatalogueIndex> indexes; // without numbers
-    std::uint32_t migration = 0;         // the highest number
+    typed::SchemaWithDefaults type;
+    std::vector<CatalogueIndex> indexes; // their numbers are not set
+    std::uint32_t migration = 0;         // the highest migration number
     std::vector<Conversion> conversions;
     bool maintains_indexes = false; // the store can commit a row together with index entries
     bool is_shared = false;         // other processes may change the catalogue
-    // Set if there are unnumbered functions, so that other programs do not compile it: see conversion.hpp.
+    // Set only if there are unnumbered functions, so that other programs do not link this code. See conversion.hpp.
     Result<void> (*assign_stages)(CatalogueEntry&, const Declaration&) = nullptr;
 
     // Equal for programs that write the same rows and index entries.
     KVILT_DECL std::string signature() const;
 };
 
-// Strings, and values with a codec of the user, are stored without a tag.
+// Strings and values with a user-defined codec are stored without a tag.
 KVILT_DECL bool is_tagged(std::string_view shape) noexcept;
 
-// The first four bytes of a row. They include the migration, so a row cannot pass one twice even if its type stays.
+// Returns the tag stored in a row's first four bytes. It includes the migration number, so a migration is never applied
+// to a row twice, even if it leaves the type unchanged.
 KVILT_DECL std::uint32_t tag_of(std::string_view shape, std::uint32_t migration = 0);
 
-// Requires that `row` has a tag.
+// `row` must already start with a tag.
 inline void set_tag(std::string& row, std::uint32_t tag) noexcept { coding::store(row.data(), tag); }
 
 } // namespace kvilt::collections

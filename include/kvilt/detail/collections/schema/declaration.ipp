@@ -1,4 +1,4 @@
-// The members of Declaration, and the tag of a schema.
+// Implements Declaration and schema tags.
 #pragma once
 
 #include <kvilt/detail/collections/schema/declaration.hpp>

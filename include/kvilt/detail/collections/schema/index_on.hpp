@@ -25,22 +25,22 @@ constexpr bool is_empty(const std::optional<T>& member) noexcept {
     return !member;
 }
 
-// `is_unique`: no two rows have the same members.
+// If `is_unique` is true, no two rows may have the same values in the indexed fields.
 template <bool is_unique, auto... members>
 struct IndexOn {
-    static_assert(sizeof...(members) > 0, "kvilt: an index has at least one member: Index<&Order::status>.");
+    static_assert(sizeof...(members) > 0, "kvilt: an index needs at least one field, as in Index<&Order::status>.");
     static_assert((typed::PartOfKey<TypeOf<members>> && ...),
-                  "kvilt: a member of this index cannot be part of a key. Integers, floats, strings, enums, times, and "
-                  "optional, vector, array, pair, tuple and plain structs of them can.");
+                  "kvilt: a field of this index has a type that cannot be used in a key. Use integers, floats, "
+                  "strings, enums or times, or an optional, vector, array, pair, tuple or plain struct of them.");
     static constexpr bool unique = is_unique;
     static constexpr std::size_t size = sizeof...(members);
 
-    // The members by which the entries are sorted, for a table with this primary key.
+    // The field types that determine the order of the entries, for a table with this primary key.
     template <auto... primary>
     using Members = std::conditional_t<is_unique, std::tuple<TypeOf<members>...>,
                                        std::tuple<TypeOf<members>..., TypeOf<primary>...>>;
 
-    // Whether these are the first members of the index.
+    // Whether `wanted` is a prefix of the index's fields.
     template <auto... wanted>
     static consteval bool begins_with() {
         if constexpr (sizeof...(wanted) > sizeof...(members))
@@ -53,24 +53,24 @@ struct IndexOn {
             }(std::make_index_sequence<sizeof...(wanted)>());
     }
 
-    // For table.by(index, ...).
+    // Implements table.by(index, ...).
     template <class Table, class... Named>
     static auto ask(const Table& table, const Named&... named) {
         return table.template by<members...>(named...);
     }
 
-    // Appends the names and types of the members. Returns false if one is not stored with the row.
+    // Appends the names and types of the fields. Returns false if one of them is not stored with the row.
     template <class Row>
     static bool append_shape(std::string& to) {
         return append_members_shape<Row, members...>(to);
     }
 
-    // Returns the entry of a row. `prefix` is the beginning of all keys of the index, and `row_key` the key of the row
-    // without that of the table. The key of an entry is built like that of a row, so entries with the same first member
-    // are in the same shard.
+    // Returns a row's index entry. `prefix` is the index's key prefix, and `row_key` excludes the table prefix. Entry
+    // keys are built like row keys, so entries with the same first field land in the same shard.
     template <class Row>
     static IndexEntry entry_of(const Row& row, const std::string& prefix, Bytes row_key) {
-        static_assert(members_of<Row, members...>, "kvilt: an index has members of the row: Index<&Order::status>.");
+        static_assert(members_of<Row, members...>,
+                      "kvilt: the fields of an index must be members of the row type, as in Index<&Order::status>.");
         IndexEntry entry{prefix};
         std::size_t placed = 0;
         ((typed::append_key_part(entry.key, row.*members), placed = placed == 0 ? entry.key.size() : placed), ...);
@@ -78,7 +78,7 @@ struct IndexOn {
         return entry;
     }
 
-    // Appends the key of the row to which an entry leads, without that of the table. Returns false if it is damaged.
+    // Appends the key of the row that an entry points to, without the table prefix. Returns false for a corrupt entry.
     static bool append_row_key(std::string& to, Bytes key, Bytes value) {
         if constexpr (is_unique) {
             to.append(value);

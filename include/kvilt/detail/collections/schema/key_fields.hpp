@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/codec/key_argument.hpp>
-#include <kvilt/detail/codec/shapes.hpp>
+#include <kvilt/detail/codec/schema_text.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <array>
@@ -27,15 +27,15 @@ using TypeOf = typename MemberOf<decltype(member)>::type;
 template <class Row, auto... members>
 inline constexpr bool members_of = (requires(const Row& row) { row.*members; } && ...);
 
-// An argument of a call that stands for the T with the same value, whatever its type: 7 for std::uint64_t{7}, and a
-// literal for a std::string. It refers to the argument, so it is of use during the call only.
+// A type-erased argument that is encoded as the T with the same value: 7 as std::uint64_t{7}, or a literal as a
+// std::string. It holds a pointer to the argument, so it is valid only for the duration of the call.
 template <class T>
 class KeyArgument {
 public:
     template <class Argument>
     KeyArgument(const Argument& argument) noexcept : argument_(std::addressof(argument)), append_(append<Argument>) {}
 
-    // Returns false if no T has this value.
+    // Returns false if the value is out of range for T.
     bool append_to(std::string& key) const { return append_(key, argument_); }
 
 private:
@@ -48,7 +48,7 @@ private:
     bool (*append_)(std::string&, const void*);
 };
 
-// Appends the key of a row behind what all rows of the table begin with. Returns false if no row has this key.
+// Appends a row's key fields to `to`, which holds the table prefix. Returns false if a field is out of range.
 template <class Partition, class... Sort>
 bool append_row_key(std::string& to, const KeyArgument<Partition>& partition, const KeyArgument<Sort>&... sort) {
     if (!partition.append_to(to)) return false;
@@ -58,7 +58,7 @@ bool append_row_key(std::string& to, const KeyArgument<Partition>& partition, co
     return true;
 }
 
-// Appends the name and type of a member, as in the shape of a struct. Returns false if the member is not stored.
+// Appends a field's name and type in the syntax of a struct schema. Returns false if the field is not stored.
 template <class Row, auto member>
 bool append_member_shape(std::string& to) {
     constexpr auto names = typed::with_members<Row>([](auto... members) { return std::array{members.name...}; });

@@ -12,11 +12,11 @@ namespace kvilt::collections {
 
 struct IndexEntry;
 
-// The steps of an upgrade that visit rows, from rewrite_rows.hpp. A step is null if the store cannot do it, or if the
-// program cannot need it and so should not contain it.
+// The upgrade steps that visit rows, implemented in rewrite_rows.hpp. A step is null if the store does not support it,
+// or if the program can never need it and so should not pay for its code.
 struct RowWork {
-    // Sets entries[n] to the entry in the program's index n, whose keys begin with prefixes[n]. `row` is what
-    // ValueCodec encodes, and `row_key` lacks the prefix of the table.
+    // Sets entries[n] to the row's entry in the program's index n, whose key prefix is prefixes[n]. `row` is encoded by
+    // ValueCodec, and `row_key` excludes the table prefix.
     using EntriesOf = Result<void> (*)(Bytes row, Bytes row_key, const std::string* prefixes, IndexEntry* entries);
 
     detail::AnyBackend* backend = nullptr;
@@ -30,10 +30,10 @@ struct RowWork {
 // run at any time and more than once.
 KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work);
 
-// If the program has an unnumbered function that the newest stage has not passed, splits that stage in two.
+// Splits the newest stage in two if the program has an unnumbered function that has not yet been applied to it.
 KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program);
 
-// Opens the collection that `program` declares. Errc::not_found: there is none, and `creates` is false.
+// Opens the collection that `program` declares. Fails with Errc::not_found if it is missing and `creates` is false.
 [[gnu::cold]] KVILT_DECL Result<std::shared_ptr<const Collection>>
 open_declared(const Catalogue& catalogue, Declaration&& program, const RowWork& work, bool creates);
 

@@ -1,4 +1,4 @@
-// The steps of opening a collection.
+// Opens a collection, building indexes and running migrations as needed.
 // docs/decisions/0049-schema-changes.md
 #pragma once
 
@@ -20,14 +20,14 @@ KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry st
     return {};
 }
 
-// Decides whether rows of the schema at `position` come before the unnumbered `functions`, or already have their
-// result. Errc::incompatible: both readings are possible.
+// Returns true if rows of the schema at `position` still need one of the unnumbered `functions`, and false if they have
+// already been converted. Fails with Errc::incompatible if that is ambiguous.
 inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
                              const std::vector<const Conversion*>& functions, const std::string& present) {
     const CatalogueSchema& schema = entry.schemas[position];
     const Fit as_present = fit_of(schema.shape, present);
     Fit as_any = Fit::unreadable;
-    Fit as_earlier = Fit::unreadable; // as an argument that was recorded before `schema`
+    Fit as_earlier = Fit::unreadable; // best fit with an argument type recorded before `schema`
     Fit as_later = Fit::unreadable;
     for (const Conversion* function : functions) {
         if (function->from.text == schema.shape) return true;
@@ -42,13 +42,14 @@ inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
     if (as_present == Fit::unreadable) return true;
     const bool fits_present = as_present == Fit::lossless;
     if (as_later == Fit::lossless || (as_later == Fit::lossy && !fits_present)) return true;
-    // Rows that kvilt 0.6.0 has written after the argument's type may be the result of an earlier function.
+    // A schema that kvilt 0.6.0 recorded after the argument type may be the output of an earlier function.
     if (as_earlier == Fit::lossless && !(schema.imported && fits_present)) return true;
     if (as_earlier == Fit::lossy && schema.imported && fits_present) return false;
     if (schema.state == SchemaState::retired) return true;
-    return failure(Errc::incompatible, "open",
-                   "it is not clear whether rows of type " + schema.shape +
-                       " need the function: also pass one that takes exactly this type, or use kvilt::migration<N>()");
+    return failure(
+        Errc::incompatible, "open",
+        "cannot tell whether rows of type " + schema.shape +
+            " need the conversion function: add a function that takes exactly this type, or use kvilt::migration<N>()");
 }
 
 KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program) {
@@ -66,7 +67,7 @@ KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& 
                                                                   : precedes(entry, n, fresh, program.type.text));
         if (!stays) ++schema.conversion;
     }
-    // Later programs must know that these functions are accounted for, even though no row had their types.
+    // Record the argument types even though no row has them, so that later programs treat these functions as applied.
     for (const Conversion* function : fresh)
         if (entry.find_schema(function->from.text, 0) == entry.schemas.size())
             entry.schemas.push_back({function->from.text, 0, newest.second, SchemaState::retired});
@@ -85,23 +86,26 @@ inline void publish_upgrade(CatalogueEntry& entry) {
     for (CatalogueDefault& one : entry.defaults) one.pending = false;
 }
 
-// An upgrade adds indexes, applies migrations, or both. It has four steps, of which 1, 3 and the end of 4 are single
-// writes of the catalogue entry:
+// Migrations and index builds
 //
-//   1. Begin. The entry gets an `upgrader`, the new indexes as `building`, and for migrations a `staging` number.
-//   2. Build. Each row is read, migrated into the staging area, and entered into the new indexes.
-//   3. Publish. The entry gets the new schema, and the indexes become readable.
-//   4. Move. Each staged row replaces its original.
+// An upgrade adds indexes, applies migrations, or both. It has four steps. Steps 1 and 3, and the end of step 4, are
+// each a single write to the catalogue entry.
+//
+//   1. Begin. Record an `upgrader`, add the new indexes as `building`, and assign a `staging` number if there are
+//      migrations.
+//   2. Build. Read each row, write its migrated form to the staging area, and add it to the new indexes.
+//   3. Publish. Record the new schema and mark the indexes as readable.
+//   4. Move. Replace each original row with its staged form.
 //
 // Invariants:
-//   1. Before step 3 no row has changed and no schema is recorded. So an error, or an open() by any other program,
-//      cancels the upgrade without a trace, and the same program resumes it after a crash.
-//   2. Every commit of steps 2 and 4 is fenced. If the entry has changed, the opener starts over and looks again.
-//   3. Other writers maintain `building` indexes, and are refused while there is a staging area.
-//   4. The result of a migration is stored together with its index entries, and moved atomically. So rows and indexes
-//      agree even if the function is not deterministic.
-//   5. A replica receives the original's rows with the original's index entries, so it never begins, continues or
-//      cancels an upgrade by itself.
+//   1. Until step 3, no row changes and no schema is recorded. An error, or an open() by a different program, cancels
+//      the upgrade and leaves no trace. After a crash, the same program resumes it.
+//   2. Every commit in steps 2 and 4 is fenced. If the entry has changed, the opener rereads it and starts over.
+//   3. Concurrent writers maintain `building` indexes. While a staging area exists, their writes fail.
+//   4. A migrated row is staged in the same commit as its index entries and is later moved atomically, so rows and
+//      indexes agree even if the migration function is not deterministic.
+//   5. A replica receives both rows and index entries from its source, so it never starts, resumes or cancels an
+//      upgrade itself.
 class Opener {
 public:
     Opener(Catalogue catalogue, Declaration program, const RowWork& work)
@@ -128,7 +132,7 @@ private:
         return failure(error.code, operation(), program_->name + ": " + error.subject);
     }
 
-    // Returns the entry as the program needs it, and sets history_.
+    // Returns the entry that the program needs, and sets history_.
     Result<CatalogueEntry> plan(const CatalogueEntry& entry) {
         auto target = declare(entry, *program_);
         if (!target) return named(target.error());
@@ -138,7 +142,7 @@ private:
         return target;
     }
 
-    // An exclusive use lasts until open() returns, so that no other version gets in between two steps.
+    // An exclusive use lasts until open() returns, so that no other version can open the collection between steps.
     Result<void> use(bool exclusive) {
         auto added = catalogue_.in_use()->add(stored_.entry.number, signature_, exclusive);
         if (!added) return named(added.error());
@@ -155,7 +159,7 @@ private:
         entry.number = derive_number(entry, "rows");
         entry.key = program.key;
         KVILT_TRY_ASSIGN(target, plan(entry));
-        // Indexes follow as an upgrade: rows may exist already, if salvage has lost only the entry.
+        // Indexes are added afterwards, as an upgrade, because rows may already exist if salvage lost only the entry.
         KVILT_TRY_ASSIGN(created, catalogue_.replace(stored_, std::move(target)));
         has_created_ = created;
         return false;
@@ -171,20 +175,20 @@ private:
             const CatalogueIndex* const found = target.find_index(own);
             return found != nullptr && found->state == IndexState::readable;
         });
-        // A published migration, or another program's upgrade, must not lock this program out of a full store.
+        // A full disk must not prevent opening just because a migration or another program's upgrade needs cleaning up.
         const bool cleans_up = base.upgrader.empty() && (base.staging != 0 || !stored_.entry.upgrader.empty());
         Result<bool> done = advance(base, target, has_indexes);
         if (!done && has_indexes && (done.error() == Errc::read_only || (cleans_up && done.error() == Errc::full)))
-            return true; // for reading; writes may be refused
+            return true; // readable, but writes may fail
         return done;
     }
 
-    // Invariant 5. An entry that this call has created will be overwritten before any rows arrive.
+    // Enforces invariant 5. A newly created entry is exempt: the source's entry overwrites it before any rows arrive.
     Result<void> check_not_replica() const {
         KVILT_TRY_ASSIGN(is_replica, catalogue_.is_replica());
         if (!is_replica || has_created_) return {};
         return named({Errc::read_only, 0, "",
-                      "this store is a replica, so its indexes must come from the original: upgrade the original "
+                      "this store is a replica, so its indexes must come from the source store: upgrade the source "
                       "first, or promote this store by erasing the key in which apply() keeps its position"});
     }
 
@@ -192,17 +196,16 @@ private:
         const CatalogueEntry& entry = stored_.entry;
         if (entry.kind != program_->kind)
             return failure(Errc::incompatible, "open",
-                           entry.name + " is a " + entry.kind + ", and not a " + program_->kind +
-                               ": choose another name");
+                           entry.name + " is a " + entry.kind + ", not a " + program_->kind + ": choose another name");
         if (entry.key == program_->key) return {};
         return failure(Errc::incompatible, operation(),
-                       entry.name + " has keys of type " + entry.key + ", and not " + program_->key +
-                           ": their type cannot change, because the bytes of keys decide their order");
+                       entry.name + " has keys of type " + entry.key + ", not " + program_->key +
+                           ": the key type cannot change, because the encoded keys determine the order of the rows");
     }
 
     // Returns true if nothing is left to do.
     Result<bool> advance(CatalogueEntry base, const CatalogueEntry& target, bool has_indexes) {
-        constexpr std::size_t legacy_bytes_max = 4'096; // every open() would decode the whole list
+        constexpr std::size_t legacy_bytes_max = 4'096; // above this, decoding the list on every open() is too slow
         const bool migrates = work_.move_staged != nullptr && history_->has_earlier_stages() &&
                               (program_->migration != 0 || !program_->indexes.empty() || !base.indexes.empty());
         const auto is_listed = [&](const CatalogueIndex& own) { return target.find_index(own) != nullptr; };
@@ -215,7 +218,7 @@ private:
         } else if (!base.upgrader.empty() &&
                    (migrates != (base.staging != 0) ||
                     !std::all_of(program_->indexes.begin(), program_->indexes.end(), is_listed))) {
-            KVILT_TRY(abandon()); // it was begun with other functions, or the entry is damaged
+            KVILT_TRY(abandon()); // it was started with other functions, or the entry is corrupt
         } else if (!base.upgrader.empty()) {
             KVILT_TRY(build(target));
         } else if (base.staging != 0 && work_.move_staged != nullptr) {
@@ -229,7 +232,7 @@ private:
         } else if (target != stored_.entry) {
             KVILT_TRY(catalogue_.replace(stored_, target));
         } else if (!target.garbage.empty() && work_.erase != nullptr && !std::exchange(has_erased_, true)) {
-            static_cast<void>(erase_garbage(catalogue_, stored_, work_)); // after an error, the next open() continues
+            static_cast<void>(erase_garbage(catalogue_, stored_, work_)); // on error, the next open() resumes
         } else {
             KVILT_TRY(catalogue_.make_durable()); // another thread may have written the entry just now
             return true;
@@ -237,7 +240,7 @@ private:
         return false;
     }
 
-    // Adds to `entry` those indexes of the program that `target` lacks, and pins the defaults of their fields.
+    // Adds the program's indexes that `target` lacks to `entry`, and pins the defaults of their fields.
     void add_missing_indexes(CatalogueEntry& entry, CatalogueEntry target) const {
         for (CatalogueIndex index : program_->indexes) {
             if (target.find_index(index) != nullptr) continue;
@@ -248,11 +251,11 @@ private:
         }
     }
 
-    // Also pins the fields within an indexed field: a row may have the struct, but lack a field that it gained later.
+    // Also pins fields nested in an indexed field, because an old row may have the struct but lack a field added later.
     void pin_defaults(CatalogueEntry& entry, const CatalogueIndex& index) const {
-        const auto row = typed::ShapeTree::parse(program_->type.text);
-        const auto members = typed::ShapeTree::parse(index.members);
-        if (!row || !members || !program_->type.text.starts_with('{')) return; // a codec stores no fields
+        const auto row = typed::SchemaTree::parse(program_->type.text);
+        const auto members = typed::SchemaTree::parse(index.members);
+        if (!row || !members || !program_->type.text.starts_with('{')) return; // a user codec has no fields
         const std::vector<NestedField> indexed = nested_fields(*members);
         for (const NestedField& field : nested_fields(*row)) {
             const auto is_it = [&](const NestedField& one) { return one.path == field.path; };
@@ -263,7 +266,7 @@ private:
         }
     }
 
-    // Returns false if the entry has changed meanwhile.
+    // Cancels the upgrade. Returns false if the entry has changed concurrently.
     Result<bool> abandon() {
         CatalogueEntry entry = stored_.entry;
         entry.cancel_upgrade();
@@ -274,15 +277,15 @@ private:
         return replaced;
     }
 
-    // A store that the upgrade has filled accepts only erases, so the upgrade's keys must go before its cancellation is
-    // recorded. That is safe only if nobody else can publish them; a later attempt writes them all again.
+    // If the upgrade has filled the disk, the store accepts only erases, so we must erase the upgrade's keys before we
+    // can record the cancellation. That is safe only if no one else can publish them. A later attempt rewrites them.
     bool make_room(const std::vector<std::uint64_t>& garbage) {
         if (program_->is_shared) return false;
         use_ = exclusive_ = nullptr;
         const auto alone = catalogue_.in_use()->add(stored_.entry.number, "cancel " + signature_, true);
         const auto current = catalogue_.find(program_->name);
         if (!alone || !current || current->bytes != stored_.bytes) return false;
-        // Staged rows come last in `garbage`, because only they tell a later attempt which index entries to replace.
+        // Staged rows come last in `garbage`, because a later attempt needs them to find the index entries to replace.
         for (const std::uint64_t number : garbage)
             if (!work_.erase(work_, number) || !catalogue_.make_durable()) return false;
         return true;
@@ -303,7 +306,7 @@ private:
             KVILT_TRY(catalogue_.replace(stored_, std::move(target)));
             return {};
         }
-        // If the entry has changed, the error may stem from another process's cleanup, and says nothing about the rows.
+        // If the entry has changed, the error may come from another process's cleanup rather than from the rows.
         if (!working->fence.holds() || abandon() == false) return {};
         return built;
     }

@@ -1,4 +1,4 @@
-// The explicit calls that rename or remove something: collections and indexes.
+// Renames collections, and drops collections and indexes.
 // docs/formats/maps.md
 #pragma once
 
@@ -11,7 +11,7 @@
 
 namespace kvilt::collections {
 
-// Moves an entry to another name, in one commit of both keys. See rewrite_rows.hpp on the template parameter.
+// Moves an entry to a new name, writing both keys in one commit. rewrite_rows.hpp explains why this is a template.
 template <class Backend = RowBackend>
 Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased, std::string_view kind,
                           std::string_view from, std::string_view to);
@@ -30,7 +30,7 @@ Result<void> rename(S& store, std::string_view kind, std::string_view from, std:
     }
 }
 
-// Returns whether there was a collection with this kind and name. First takes away its name, then erases its rows.
+// Removes the collection's name and then erases its rows. Returns whether a collection of this kind and name existed.
 KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, std::string_view name,
                              const RowWork& work);
 

@@ -1,7 +1,7 @@
-// Drops collections and indexes.
+// Implements renaming and dropping.
 #pragma once
 
-#include <kvilt/detail/codec/shape_tree.hpp>
+#include <kvilt/detail/codec/schema_tree.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
@@ -29,7 +29,7 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
         if (!target.entry.kind.empty())
             return failure(Errc::exists, "rename",
                            "the store already has a " + target.entry.kind + " " + target.entry.name);
-        if (!source.bytes || source.key == map_catalogue_key) { // an entry of kvilt 0.6.0 first needs its own key
+        if (!source.bytes || source.key == map_catalogue_key) { // first move a kvilt 0.6.0 entry to its own key
             KVILT_TRY(catalogue.replace(source, source.entry));
             return false;
         }
@@ -53,7 +53,7 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
     });
 }
 
-// Completes the drops that a crash has interrupted, and the one of `name`.
+// Finishes dropping `name`, along with any drops that a crash interrupted.
 inline Result<void> finish_drops(const Catalogue& catalogue, std::string_view name, const RowWork& work) {
     KVILT_TRY_ASSIGN(stored, catalogue.read_root());
     CatalogueRoot& seen = stored.root;
@@ -65,7 +65,7 @@ inline Result<void> finish_drops(const Catalogue& catalogue, std::string_view na
     }
     for (const std::uint64_t number : seen.garbage) KVILT_TRY(work.erase(work, number));
     if (!is_listed) return {};
-    KVILT_TRY(catalogue.make_durable()); // the root may not forget rows that are still there
+    KVILT_TRY(catalogue.make_durable()); // the erases must be durable before the root forgets them
     return catalogue.change_root([&](CatalogueRoot& root) {
         for (const std::string& one : seen.dropping) std::erase(root.dropping, one);
         for (const std::uint64_t number : seen.garbage) std::erase(root.garbage, number);
@@ -80,10 +80,9 @@ KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, 
         const bool found = entry.kind == kind;
         if (found) {
             if (catalogue.in_use()->is_used(entry.number))
-                return failure(
-                    Errc::locked, "drop",
-                    entry.name +
-                        " is open here: first destroy the other objects of this map or table, and their batches");
+                return failure(Errc::locked, "drop",
+                               entry.name + " is open in this process: first destroy the other handles to this map or "
+                                            "table, and any batches that use them");
             KVILT_TRY(catalogue.import_legacy_list());
             KVILT_TRY(catalogue.change_root([&](CatalogueRoot& root) { root.dropping.push_back(entry.name); }));
             CatalogueEntry left = vacated(entry);
@@ -103,13 +102,13 @@ KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<st
     const Catalogue& catalogue = table.catalogue();
     const auto is_selected = [&](const CatalogueIndex& index) {
         const auto is_it = [&](const CatalogueIndex& own) { return own.number == index.number; };
-        const auto members = typed::ShapeTree::parse(index.members);
+        const auto members = typed::SchemaTree::parse(index.members);
         if (!members || index.state == IndexState::building ||
             std::any_of(table.indexes().begin(), table.indexes().end(), is_it))
             return false;
-        const std::vector<typed::ShapePart>& parts = members->root().type->parts;
+        const std::vector<typed::SchemaPart>& parts = members->root().type->parts;
         return std::equal(parts.begin(), parts.end(), fields.begin(), fields.end(),
-                          [](const typed::ShapePart& part, std::string_view field) { return part.name == field; });
+                          [](const typed::SchemaPart& part, std::string_view field) { return part.name == field; });
     };
     for (;;) {
         KVILT_TRY_ASSIGN(current, table.writable());

@@ -1,5 +1,5 @@
-// The passes over all rows of a collection: building indexes, migrating, converting older rows, and erasing. They run
-// on a type-erased backend, so a program compiles them once, however many store types and tables it has.
+// Passes over all rows of a collection: index builds, migrations, conversions and erasure. They run on a type-erased
+// backend, so a program compiles them once, however many store types and tables it has.
 // docs/decisions/0049-schema-changes.md
 #pragma once
 
@@ -10,10 +10,10 @@
 
 namespace kvilt::collections {
 
-// These templates have one instance each, which kvilt::compiled contains. As inline functions, they would be compiled
-// by every header-only file that includes a map, although few programs call them.
+// Each of these templates has a single instantiation, which kvilt::compiled provides. If they were inline functions,
+// every header-only translation unit that includes a map would compile them, although few programs call them.
 
-// The functions of RowWork.
+// Implementations of the RowWork steps.
 template <class Backend = RowBackend>
 Result<void> build_rows(const RowWork& work, const Definition& table, const Declaration& program);
 template <class Backend = RowBackend>
@@ -21,8 +21,8 @@ Result<void> move_staged_rows(const RowWork& work, const Definition& table);
 template <class Backend = RowBackend>
 Result<void> erase_number(const RowWork& work, std::uint64_t number);
 
-// Rewrites the rows whose schemas the program's type supersedes, concurrently with writers, and retires these schemas.
-// Returns how many rows it has written. No index entry changes, because no field does.
+// Rewrites the rows whose schemas the program's type supersedes, and then retires those schemas. Runs concurrently with
+// writers. Field values do not change, so neither do index entries. Returns the number of rows rewritten.
 template <class Backend = RowBackend>
 Result<std::uint64_t> convert_rows(detail::AnyBackend& backend, const Collection& collection);
 

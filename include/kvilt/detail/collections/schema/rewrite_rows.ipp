@@ -1,4 +1,4 @@
-// The passes over all rows of a collection.
+// Implements the passes over all rows of a collection.
 #pragma once
 
 #include <kvilt/detail/collections/change_value.hpp>
@@ -63,7 +63,7 @@ private:
         const std::string staged_key = staging_ + std::string(row_key);
         std::optional<std::string> staged;
         if (table_.entry.staging != 0 && table_.history->needs_function(commit.stored())) {
-            // An interrupted attempt may have staged this row, with a function that has been corrected since.
+            // An interrupted attempt may have staged this row using a function that has since been fixed.
             KVILT_TRY_ASSIGN(found, read(staged_key));
             staged = std::move(found);
             if (staged) {
@@ -105,7 +105,7 @@ private:
     std::vector<std::string> prefixes_{};
 };
 
-// Returns the entry with `state` for each schema that the program's type supersedes.
+// Returns a copy of the entry in which every schema that the program's type supersedes is set to `state`.
 inline CatalogueEntry with_state(const Definition& current, SchemaState state) {
     CatalogueEntry entry = current.entry;
     for (std::size_t n = 0; n < entry.schemas.size(); ++n)
@@ -123,7 +123,7 @@ public:
     Result<std::uint64_t> run() {
         for (;;) {
             KVILT_TRY_ASSIGN(current, collection_.writable());
-            // First no program may add rows of these schemas, then all rows are rewritten, and then they are retired.
+            // Three phases: stop new rows with these schemas, rewrite the existing rows, then retire the schemas.
             const CatalogueEntry draining = with_state(*current, SchemaState::draining);
             const CatalogueEntry retired = with_state(*current, SchemaState::retired);
             if (retired == current->entry) return converted_;

@@ -6,7 +6,8 @@
 
 namespace kvilt::collections {
 
-// Callers check that the real backend has the operations that they use. Fences are ignored by one that has none.
+// Callers must check that the underlying backend supports the operations they use. A backend without fences ignores
+// them.
 class RowBackend : public detail::ErasedOperations {
 public:
     static constexpr Capabilities provides =
@@ -15,7 +16,7 @@ public:
 
     using ErasedOperations::ErasedOperations;
 
-    // Callers take a stamp for a deadline, so the stamps of other conflict policies must not reach them.
+    // Callers interpret any stamp as a TTL deadline, so the stamps of other conflict policies are hidden from them.
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         return ErasedOperations::read(key, at, [&](Record record) {

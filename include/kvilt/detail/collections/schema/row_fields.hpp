@@ -1,9 +1,10 @@
-// Works on encoded rows by their shapes alone, so that a program can keep fields and indexes that its types lack.
+// Manipulates encoded rows using only their schemas, so that a program can preserve fields and indexes that its own
+// types lack.
 // docs/formats/typed.md
 #pragma once
 
 #include <kvilt/detail/codec/key_parts.hpp>
-#include <kvilt/detail/codec/shape_resolution.hpp>
+#include <kvilt/detail/codec/schema_resolution.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -16,51 +17,51 @@
 
 namespace kvilt::collections {
 
-// ---- shapes
+// ---- schemas
 
 enum class Fit : std::uint8_t { unreadable, lossy, lossless };
 
-// How values of shape `from` are read as `to` by the rules for compatible changes.
+// Returns how well values of schema `from` can be read as `to` under the rules for compatible changes.
 inline Fit fit_of(std::string_view from, std::string_view to) {
     if (from == to) return Fit::lossless;
-    const auto older = typed::ShapeTree::parse(std::string(from));
-    auto newer = typed::ShapeTree::parse(std::string(to));
+    const auto older = typed::SchemaTree::parse(std::string(from));
+    auto newer = typed::SchemaTree::parse(std::string(to));
     if (!older || !newer) return Fit::unreadable;
     newer->set_empty_defaults();
-    typed::ShapeResolver resolver;
+    typed::SchemaResolver resolver;
     if (!resolver.resolve(*older, *newer)) return Fit::unreadable;
-    return resolver.drops_members() ? Fit::lossy : Fit::lossless;
+    return resolver.drops_fields() ? Fit::lossy : Fit::lossless;
 }
 
-inline void add_field_paths(std::set<std::string>& to, const typed::ShapePart& part, const std::string& path) {
+inline void add_field_paths(std::set<std::string>& to, const typed::SchemaPart& part, const std::string& path) {
     if (part.text.starts_with('^')) return;
-    for (const typed::ShapePart& inner : part.type->parts) {
-        const bool is_field = part.type->kind == typed::ShapeNode::Kind::structure;
+    for (const typed::SchemaPart& inner : part.type->parts) {
+        const bool is_field = part.type->kind == typed::SchemaNode::Kind::structure;
         add_field_paths(to, inner, is_field ? *to.insert(path + "." + std::string(inner.name)).first : path);
     }
 }
 
-// All fields of a shape at any depth, such as ".address" and ".address.street".
+// Returns the paths of all fields in a schema, at any depth, such as ".address" and ".address.street".
 inline std::set<std::string> field_paths(std::string_view shape) {
     std::set<std::string> paths;
-    if (const auto tree = typed::ShapeTree::parse(std::string(shape))) add_field_paths(paths, tree->root(), "");
+    if (const auto tree = typed::SchemaTree::parse(std::string(shape))) add_field_paths(paths, tree->root(), "");
     return paths;
 }
 
-// A field of a struct at any depth of a shape.
+// A struct field at any depth of a schema.
 struct NestedField {
-    std::string path;       // "address.street"; "pair.1.street" in a type that has several unnamed parts
-    std::string_view shape; // points into the ShapeTree
-    std::size_t owner;      // its initializer is ShapeWithDefaults::defaults[owner][position]
+    std::string path;       // "address.street", or "pair.1.street" inside a type with unnamed parts
+    std::string_view shape; // points into the SchemaTree
+    std::size_t owner;      // the default is SchemaWithDefaults::defaults[owner][position]
     std::size_t position;
 };
 
-// `structs` counts the structs that begin before `part`.
-inline void add_nested_fields(std::vector<NestedField>& to, const typed::ShapePart& part, const std::string& prefix,
+// `structs` counts the structs that start before `part`.
+inline void add_nested_fields(std::vector<NestedField>& to, const typed::SchemaPart& part, const std::string& prefix,
                               std::size_t& structs) {
     if (part.text.starts_with('^')) return;
-    const std::vector<typed::ShapePart>& parts = part.type->parts;
-    const bool is_struct = part.type->kind == typed::ShapeNode::Kind::structure;
+    const std::vector<typed::SchemaPart>& parts = part.type->parts;
+    const bool is_struct = part.type->kind == typed::SchemaNode::Kind::structure;
     const std::size_t owner = is_struct ? structs++ : 0;
     for (std::size_t n = 0; n < parts.size(); ++n) {
         const std::string path = prefix + (is_struct ? std::string(parts[n].name) : std::to_string(n));
@@ -69,23 +70,23 @@ inline void add_nested_fields(std::vector<NestedField>& to, const typed::ShapePa
     }
 }
 
-inline std::vector<NestedField> nested_fields(const typed::ShapeTree& tree) {
+inline std::vector<NestedField> nested_fields(const typed::SchemaTree& tree) {
     std::vector<NestedField> fields;
     std::size_t structs = 0;
     add_nested_fields(fields, tree.root(), "", structs);
     return fields;
 }
 
-// Returns the encoded value of a field as another type. Fails for differing types with structs in them, because the
-// result could depend on initializers that only another program knows.
+// Re-encodes a field's value as another type. Fails if the types differ and the target contains a struct, because the
+// result could depend on default values that only another program knows.
 inline std::optional<std::string> translate_field(std::string_view from, Bytes value, std::string_view to) {
     if (from == to) return std::string(value);
-    const auto older = typed::ShapeTree::parse(std::string(from));
-    const auto newer = typed::ShapeTree::parse(std::string(to));
+    const auto older = typed::SchemaTree::parse(std::string(from));
+    const auto newer = typed::SchemaTree::parse(std::string(to));
     if (!older || !newer || to.contains('{')) return std::nullopt;
-    // Both shapes may come from a damaged catalogue. A huge array of empty elements would take no input and never end.
+    // Both schemas may come from a corrupt catalogue. A huge array of empty elements would loop without reading input.
     if (from.contains("()") || from.contains(" 0)") || from.contains(" 00")) return std::nullopt;
-    const auto translation = typed::ShapeResolver().resolve(*older, *newer);
+    const auto translation = typed::SchemaResolver().resolve(*older, *newer);
     std::string translated;
     if (!translation || !translation->run(value, translated)) return std::nullopt;
     return translated;
@@ -93,17 +94,17 @@ inline std::optional<std::string> translate_field(std::string_view from, Bytes v
 
 // ---- values
 
-// Walks over one encoded value, and optionally encodes it as a part of a key. Safe for arbitrary bytes.
+// Walks over one encoded value, optionally re-encoding it as part of a key. Safe on arbitrary input.
 class ValueWalker {
-    using Kind = typed::ShapeNode::Kind;
+    using Kind = typed::SchemaNode::Kind;
 
 public:
-    // With a `key`, walk() also fails for types that cannot be in a key or have a codec of the user.
+    // If `key` is given, walk() also fails for types that cannot be in a key or that have a user-defined codec.
     explicit ValueWalker(coding::Reader& from, std::string* key = nullptr) : from_(from), key_(key) {}
 
-    bool walk(const typed::ShapePart& part, std::size_t depth = 0) {
+    bool walk(const typed::SchemaPart& part, std::size_t depth = 0) {
         constexpr std::size_t depth_max = 1'024;
-        const typed::ShapeNode& type = *part.type;
+        const typed::SchemaNode& type = *part.type;
         if (++depth > depth_max || !from_.ok()) return false;
         if (part.bytes_min() == 0) return true;
         switch (type.kind) {
@@ -146,8 +147,8 @@ public:
     }
 
 private:
-    bool all(const typed::ShapeNode& type, std::size_t depth) {
-        for (const typed::ShapePart& part : type.parts)
+    bool all(const typed::SchemaNode& type, std::size_t depth) {
+        for (const typed::SchemaPart& part : type.parts)
             if (!walk(part, depth)) return false;
         return true;
     }
@@ -156,7 +157,7 @@ private:
         if (key_ != nullptr) key_->push_back(more ? '\1' : '\0');
     }
 
-    bool scalar(const typed::ShapeNode& type) {
+    bool scalar(const typed::SchemaNode& type) {
         const Bytes bytes = from_.bytes(type.bytes_min);
         if (!from_.ok() || key_ == nullptr) return from_.ok();
         if (type.kind == Kind::real && bytes.size() == sizeof(float)) {
@@ -176,22 +177,23 @@ private:
 
 // An encoded value with its type. Both are borrowed.
 struct Field {
-    const typed::ShapePart* part;
+    const typed::SchemaPart* part;
     Bytes value;
 };
 
-// Errc::corruption: `whole` is no valid struct.
+// Splits an encoded struct into its fields. Fails with Errc::corruption if `whole` is not a valid struct.
 inline Result<std::vector<Field>> split_fields(const Field& whole) {
     std::vector<Field> fields;
     coding::Reader from(whole.value);
-    bool valid = whole.part->type->kind == typed::ShapeNode::Kind::structure;
-    for (const typed::ShapePart& part : whole.part->type->parts) {
+    bool valid = whole.part->type->kind == typed::SchemaNode::Kind::structure;
+    for (const typed::SchemaPart& part : whole.part->type->parts) {
         const Bytes rest = from.rest();
         valid = valid && ValueWalker(from).walk(part);
         if (valid) fields.push_back({&part, rest.substr(0, rest.size() - from.rest().size())});
     }
     if (valid && from.done()) return fields;
-    return failure(Errc::corruption, "decode row", "it is not a valid value of type " + std::string(whole.part->text));
+    return failure(Errc::corruption, "decode row",
+                   "the row is not a valid value of type " + std::string(whole.part->text));
 }
 
 inline const Field* find_field(const std::vector<Field>& fields, std::string_view name) noexcept {
@@ -200,19 +202,19 @@ inline const Field* find_field(const std::vector<Field>& fields, std::string_vie
     return nullptr;
 }
 
-// Combines a value that a program has written with those fields of the stored value that the program's type lacks.
+// Merges a newly written value with the fields of the stored value that the program's type lacks.
 class FieldMerger {
 public:
     std::string shape{};
     std::string body{};
 
-    // `as_read` is `stored` as the program saw it. Errc::incompatible: the program has changed a container whose
-    // elements have fields that it lacks, so nobody can tell which new element they belong to.
+    // `as_read` is `stored` as the program saw it. Fails with Errc::incompatible if the program changed a container
+    // whose elements have unknown fields, because there is no way to tell which new element they belong to.
     Result<void> merge(const Field& stored, Bytes as_read, const Field& written) {
         if (fit_of(stored.part->text, written.part->text) == Fit::lossless) return take(written);
         const auto is_struct = [](const Field& one) { return one.part->text.starts_with('{'); };
         const bool are_structs = is_struct(stored) && is_struct(written);
-        // An unchanged struct is merged too: the row may lack fields whose initializers a later program changes.
+        // Merge unchanged structs too: this stores fields that the row lacks, whose defaults could change later.
         if (as_read == written.value && (!are_structs || stored.part->text.contains('^'))) return take(stored);
         if (!are_structs) return cannot_keep(stored);
         KVILT_TRY_ASSIGN(old_fields, split_fields(stored));
@@ -238,8 +240,8 @@ public:
 
 private:
     Result<void> take(const Field& field) {
-        // A field that refers to an enclosing struct would change its meaning in the merged one.
-        if (field.part->text.contains('^') && !typed::ShapeTree::parse(std::string(field.part->text)))
+        // A back reference to an enclosing struct would mean something else in the merged schema.
+        if (field.part->text.contains('^') && !typed::SchemaTree::parse(std::string(field.part->text)))
             return cannot_keep(field);
         shape += field.part->text;
         body += field.value;
@@ -248,9 +250,9 @@ private:
 
     static std::unexpected<Error> cannot_keep(const Field& field) {
         return failure(Errc::incompatible, "write row",
-                       "the stored row has fields within " + std::string(field.part->text) +
-                           " that this program's type lacks and this write would lose: use the newer program, or drop "
-                           "the fields with a migration");
+                       "this write would lose fields within " + std::string(field.part->text) +
+                           " that the stored row has and this program's type lacks: use the newer program, or drop the "
+                           "fields with a migration");
     }
 };
 

@@ -1,4 +1,4 @@
-// Reads rows of every schema that a collection has had as the type of one program.
+// Converts rows from any schema that a collection has ever had to one program's type.
 // docs/formats/typed.md
 #pragma once
 
@@ -17,8 +17,7 @@
 
 namespace kvilt::collections {
 
-// The value that the catalogue prescribes for a field in rows that lack it, encoded as `shape`. `path` is a
-// NestedField::path.
+// Returns the default that the catalogue has pinned for a field, encoded as `shape`. `path` is a NestedField::path.
 inline std::optional<std::string> pinned_default(const CatalogueEntry& entry, std::uint32_t migration,
                                                  std::string_view path, std::string_view shape) {
     for (const CatalogueDefault& one : entry.defaults)
@@ -27,12 +26,12 @@ inline std::optional<std::string> pinned_default(const CatalogueEntry& entry, st
     return std::nullopt;
 }
 
-// A stored row, taken apart.
+// A stored row, split into its header and body.
 struct TaggedRow {
-    // Marks a row that carries its own shape, because it combines the fields of several schemas.
+    // Marks a row that embeds its own schema because it combines fields from several schemas.
     static constexpr std::uint32_t merged_tag = 0x6772656d;
 
-    std::uint32_t tag = 0; // of the schema of the row, or of the program that merged it
+    std::uint32_t tag = 0; // the row's schema, or the schema of the program that merged it
     Bytes shape{};         // empty unless merged
     Bytes body{};
 
@@ -49,12 +48,12 @@ struct TaggedRow {
     }
 };
 
-// For each recorded schema, a route to the program's type: a translation by the rules for compatible changes, and for
-// rows of an earlier stage a function of the user, from whose result the next route continues.
-// Thread-safe, if the user's functions are.
+// Holds a route from each recorded schema to the program's type. A route starts with a translation under the rules for
+// compatible changes. For rows from an earlier stage, it then applies a user-supplied function, and another route
+// continues from that function's result. Thread-safe if the user's functions are.
 class SchemaHistory {
 public:
-    // `entry` must contain the schema of `program`. Errc::incompatible: some rows could not be read.
+    // `entry` must contain the program's schema. Fails with Errc::incompatible if some rows would be unreadable.
     static Result<std::shared_ptr<const SchemaHistory>> open(const CatalogueEntry& entry,
                                                              std::shared_ptr<const Declaration> program) {
         const auto history = std::make_shared<SchemaHistory>();
@@ -68,7 +67,7 @@ public:
 
     // Whether some rows may have fields that the program lacks.
     bool has_unknown_fields() const noexcept { return has_unknown_fields_; }
-    // Whether some rows may still need a function.
+    // Whether some rows may still need a conversion function.
     bool has_earlier_stages() const noexcept { return has_earlier_stages_; }
     // Whether rows of the schema at this position in the entry can be rewritten in the program's type without loss.
     bool supersedes(std::size_t schema) const noexcept {
@@ -88,16 +87,16 @@ public:
         return !found.route->lossy && (found.row.tag != tag() || !found.row.shape.empty());
     }
 
-    // Returns a row as ValueCodec encodes the program's type.
-    // Errc::gap: the row comes from history, and the program no longer has the function for it.
-    // Errc::invalid_argument: a function has changed the primary key.
+    // Converts a row to the ValueCodec encoding of the program's type. Fails with Errc::gap if the row has a retired
+    // schema (it came from the change feed, say) whose function the program no longer has, and with
+    // Errc::invalid_argument if a function changed the primary key.
     Result<std::string> upgrade(Bytes stored) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
         std::string converted;
         Bytes body = found.row.body;
         for (const Route* route = found.route;;) {
             std::string value;
-            value.reserve(2 * stored.size()); // most need no more
+            value.reserve(2 * stored.size()); // enough for most rows
             coding::append(value, route->target_tag);
             if (route == &*known_[own_].route) return std::move(value.append(body));
             if (!route->translation.run(body, value))
@@ -115,12 +114,12 @@ public:
         }
     }
 
-    // Returns the row that replaces `stored`: `written`, which has the program's schema, plus all unknown fields.
+    // Returns the row that replaces `stored`: `written`, which has the program's schema, plus any unknown fields.
     Result<std::string> merge(Bytes stored, std::string written) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
         if (!found.route->lossy) return written;
         KVILT_TRY_ASSIGN(as_read, upgrade(stored));
-        const typed::ShapePart& source = found.route->source.root();
+        const typed::SchemaPart& source = found.route->source.root();
         FieldMerger merged;
         KVILT_TRY(merged.merge({&source, found.row.body}, Bytes(as_read).substr(tag_bytes),
                                {&known_[own_].route->source.root(), Bytes(written).substr(tag_bytes)}));
@@ -135,7 +134,7 @@ public:
         return std::move(row.append(merged.body));
     }
 
-    // The top-level fields of a stored row. They point into `stored` and into this object.
+    // Returns the top-level fields of a stored row. They point into `stored` and into this object.
     Result<std::vector<Field>> fields_of(Bytes stored) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
         return split_fields({&found.route->source.root(), found.row.body});
@@ -145,11 +144,11 @@ private:
     static constexpr std::size_t tag_bytes = sizeof(std::uint32_t);
 
     struct Route {
-        typed::ShapeTree source;
+        typed::SchemaTree source;
         typed::Translation translation;
         std::uint32_t target_tag;
-        const Conversion* conversion; // takes the translated value; nullptr if that has the program's type
-        bool lossy;                   // the program lacks fields of the source, and no function has dropped them
+        const Conversion* conversion; // applied to the translated value; nullptr if that is already final
+        bool lossy;                   // the source has fields that the program lacks and no function drops
     };
     struct Known {
         std::uint32_t tag;
@@ -174,7 +173,8 @@ private:
         const auto row = TaggedRow::parse(stored);
         const std::size_t schema = row ? find(row->tag) : known_.size();
         if (schema == known_.size())
-            return failure(Errc::incompatible, "decode row", "it has a type that " + entry_.name + " has not recorded");
+            return failure(Errc::incompatible, "decode row",
+                           "the row's type is not in the catalogue entry of " + entry_.name);
         const Result<Route>* route = &known_[schema].route;
         if (!row->shape.empty()) {
             const std::lock_guard lock(mutex_);
@@ -188,17 +188,18 @@ private:
         return failure(row->shape.empty() ? Errc::gap : route->error().code, "decode row", route->error().subject);
     }
 
-    // A row stays under its key, so with other key fields it could be neither found nor updated.
+    // A converted row stays under its old key, so changing a key field would make it impossible to find or update.
     Result<void> check_key_stays(const Located& stored, Bytes converted) const {
         KVILT_TRY_ASSIGN(before, split_fields({&stored.route->source.root(), stored.row.body}));
         KVILT_TRY_ASSIGN(after, split_fields({&known_[own_].route->source.root(), converted}));
-        for (const typed::ShapePart& member : key_->root().type->parts) {
+        for (const typed::SchemaPart& member : key_->root().type->parts) {
             const Field* const old = find_field(before, member.name);
             const Field* const now = find_field(after, member.name);
             if (old != nullptr && now != nullptr && old->part->text == now->part->text && old->value != now->value)
                 return failure(Errc::invalid_argument, "convert row",
-                               entry_.name + ": the function has changed the field `" + std::string(member.name) +
-                                   "` of the primary key: keep it, or copy the rows into another table");
+                               entry_.name + ": the conversion function changed the primary key field `" +
+                                   std::string(member.name) +
+                                   "`: leave it unchanged, or copy the rows into another table");
         }
         return {};
     }
@@ -206,7 +207,7 @@ private:
     Result<void> add_routes() {
         const std::string& present = program_->type.text;
         if (program_->kind == "table" && !program_->conversions.empty()) {
-            KVILT_TRY_ASSIGN(key, typed::ShapeTree::parse(program_->key));
+            KVILT_TRY_ASSIGN(key, typed::SchemaTree::parse(program_->key));
             key_.emplace(std::move(key));
         }
         own_ = entry_.find_schema(present, program_->migration);
@@ -219,13 +220,13 @@ private:
         for (const CatalogueSchema& schema : entry_.schemas) {
             if (entry_.schemas.size() > 1 && (!is_tagged(schema.shape) || !is_tagged(present)) &&
                 schema.shape != present)
-                return refuse("its values were " + schema.shape + " and are now " + present +
-                              ", of which one is stored without a schema, so that rows of both could not be told "
-                              "apart: copy them into a collection with another name");
+                return refuse("the value type changed from " + schema.shape + " to " + present +
+                              ", but one of these is stored without a schema tag, so old and new rows could not be "
+                              "told apart: copy the rows into a new collection");
             const std::uint32_t tag = tag_of(schema.shape, schema.migration);
             if (tag == TaggedRow::merged_tag || find(tag) != known_.size())
-                return refuse("the type " + schema.shape +
-                              " happens to have the schema number of another one: rename or move one of its fields");
+                return refuse("the schema hash of " + schema.shape +
+                              " collides with that of another type: rename or reorder one of its fields");
             Result<Route> route = route_from(schema, schema.shape);
             if (schema.state != SchemaState::retired) {
                 if (!route) return std::unexpected(std::move(route).error());
@@ -237,24 +238,24 @@ private:
         return {};
     }
 
-    // The route for values with this shape, which have the stage of `schema`.
+    // Builds the route for values of type `shape` that are in the same stage as `schema`.
     Result<Route> route_from(const CatalogueSchema& schema, const std::string& shape) const {
-        KVILT_TRY_ASSIGN(source, typed::ShapeTree::parse(shape));
+        KVILT_TRY_ASSIGN(source, typed::SchemaTree::parse(shape));
         KVILT_TRY_ASSIGN(conversion, conversion_for(schema));
-        const typed::ShapeWithDefaults& type = conversion == nullptr ? program_->type : conversion->from;
-        KVILT_TRY_ASSIGN(target, typed::ShapeTree::parse(type.text));
+        const typed::SchemaWithDefaults& type = conversion == nullptr ? program_->type : conversion->from;
+        KVILT_TRY_ASSIGN(target, typed::SchemaTree::parse(type.text));
         target.set_defaults(defaults_for(type, target, schema.migration));
-        typed::ShapeResolver resolver;
+        typed::SchemaResolver resolver;
         auto translation = resolver.resolve(source, target);
         if (!translation)
             return refuse(translation.error().subject +
-                          ": open it with a function that makes the new value of the old one, whose type is " + shape);
-        if (conversion != nullptr && resolver.drops_members()) KVILT_TRY(check_nothing_bypasses(*conversion, shape));
+                          ": open it with a conversion function from the old type, which is " + shape);
+        if (conversion != nullptr && resolver.drops_fields()) KVILT_TRY(check_nothing_bypasses(*conversion, shape));
         return Route{std::move(source), std::move(*translation), tag_of(type.text), conversion,
-                     conversion == nullptr && resolver.drops_members()};
+                     conversion == nullptr && resolver.drops_fields()};
     }
 
-    // A function drops the fields that its argument lacks. That is a mistake if its result has them again.
+    // A function drops any field that its argument type lacks. If the result has that field, it is surely a mistake.
     Result<void> check_nothing_bypasses(const Conversion& conversion, const std::string& shape) const {
         const auto passed = field_paths(conversion.from.text);
         auto wanted = field_paths(conversion.to);
@@ -262,13 +263,13 @@ private:
         for (const std::string& path : field_paths(shape))
             if (!passed.contains(path) && wanted.contains(path))
                 return refuse("its rows have the field `" + path.substr(1) + "`, which would be lost because the " +
-                              "function takes " + conversion.from.text +
-                              ": add that field to its argument, and keep the others");
+                              "conversion function takes " + conversion.from.text +
+                              ": add that field to the argument type, keeping the existing fields");
         return {};
     }
 
-    std::vector<std::vector<std::string>> defaults_for(const typed::ShapeWithDefaults& type,
-                                                       const typed::ShapeTree& tree, std::uint32_t migration) const {
+    std::vector<std::vector<std::string>> defaults_for(const typed::SchemaWithDefaults& type,
+                                                       const typed::SchemaTree& tree, std::uint32_t migration) const {
         std::vector<std::vector<std::string>> defaults = type.defaults;
         if (entry_.defaults.empty() || !type.text.starts_with('{')) return defaults;
         for (const NestedField& field : nested_fields(tree))
@@ -277,7 +278,7 @@ private:
         return defaults;
     }
 
-    // Returns nullptr for a schema of the program's own stage.
+    // Returns nullptr if the schema is in the program's own stage.
     Result<const Conversion*> conversion_for(const CatalogueSchema& schema) const {
         if (schema.stage() == entry_.schemas[own_].stage()) return nullptr;
         if (program_->migration == 0) return unnumbered_for(schema);
@@ -295,7 +296,8 @@ private:
                       ": pass it to open()");
     }
 
-    // The function for exactly this schema, or else for the next one of the same stage, or else for any that fits.
+    // Prefers the function for exactly this schema, then the function for a later schema in the same stage, and finally
+    // any function that fits.
     Result<const Conversion*> unnumbered_for(const CatalogueSchema& schema) const {
         const std::size_t count = entry_.schemas.size();
         const std::size_t first = entry_.find_schema(schema.shape, 0);
@@ -308,19 +310,20 @@ private:
                     return &conversion;
         }
         return refuse("rows of type " + schema.shape +
-                      " still need the function that an earlier open() was given: pass one that takes this type");
+                      " still need the conversion function that an earlier open() was given: pass a function that "
+                      "takes this type");
     }
 
     CatalogueEntry entry_{};
     std::shared_ptr<const Declaration> program_{};
-    std::size_t own_ = 0;                   // the position of the program's schema
-    std::vector<Known> known_{};            // parallel to entry_.schemas
-    std::vector<Route> onward_{};           // from the result of each conversion
-    std::optional<typed::ShapeTree> key_{}; // only for a table with functions
+    std::size_t own_ = 0;                    // the position of the program's schema
+    std::vector<Known> known_{};             // parallel to entry_.schemas
+    std::vector<Route> onward_{};            // one per conversion, starting from its result
+    std::optional<typed::SchemaTree> key_{}; // set only for a table with conversions
     bool has_unknown_fields_ = false;
     bool has_earlier_stages_ = false;
     mutable std::mutex mutex_{};
-    mutable std::map<std::string, Result<Route>, std::less<>> merged_{}; // by the headers of merged rows
+    mutable std::map<std::string, Result<Route>, std::less<>> merged_{}; // keyed by the header of a merged row
 };
 
 } // namespace kvilt::collections

@@ -49,7 +49,7 @@ public:
         if (!lost_) return {};
         return failure(Errc::corruption, "flush",
                        "a link between two records in the WAL of " + state_->disk.directory +
-                           " has changed; no record is damaged, so reopen the store");
+                           " was corrupted; the records themselves are intact, so reopen the store");
     }
 
 private:

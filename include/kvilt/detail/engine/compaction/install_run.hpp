@@ -25,8 +25,9 @@ Result<void> check_absent(const Engine<P>& engine, std::span<const std::string> 
         for (const std::string& one : prefixes) {
             auto rows = engine.cursor(prefix(one), {}, KeySpace::all);
             if (rows.next())
-                return failure(Errc::exists, "bulk load",
-                               "a table with indexes has rows already: put the others, or load into a new table");
+                return failure(
+                    Errc::exists, "bulk load",
+                    "a table with indexes must be empty before a bulk load: use put(), or load into a new table");
             KVILT_TRY(rows.status());
         }
     return {};

@@ -313,7 +313,7 @@ private:
     // If `key` is a collection row and this scan hides those rows, seeks past all of them and returns true.
     bool skip_rows(Bytes key) {
         if (rows_ == KeySpace::all || !is_row_key(key)) return false;
-        reverse_ ? merge_.seek_before(row_marker) : merge_.seek(behind_rows);
+        reverse_ ? merge_.seek_before(row_marker) : merge_.seek(rows_end);
         skipped_ = explored_ = false; // the current run of erased keys ends here
         return true;
     }

@@ -1,4 +1,4 @@
-// What a store on etcd forwards its calls to.
+// The backend for a store on etcd.
 // docs/guides/etcd_and_redis.md
 #pragma once
 
@@ -68,7 +68,7 @@ public:
     Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options) {
         return value ? put(key, *value, kvilt::detail::as_put_options<PutOptions>(options)) : erase(key);
     }
-    // The fence is a comparison in the same request.
+    // The fence is checked by a comparison in the same etcd transaction.
     template <class Options = PutOptions>
     Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
                        const detail::Fence& fence) {
@@ -91,7 +91,7 @@ public:
         const std::array<std::pair<Bytes, std::optional<Bytes>>, 1> condition{{{key, expected.value}}};
         const std::optional<Deadline> deadline =
             options.has_deadline() ? std::optional(options.deadline(now())) : std::nullopt;
-        return repeat_without_lease([&]() -> Result<bool> {
+        return retry_if_lease_expired([&]() -> Result<bool> {
             std::optional<std::int64_t> lease;
             if (deadline) {
                 if (*deadline <= now()) desired.reset();
@@ -108,13 +108,13 @@ public:
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions&) {
         KVILT_TRY_ASSIGN(committed, keys_.commit_batch(batch, [](TransactionRequest&) {}));
-        return committed ? Result<void>() : detail::Fence::stale(); // fences are its only comparisons
+        return committed ? Result<void>() : detail::Fence::stale(); // the only comparisons are fences
     }
 
     Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions&) {
-        if (condition.first_deadline <= now()) return false; // the first key is absent by now
+        if (condition.first_deadline <= now()) return false; // the first key has expired
         const BatchOperations operations(batch);
-        return repeat_without_lease([&] {
+        return retry_if_lease_expired([&] {
             return keys_.commit_if(
                 condition.values, condition.first_deadline, batch,
                 [&](TransactionRequest& request, std::int64_t) { return keys_.add_writes(request, operations); });
@@ -140,7 +140,7 @@ public:
         return level != ConsistencyLevel::two && level != ConsistencyLevel::all;
     }
 
-    // ConsistencyLevel::one: one server answers alone, which is faster, and may return an older value.
+    // ConsistencyLevel::one is a serializable read: a single server answers, which is faster but may be stale.
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         KVILT_TRY(check_level(at.level));
@@ -152,13 +152,13 @@ public:
                           });
     }
 
-    // Asks for many keys with one request, which is linearizable at every level.
+    // Reads up to 128 keys per request. These reads are linearizable at every consistency level.
     template <class Use>
     Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> read_at, Use&& use) const {
         KVILT_TRY(check_level(read_at.level));
         const kvilt::detail::RunningCallback running(this);
         const ReadPoint* const at = read_at.snapshot;
-        constexpr std::size_t together_max = 128; // the servers take no more
+        constexpr std::size_t together_max = 128; // etcd's default limit on operations per transaction
         for (std::size_t done = 0; done < keys.size(); done += together_max) {
             const auto some = keys.subspan(done, std::min(together_max, keys.size() - done));
             for (const Bytes key : some) KVILT_TRY(keys_.check_key(key));
@@ -183,7 +183,7 @@ public:
         return {};
     }
 
-    // Its pages are linearizable at every level.
+    // Scans are linearizable at every consistency level.
     ScanCursor cursor(const Range& range, ReadAt<ReadPoint> at, KeySpace keys) const {
         return ScanCursor(keys_, range, snapshot_of(at), keys);
     }
@@ -197,10 +197,11 @@ public:
         return left;
     }
 
-    // etcd keeps each revision until it is compacted. If no server answers, reading from the snapshot says so.
+    // A snapshot is just a revision, which etcd keeps until it is compacted. If no server responds, the error is
+    // reported when the snapshot is read.
     ReadPoint take_snapshot() const {
         ReadPoint mark{.now = now()};
-        if (const auto present = keys_.present())
+        if (const auto present = keys_.current_header())
             mark.revision = present->revision;
         else
             mark.failure = present.error().code;
@@ -208,18 +209,18 @@ public:
     }
     void release_snapshot(const ReadPoint&) const noexcept {}
 
-    // ---- upkeep
+    // ---- maintenance
 
     const PrefixedKeys& keys() const noexcept { return keys_; }
     std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
     Stats stats() const { return keys_.client().stats(); }
-    Result<void> sync() const { return {}; }  // an acknowledged write is on the disks of most servers
-    Result<void> close() const { return {}; } // its destructor ends the connections
+    Result<void> sync() const { return {}; }  // acknowledged writes are already durable on a majority
+    Result<void> close() const { return {}; } // the destructor closes the connections
 
 private:
-    // Calls commit() again if a lease has ended between its requests. Nothing was written then.
+    // Retries commit() if a lease expired between its requests, in which case nothing was written.
     template <class Commit>
-    static Result<bool> repeat_without_lease(Commit commit) {
+    static Result<bool> retry_if_lease_expired(Commit commit) {
         for (;;) {
             Result<bool> committed = commit();
             if (committed || committed.error() != Errc::not_found) return committed;
@@ -232,9 +233,9 @@ private:
 
     static Result<void> check_level(ConsistencyLevel level) {
         if (offers(level)) return {};
-        return failure(Errc::invalid_argument, "get",
-                       "etcd reads from one server, or from most of them: use ConsistencyLevel::one or "
-                       "ConsistencyLevel::quorum");
+        return failure(
+            Errc::invalid_argument, "get",
+            "etcd reads from either one server or a quorum: use ConsistencyLevel::one or ConsistencyLevel::quorum");
     }
 
     Result<void> put(Bytes key, Bytes value, const PutOptions& options) {
@@ -246,7 +247,7 @@ private:
             if (deadline <= now()) return erase(key);
             KVILT_TRY_ASSIGN(lease, keys_.grant_lease(deadline));
             auto written = put_with(key, value, lease);
-            if (written || written.error() != Errc::not_found) return written; // else the lease has ended
+            if (written || written.error() != Errc::not_found) return written; // retry if the lease has expired
         }
     }
 

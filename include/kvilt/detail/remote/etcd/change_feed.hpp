@@ -1,11 +1,13 @@
-// Follows what is written to a store on etcd, as <kvilt/changes.hpp> does for others.
+// The change feed for a store on etcd: the counterpart of <kvilt/changes.hpp>, built on a watch stream.
 //
-// A cluster that is restored from a backup may keep its ID, and it reuses revisions for other changes. So a position
-// also contains a digest: the sum of the hashes of all pairs of the store at its revision. Invariants:
-//  1. Each event updates the digest, from the new and the previous version of its key.
-//  2. Before the feed opens a stream, it computes the digest from the server's content at its revision. If they differ,
-//     the subscriber's state is not a state of this cluster's history, which is Errc::gap.
-//  3. A restore ends every stream, so no event of another history reaches the subscriber unchecked.
+// A cluster that is restored from a backup may keep its ID while reusing revisions for different changes. A position
+// therefore includes a digest: the sum of the hashes of all the store's entries at that revision.
+//
+// Invariants:
+//   1. Each event updates the digest, using the new and previous versions of its key.
+//   2. Before opening a stream, the feed recomputes the digest from the server's contents at its revision. A mismatch
+//      means that the subscriber's state is not part of this cluster's history, and is reported as Errc::gap.
+//   3. A restore ends every stream, so no event from a different history reaches the subscriber unchecked.
 // docs/guides/change_feed.md
 // docs/decisions/0057-clients-verify-their-servers.md
 #pragma once
@@ -25,30 +27,31 @@
 
 namespace kvilt::remote::etcd {
 
-/// A point in the history of a store. docs/formats/remote.md
+// A point in a store's history. See docs/formats/remote.md.
 struct Position {
     std::uint64_t cluster = 0;
     Revision revision = 0;
-    std::optional<std::uint64_t> digest{}; ///< Absent if it is not computed yet, and in positions of kvilt 0.6.0.
+    std::optional<std::uint64_t> digest{}; // absent if not yet computed, or from kvilt 0.6.0
 };
 
-// Returned by subscribe(). Movable, for one thread at a time. Once the store is closed or destroyed, next() fails
-// with Errc::closed, and position() still works.
+// Returned by subscribe(). Movable; not thread-safe. After the store is closed or destroyed, next() fails with
+// Errc::closed, but position() still works.
 class ChangeFeed {
 public:
-    // Shows what comes after `seen`.
+    // Opens a feed that delivers the commits after `seen`.
     static Result<ChangeFeed> open(kvilt::detail::BackendRef<Backend> backend, const Position& seen) {
         KVILT_TRY(backend.check());
         ChangeFeed feed(std::move(backend), seen);
         KVILT_TRY(feed.open_stream());
-        feed.shown_ = feed.seen_; // with its digest
+        feed.shown_ = feed.seen_; // now includes the digest
         return feed;
     }
 
-    // Returns the next commit, or nothing if this feed has shown all that were made before the call. If other programs
-    // have used the cluster since then, this takes two small writes: the feed shows all changes before them.
-    // After it has lost its connection, it reads the whole store once, as subscribe() does.
-    // Errc::gap: etcd has compacted the next changes, or was restored from a backup or replaced.
+    // Returns the next commit, or an empty optional if the feed has delivered every commit made before this call. If
+    // other programs have written to the cluster, proving that takes two small writes (see catch_up()). After a lost
+    // connection, the feed reads the whole store once, as subscribe() does.
+    //
+    // Fails with Errc::gap if etcd has compacted the next changes, or was restored from a backup or replaced.
     [[nodiscard]] Answer<std::optional<Commit>> next() {
         KVILT_TRY(check_usable());
         if (ready_.empty()) KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
@@ -56,7 +59,7 @@ public:
         return take();
     }
 
-    // The same, but waits for the next commit, at most so long. The thread sleeps meanwhile.
+    // Like next(), but blocks for up to `wait_at_most` until a commit arrives.
     [[nodiscard]] Answer<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
         KVILT_TRY(check_usable());
         if (wait_at_most.count() <= 0) return next();
@@ -66,18 +69,18 @@ public:
         return take();
     }
 
-    // Where subscribe() goes on after the last commit that next() has returned: a few bytes, for any subscriber of this
-    // store.
+    // Returns the position just after the last commit that next() returned. Any subscriber of this store can pass it to
+    // subscribe() to resume from there.
     [[nodiscard]] std::string position() const { return ready_.empty() ? encode(seen_) : encode(shown_); }
 
-    /// Returns a position behind all that was written before this call, for has_reached(). Costs one request.
+    // Returns a position after every write that preceded this call, for use with has_reached(). Costs one request.
     [[nodiscard]] Result<std::string> current_end() const {
         KVILT_TRY(check_usable());
         KVILT_TRY_ASSIGN(present, current_position(*keys_));
         return encode(present);
     }
 
-    // Whether next() has returned all that was written before this position.
+    // Whether next() has returned every commit before the position `end`.
     [[nodiscard]] bool has_reached(Bytes end) const {
         const Result<Position> here = decode(position());
         const Result<Position> there = decode(end);
@@ -97,19 +100,19 @@ public:
         const bool has_none = text.size() == 17 && text.front() == version_without_digest;
         if ((!has_digest && !has_none) || static_cast<Revision>(number(1)) < 1)
             return failure(Errc::invalid_argument, "subscribe",
-                           "these bytes are no position in the changes of a store on etcd");
+                           "the bytes are not a change feed position for a store on etcd");
         return Position{number(0), static_cast<Revision>(number(1)),
                         has_digest ? std::optional(number(2)) : std::nullopt};
     }
 
-    /// Returns the position behind the last change, without a digest.
+    // Returns the position after the latest change, without a digest.
     static Result<Position> current_position(const PrefixedKeys& keys) {
-        KVILT_TRY_ASSIGN(present, keys.present());
+        KVILT_TRY_ASSIGN(present, keys.current_header());
         return Position{present.cluster, present.revision};
     }
 
-    /// Returns the digest of a store at `revision`. Calls visit(Scan&), which returns a Result<void>, for each pair,
-    /// including those that have expired but are not erased yet.
+    // Returns the store's digest at `revision`. Calls visit(Scan&), which returns a Result<void>, for each entry,
+    // including those that have expired but have not yet been erased.
     template <class Visitor>
     static Result<std::uint64_t> read_content(const PrefixedKeys& keys, Revision revision, Visitor visit) {
         std::uint64_t digest = 0;
@@ -152,34 +155,32 @@ private:
 
     static std::unexpected<Error> gap(const char* why) { return failure(Errc::gap, "subscribe", why); }
     static std::unexpected<Error> compacted() {
-        return gap(
-            "etcd has compacted the next changes: call copy_and_subscribe(), and let the servers keep changes for "
-            "longer (--auto-compaction-retention)");
+        return gap("etcd has compacted the next changes: call copy_and_subscribe(), and have the servers retain "
+                   "changes for longer (--auto-compaction-retention)");
     }
 
-    // Finds a gap at once. It is also one if etcd has compacted the last change that was seen: then it no longer has
-    // the next one if that erased a key, and many versions do not say so (etcd-io/etcd#18089).
+    // Detects a gap up front. It also counts as a gap if etcd has compacted the last revision that we saw: if the next
+    // change erased a key, that event is lost, and many etcd versions do not report it (etcd-io/etcd#18089).
     Result<void> check_history() {
-        KVILT_TRY_ASSIGN(present, present_header());
+        KVILT_TRY_ASSIGN(present, current_header());
         if (present.cluster != seen_.cluster || present.revision < seen_.revision)
             return gap("the position belongs to another cluster, or to a newer state of this one: call "
                        "copy_and_subscribe()");
         const auto digest = read_content(*keys_, seen_.revision, [](Scan&) { return Result<void>(); });
         if (!digest) return digest.error() == Errc::gap ? compacted() : std::unexpected(digest.error());
         if (seen_.digest.value_or(*digest) != *digest)
-            return gap("the store has another content at this position, so etcd was restored from a backup or the "
+            return gap("the store's contents differ at this position, so either etcd was restored from a backup or the "
                        "position belongs to another store: call copy_and_subscribe()");
         seen_.digest = *digest;
         return {};
     }
-    Result<Header> present_header() const {
-        Result<Header> present = keys_->present();
+    Result<Header> current_header() const {
+        Result<Header> present = keys_->current_header();
         if (present || present.error() != Errc::incompatible) return present;
-        return gap(
-            "the endpoints lead to another etcd cluster now: open the store again, then call copy_and_subscribe()");
+        return gap("the endpoints now lead to another etcd cluster: reopen the store, then call copy_and_subscribe()");
     }
 
-    // Reads the changes that come until then, or those that are there already.
+    // Receives changes, waiting until `until` for the first commit and then taking only those already buffered.
     Result<void> receive(gpr_timespec until) {
         if (!stream_.is_open()) KVILT_TRY(open_stream());
         while (auto message = (*stream_)->next(until)) {
@@ -187,10 +188,10 @@ private:
             if (!header || !keys_->client().is_own(*header)) return end_stream();
             KVILT_TRY_ASSIGN(reply, read(message->bytes()));
             if (reply.canceled) {
-                stream_ = {}; // the next call must fail again, and not wait on a stream that sends nothing
+                stream_ = {}; // so that the next call fails too, instead of waiting on a dead stream
                 if (reply.compacted != 0) return compacted();
                 if (outcome_of(GRPC_STATUS_UNKNOWN, reply.reason) == Outcome::refused)
-                    return refusal("subscribe", reply.reason);
+                    return rejection("subscribe", reply.reason);
                 return end_stream();
             }
             if (!ready_.empty()) until = gpr_time_0(GPR_CLOCK_MONOTONIC);
@@ -199,7 +200,7 @@ private:
     }
 
     Result<void> open_stream() {
-        KVILT_TRY(check_history()); // this also logs in again if it must
+        KVILT_TRY(check_history()); // also re-authenticates if necessary
         std::string bytes;
         {
             pbf_writer message(bytes);
@@ -208,14 +209,14 @@ private:
             create.add_bytes(1, range.from);
             create.add_bytes(2, range.end);
             create.add_int64(3, seen_.revision + 1);
-            create.add_bool(4, true); // tells now and then how far it is, if nothing changes
-            create.add_bool(6, true); // sends the previous version of each key, for the digest
+            create.add_bool(4, true); // progress_notify: report the revision periodically while idle
+            create.add_bool(6, true); // prev_kv: the digest needs each key's previous version
         }
         KVILT_TRY_ASSIGN(stream, keys_->client().watch(bytes));
         stream_ = {backend_.lifetime(), [&] { return std::move(stream); }};
         return {};
     }
-    // The next call asks another server.
+    // Closes the stream, so that the next call tries another server.
     Result<void> end_stream() {
         stream_ = {};
         keys_->client().leave_server();
@@ -223,7 +224,8 @@ private:
         return {};
     }
 
-    // Makes commits of the changes in a message. If that fails, the next call asks for the same changes again.
+    // Groups a message's events into commits. On failure it rolls back, so the next call requests the same events
+    // again.
     Result<WatchReply> read(Bytes message) {
         struct Attempt {
             ChangeFeed& feed;
@@ -260,7 +262,7 @@ private:
                          }));
         if (lacks_previous) return compacted();
         end_commit();
-        // Else it only says how far the stream is.
+        // A message without events is a progress notification.
         if (!has_changes && !reply.created && !reply.canceled)
             seen_.revision = std::max(seen_.revision, reply.header.revision);
         attempt.succeeded = true;
@@ -273,10 +275,11 @@ private:
         records.add({.key = key, .cell = {.kind = kind, .stamp = stamp.bytes(), .value = one.value}});
     }
 
-    // Waits until all changes are here that were made before the call. The stream has no changes of other keys, so if
-    // the cluster has a newer revision, only a change of ours tells that nothing is on its way any more.
+    // Waits until every change made before this call has arrived. The stream omits other stores' keys, so if the
+    // cluster is at a newer revision, the only proof that nothing is still in flight is to write a marker and wait for
+    // it.
     Result<void> catch_up() {
-        KVILT_TRY_ASSIGN(present, present_header());
+        KVILT_TRY_ASSIGN(present, current_header());
         // Only a stream that is still open proves that an equal revision belongs to the same history.
         if (present.revision <= seen_.revision) {
             KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
@@ -287,12 +290,12 @@ private:
         while (seen_.revision < target) {
             KVILT_TRY(receive(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_millis(100, GPR_TIMESPAN))));
             if (gpr_time_cmp(gpr_now(GPR_CLOCK_MONOTONIC), end) >= 0 && seen_.revision < target)
-                return failure(Errc::unavailable, "subscribe", "the servers do not send the changes in time");
+                return failure(Errc::unavailable, "subscribe", "timed out waiting for the servers to send the changes");
         }
         return {};
     }
 
-    // Writes and erases a key. Returns the revision of the last change.
+    // Writes and then erases this feed's marker key. Returns the revision of the erase.
     Result<Revision> change_marker() {
         const StoredKey marker = keys_->stored(marker_);
         const auto put = [&](pbf_writer& to) { write_put(to, marker, {}, 0); };
@@ -302,19 +305,19 @@ private:
             KVILT_TRY_ASSIGN(reply, keys_->send(Method::erase, "subscribe", erase, false));
             KVILT_TRY_ASSIGN(header, parse(reply.bytes(), read_reply_header));
             KVILT_TRY_ASSIGN(count, parse(reply.bytes(), read_erased_count));
-            if (count != 0) return header.revision; // else the request was sent twice, and the first one erased it
+            if (count != 0) return header.revision; // 0: the erase was retried and the first attempt succeeded
         }
     }
 
-    // Begins the keys that feeds write. No row has such a key: eight bytes would follow FF.
+    // The prefix of marker keys. It cannot collide with a row key, which would have eight bytes after 0xFF.
     static constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
                                          "f"};
 
     kvilt::detail::BackendRef<Backend> backend_;
     const PrefixedKeys* keys_; // valid while backend_ is open
     kvilt::detail::Lease<std::unique_ptr<WatchStream>> stream_{};
-    Position seen_;  // the last revision that was received
-    Position shown_; // that next() has returned
+    Position seen_;  // the last revision received
+    Position shown_; // the last revision returned by next()
     std::deque<Commit> ready_{};
     std::string marker_{}; // a key that only this feed writes
 };

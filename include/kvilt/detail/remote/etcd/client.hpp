@@ -1,4 +1,4 @@
-// Sends requests to an etcd cluster: finds a server that answers, and tries again what may be tried again.
+// Sends requests to an etcd cluster, with failover and retries.
 // docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
 #pragma once
 
@@ -23,36 +23,45 @@ namespace kvilt::remote::etcd {
 
 struct Request {
     Method method = Method::range;
-    const char* operation = ""; // for errors
+    const char* operation = ""; // for error messages
     Slice message{};
     bool writes = false;
-    bool needs_leader = true; // else one server answers alone, also if it cannot reach the others
+    bool needs_leader = true; // false: any server may answer, even one cut off from the others
 };
 
-// Any thread may send requests. It starts no thread, but gRPC has some of its own.
+// Failover and retries
 //
-// The first reply fixes the cluster ID. Invariants:
-//  1. A request is sent only over a connection that is ready and on which the server has shown that ID. So a request
-//     that fails earlier was certainly not executed, and another cluster never receives one.
-//  2. The ID in every reply is checked as well, for proxies that change their backend.
-//  3. A write gets a definite error only if it has changed nothing; otherwise it gets Errc::unknown.
-//  4. A forked child never calls gRPC through an inherited client.
+// The client sends all requests to one server and moves on to the next when that one fails. errors.hpp classifies each
+// failure by whether the request may have been executed. Retries back off from 10 ms to 500 ms and stop at
+// Options::call_time_max. The first reply pins the cluster ID.
+//
+// Invariants:
+//   1. A request is sent only over a connection that is ready and whose server has reported the pinned ID. A request
+//      that fails before then was certainly not executed, and no other cluster ever receives one.
+//   2. The ID in every reply is checked too, in case a proxy switches backends.
+//   3. A write is retried only if the server certainly did not execute it, so it takes effect at most once. Reads and
+//      idempotent requests (`writes` is false) are also retried after an unknown outcome.
+//   4. A write fails with a definite error only if it changed nothing. Otherwise it fails with Errc::unknown.
+//   5. A forked child never calls gRPC through an inherited client.
+//
+// Thread-safe. The client starts no threads, but gRPC has its own.
 // docs/decisions/0057-clients-verify-their-servers.md
 class Client {
 public:
     static Result<std::unique_ptr<Client>> open(const Options& options) {
         if (options.endpoints.empty() || options.connections == 0 || options.call_time_max.count() <= 0)
             return failure(Errc::invalid_option, "open store",
-                           ".endpoints, .connections and .call_time_max must not be empty or 0");
+                           ".endpoints must not be empty, and .connections and .call_time_max must be positive");
         for (const std::string& endpoint : options.endpoints)
             if (!Endpoint::parse(endpoint))
                 return failure(Errc::invalid_option, "open store",
-                               "write an endpoint as HOST:PORT, and not as " + endpoint + "; .tls encrypts");
+                               "an endpoint must have the form HOST:PORT, but got " + endpoint +
+                                   "; to use TLS, set .tls");
         KVILT_TRY_ASSIGN(library, RpcLibrary::start());
         KVILT_TRY_ASSIGN(credentials, make_credentials(options.tls));
         auto client = std::make_unique<Client>(library, options, std::move(credentials));
         if (!options.credentials.user.empty()) KVILT_TRY(client->renew_token(0, client->time_limit()));
-        KVILT_TRY(client->present()); // the servers can be reached, and accept this user
+        KVILT_TRY(client->current_header()); // checks that the servers are reachable and accept this user
         KVILT_TRY(client->check_endpoints());
         return client;
     }
@@ -63,9 +72,9 @@ public:
         current_ = servers_.front();
     }
 
-    // Returns the reply. Errc::unavailable: the servers have not executed the request, and never will. Errc::unknown:
-    // they may have, or still may. Errc::incompatible: the endpoints lead to another cluster now. errors.hpp has the
-    // others.
+    // Returns the reply. Fails with Errc::unavailable if the request was not executed and never will be, Errc::unknown
+    // if it may have been or may still be, and Errc::incompatible if the endpoints now lead to another cluster. See
+    // errors.hpp for the other codes.
     Result<Slice> send(Request request) {
         KVILT_TRY(check_not_forked());
         const gpr_timespec begin = now();
@@ -80,20 +89,20 @@ public:
         return reply;
     }
 
-    // Returns the cluster ID and the current revision, by a linearizable read.
-    Result<Header> present() { return header_of(send(revision_request())); }
+    // Returns the cluster ID and the current revision, using a linearizable read.
+    Result<Header> current_header() { return header_of(send(revision_request())); }
 
-    // Opens a stream of changes. After it has ended, call leave_server(), and open another one.
+    // Opens a watch stream. When it ends, call leave_server() and open another one.
     Result<std::unique_ptr<WatchStream>> watch(const std::string& message) {
         KVILT_TRY(check_not_forked());
-        const Request request{.operation = "follow store"};
+        const Request request{.operation = "watch store"};
         const WaiterLease waiter(*this);
         KVILT_TRY_ASSIGN(server, find_server(*waiter, request, time_limit()));
         return std::make_unique<WatchStream>(*server->connections[(*waiter).connection], token(), message);
     }
     void leave_server() { leave(current()); }
 
-    // Whether a reply comes from the cluster of this client. Proxies omit the ID in the replies that they generate.
+    // Whether a reply comes from this client's cluster. Proxies omit the ID from replies that they generate.
     bool is_own(const Header& header) noexcept {
         std::uint64_t known = cluster_.load();
         if (known == 0 && cluster_.compare_exchange_strong(known, header.cluster)) return true;
@@ -102,7 +111,7 @@ public:
 
     Result<void> check_not_forked() const { return check_connected_here(creator_); }
 
-    // When a call that begins now must return.
+    // Returns the deadline for a call that starts now.
     gpr_timespec time_limit() const { return gpr_time_add(now(), limit()); }
 
     Stats stats() const {
@@ -116,7 +125,7 @@ public:
 private:
     using ServerPointer = std::shared_ptr<Server>; // keeps a removed member alive while a call uses it
 
-    // What a thread needs while it waits. One that comes often gets the same one, with the same connection.
+    // Per-call state. Waiters are reused in LIFO order, so a busy thread tends to keep its waiter and connection.
     struct Waiter {
         CallQueue queue{};
         std::size_t connection = 0;
@@ -142,7 +151,7 @@ private:
     std::unique_ptr<Waiter> take_waiter() {
         const std::lock_guard lock(waiters_lock_);
         if (waiters_.empty()) {
-            waiters_.reserve(waiters_made_ + 1); // so that giving one back cannot fail
+            waiters_.reserve(waiters_made_ + 1); // so that returning a waiter cannot throw
             auto made = std::make_unique<Waiter>();
             made->connection = waiters_made_++ % options_.connections;
             return made;
@@ -178,17 +187,17 @@ private:
             KVILT_TRY_ASSIGN(server, find_server(*waiter, request, end));
             const std::uint64_t token = token_number_.load();
             const Revision before = revision_.load();
-            // If a server hangs, another one may answer a read. Nobody knows what becomes of a write.
+            // A read times out early, so that it can try another server. A write waits, because it cannot be retried.
             const bool patient = request.writes || server_count_.load(std::memory_order_relaxed) == 1;
             Reply reply = exchange(*waiter, *server, request, patient ? end : gpr_time_min(end, in_ms(patience_ms)));
             if (reply.ok()) [[likely]]
                 return std::move(reply.message);
             const Outcome outcome = outcome_of(reply.status, reply.details);
-            if (outcome == Outcome::refused) return refusal(request.operation, reply.details);
+            if (outcome == Outcome::refused) return rejection(request.operation, reply.details);
             if (outcome == Outcome::over_quota) return over_quota(request, reply, before, end);
             if (outcome == Outcome::needs_token) {
                 if (options_.credentials.user.empty() || request.method == Method::authenticate)
-                    return refusal(request.operation, reply.details);
+                    return rejection(request.operation, reply.details);
                 KVILT_TRY(renew_token(token, end));
             } else {
                 leave(server);
@@ -213,7 +222,7 @@ private:
         if (!reply.ok()) return reply;
         const Result<Header> header = parse(reply.message.bytes(), read_reply_header);
         if (!header) return {.status = GRPC_STATUS_INTERNAL, .details = "the reply is malformed"};
-        if (!is_own(*header)) return {.status = GRPC_STATUS_INTERNAL, .details = "another cluster has answered"};
+        if (!is_own(*header)) return {.status = GRPC_STATUS_INTERNAL, .details = "the reply came from another cluster"};
         if (header->revision > revision_.load(std::memory_order_relaxed)) revision_.store(header->revision);
         return reply;
     }
@@ -223,11 +232,11 @@ private:
         if (const std::string logged_in = token(); !logged_in.empty()) call.add("token", Slice(logged_in));
     }
 
-    // Every effective write raises the revision. So if the cluster is still at a revision that this client had seen
-    // before it sent the write, nothing was written. That soon holds for every write, because a full cluster takes
-    // none.
+    // etcd's quota error does not say whether the write was executed. Every effective write raises the revision, so if
+    // the cluster is still at a revision that we saw before sending, nothing was written. A full cluster accepts no
+    // writes, so after the first failure this is almost always the case.
     std::unexpected<Error> over_quota(const Request& request, const Reply& reply, Revision before, gpr_timespec end) {
-        std::unexpected<Error> full = refusal(request.operation, reply.details);
+        std::unexpected<Error> full = rejection(request.operation, reply.details);
         if (!request.writes) return full;
         Request read = revision_request();
         const Result<Header> after = header_of(send_until(read, end));
@@ -243,7 +252,7 @@ private:
         const std::lock_guard lock(servers_lock_);
         return current_;
     }
-    // Starts with the current one.
+    // Returns all servers, starting with the current one.
     std::vector<ServerPointer> servers() const {
         const std::lock_guard lock(servers_lock_);
         std::vector<ServerPointer> all = servers_;
@@ -254,7 +263,7 @@ private:
     void leave(const ServerPointer& server) {
         for (const auto& connection : server->connections) connection->set_verified(false);
         const std::lock_guard lock(servers_lock_);
-        if (current_ != server) return; // another thread has left it already
+        if (current_ != server) return; // another thread has already failed over
         const auto at = std::find(servers_.begin(), servers_.end(), server);
         current_ = at == servers_.end() || at + 1 == servers_.end() ? servers_.front() : *(at + 1);
     }
@@ -262,7 +271,7 @@ private:
     // Returns a server to which this waiter has a verified connection.
     Result<ServerPointer> find_server(Waiter& waiter, const Request& request, gpr_timespec end) {
         ServerPointer server = current();
-        // While nobody waited for a reply, gRPC may not have noticed that the server ended the connection.
+        // While no call was in flight, gRPC may not have noticed that the server closed the connection.
         if (gpr_time_cmp(gpr_time_sub(now(), waiter.used_at), milliseconds(5)) > 0) waiter.queue.poll();
         if (server->connections[waiter.connection]->is_verified()) [[likely]]
             return server;
@@ -271,20 +280,20 @@ private:
 
     enum class Verdict : std::uint8_t { usable, not_now, foreign };
 
-    // Asks one server after the other for its state, without waiting for long, and returns the first that is usable.
+    // Sends staggered Status requests to the servers, and returns the first one that proves usable.
     Result<ServerPointer> ask_servers(Waiter& waiter, const Request& request, gpr_timespec end) {
-        constexpr std::int64_t pause_ms = 100; // then the next server is asked, too
+        constexpr std::int64_t pause_ms = 100; // the delay before also asking the next server
         const gpr_timespec begin = now();
         const std::vector<ServerPointer> all = servers();
         std::list<Call> calls;
-        std::vector<Call*> asked; // for the first servers of `all`; null if the server belongs to another cluster
+        std::vector<Call*> asked; // parallel to `all`; null if the server belongs to another cluster
         const auto ask_for_status = [&](std::size_t n) {
             return &ask(calls, waiter, *all[n], Method::status, {.until = end, .wait_for_connection = true});
         };
         ServerPointer found;
         std::size_t foreign = 0;
         std::size_t foreign_endpoints = 0;
-        std::string why = "no server answers";
+        std::string why = "no server responded";
         while (!found && foreign < all.size() && gpr_time_cmp(now(), end) < 0) {
             bool all_fail = true;
             for (std::size_t n = 0; n < asked.size(); ++n)
@@ -311,7 +320,7 @@ private:
                 }
             }
         }
-        for (Call& call : calls) call.cancel(); // all of them before the first one is destroyed
+        for (Call& call : calls) call.cancel(); // cancel all before any destructor waits
         if (!found && foreign_endpoints == options_.endpoints.size()) return replaced(request);
         if (!found) return unavailable(request, why);
         if (found != all.front()) discovery_due_s_.store(0); // the previous server may have been removed
@@ -320,10 +329,10 @@ private:
         return found;
     }
 
-    // Starts a request without content. It changes nothing, so it may go to a server that is not verified.
+    // Starts an empty request. It changes nothing, so it is safe to send to an unverified server.
     Call& ask(std::list<Call>& calls, Waiter& waiter, const Server& server, Method method, Call::Options options) {
         Connection& connection = *server.connections[waiter.connection];
-        (void)connection.is_verified(); // ends an outdated verification before this call makes gRPC reconnect
+        (void)connection.is_verified(); // clears a stale verification before this call makes gRPC reconnect
         Call& call = calls.emplace_back(connection.channel(), waiter.queue, connection.method(method), options);
         add_token(call);
         Slice nothing;
@@ -331,8 +340,8 @@ private:
         return call;
     }
 
-    // A server may refuse to tell its state. Then it has authentication enabled, and if it belongs to another cluster
-    // it refuses our token, too; the reply to the next login reveals its cluster ID.
+    // A server that rejects Status has authentication enabled, and counts as usable. If it belongs to another cluster,
+    // it will reject our token too, and its reply to the next login will reveal its cluster ID.
     Verdict judge(const Reply& status, const Request& request) {
         if (!status.ok()) {
             const Outcome outcome = outcome_of(status.status, status.details);
@@ -346,7 +355,7 @@ private:
 
     // ---- membership
 
-    // Asks all `servers` at the same time. An element of the result is empty if its server has not answered by `end`.
+    // Queries all `servers` in parallel. An element of the result is empty if its server has not replied by `end`.
     std::vector<std::optional<MemberList>> list_members(const std::vector<ServerPointer>& servers, gpr_timespec end) {
         const WaiterLease waiter(*this);
         std::list<Call> calls;
@@ -360,9 +369,9 @@ private:
         return lists;
     }
 
-    // Endpoints that are down now are checked by ask_servers() before their first use.
+    // Checks that all endpoints belong to one cluster. Any that are down are checked by ask_servers() before first use.
     Result<void> check_endpoints() {
-        constexpr std::int64_t wait_max_ms = 2'000; // a member that hangs delays open() by this much
+        constexpr std::int64_t wait_max_ms = 2'000; // the longest that a hung member can delay open()
         if (options_.endpoints.size() == 1) return {};
         std::vector<ServerPointer> named = servers();
         std::erase_if(named, [](const ServerPointer& server) { return server->discovered; });
@@ -373,12 +382,12 @@ private:
             if (!is_own(lists[n]->header) || std::any_of(lists.begin(), lists.end(), is_twin))
                 return failure(Errc::invalid_option, "open store",
                                named[n]->endpoint + " and another server in .endpoints belong to different etcd "
-                                                    "clusters: name members of one cluster only");
+                                                    "clusters: list members of one cluster only");
         }
         return {};
     }
 
-    // Returns true for one thread at a time: at the first request, after a failover, and twice a minute.
+    // Returns true to exactly one thread on the first request, after a failover, and every 30 seconds.
     bool is_discovery_due(gpr_timespec at) noexcept {
         constexpr std::int64_t interval_s = 30;
         std::int64_t due = discovery_due_s_.load(std::memory_order_relaxed);
@@ -386,8 +395,7 @@ private:
                discovery_due_s_.compare_exchange_strong(due, at.tv_sec + interval_s);
     }
 
-    // Replaces the discovered servers. A failure leaves them as they are, and the caller's request has succeeded
-    // anyway.
+    // Refreshes the list of discovered servers. Failures are ignored, because the caller's request has succeeded.
     void discover_members(gpr_timespec end) {
         const ServerPointer via = current();
         const std::optional<MemberList> list = std::move(list_members({via}, gpr_time_min(end, in_ms(1'000))).front());
@@ -412,7 +420,7 @@ private:
         return token_;
     }
 
-    // Logs in, unless another thread has done so since the token with this number.
+    // Logs in, unless another thread has already replaced the token with this number.
     Result<void> renew_token(std::uint64_t number, gpr_timespec end) {
         const std::lock_guard renewing(renewing_token_);
         if (token_number_.load() != number) return {};
@@ -422,7 +430,8 @@ private:
         message.add_string(2, options_.credentials.password);
         Request request{.method = Method::authenticate, .operation = "log in", .message = Slice(std::move(bytes))};
         const auto reply = send_until(request, end);
-        // Servers that know no users yet take requests without a token, and want one as soon as they know some.
+        // While authentication is disabled, servers accept requests without a token. They ask for one once it is
+        // enabled.
         if (!reply && reply.error() != Errc::not_found) return std::unexpected(reply.error());
         KVILT_TRY_ASSIGN(token, parse(reply ? reply->bytes() : Bytes(), read_token));
         const std::lock_guard lock(token_lock_);
@@ -433,14 +442,14 @@ private:
 
     std::unexpected<Error> unavailable(const Request& request, const std::string& why) const {
         return failure(Errc::unavailable, request.operation,
-                       "in " + std::to_string(options_.call_time_max.count()) + " ms no server of " +
-                           options_.endpoints.front() + " and its cluster could take the request (" + why +
-                           "), so nothing was done");
+                       "within " + std::to_string(options_.call_time_max.count()) +
+                           " ms, no server in the cluster of " + options_.endpoints.front() +
+                           " accepted the request (" + why + "), so it was not executed");
     }
     static std::unexpected<Error> replaced(const Request& request) {
         return failure(Errc::incompatible, request.operation,
-                       "the endpoints lead to another etcd cluster than when the store was opened, so nothing was "
-                       "done: if it was restored or replaced on purpose, open the store again");
+                       "the endpoints now lead to a different etcd cluster, so the request was not executed: if the "
+                       "cluster was restored or replaced on purpose, reopen the store");
     }
     static std::unexpected<Error> unknown_outcome(const Request& request, const Reply& reply) {
         return failure(Errc::unknown, request.operation,
@@ -448,18 +457,18 @@ private:
                            "): it may have been executed, or may still be");
     }
 
-    const RpcLibrary library_; // the first member: all others need it
+    const RpcLibrary library_; // declared first, because the other members need gRPC
     const Options options_;
     const ChannelCredentials credentials_;
     const kvilt::detail::CreatorProcess creator_{};
     std::atomic<std::uint64_t> cluster_ = 0;
-    std::atomic<Revision> revision_ = 0; // that some reply has shown; usually the highest
+    std::atomic<Revision> revision_ = 0; // a revision seen in some reply, usually the highest
 
     mutable std::mutex servers_lock_{};
-    std::vector<ServerPointer> servers_{}; // the endpoints of the options, then the discovered members
+    std::vector<ServerPointer> servers_{}; // the configured endpoints, then the discovered members
     ServerPointer current_{};
     std::atomic<std::size_t> server_count_ = options_.endpoints.size();
-    std::atomic<std::int64_t> discovery_due_s_ = 0; // by gRPC's monotonic clock
+    std::atomic<std::int64_t> discovery_due_s_ = 0; // on gRPC's monotonic clock
 
     std::mutex waiters_lock_{};
     std::vector<std::unique_ptr<Waiter>> waiters_{};

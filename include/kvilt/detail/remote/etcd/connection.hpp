@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#if __has_include(<grpc/credentials.h>) // where newer versions of gRPC have what grpc_security.h had
+#if __has_include(<grpc/credentials.h>) // newer gRPC versions moved parts of grpc_security.h here
 #include <grpc/credentials.h>
 #endif
 
@@ -38,10 +38,10 @@ inline constexpr const char* method_paths[] = {"/etcdserverpb.KV/Range",        
                                                "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Watch/Watch",
                                                "/etcdserverpb.Cluster/MemberList"};
 
-// Connects when it is first used, and again after a failure. Thread-safe.
+// Connects on first use, and reconnects after a failure. Thread-safe.
 //
 // After a failure, the same address may lead to another cluster. gRPC reconnects only when a call starts, and the
-// client calls is_verified() before each call, so a verification never outlasts its TCP connection.
+// client calls is_verified() before each call, so a verification never outlives its TCP connection.
 class Connection {
 public:
     Connection(const std::string& endpoint, grpc_channel_credentials* credentials, const grpc_channel_args& arguments)
@@ -56,7 +56,7 @@ public:
     grpc_channel* channel() const noexcept { return channel_; }
     void* method(Method one) const noexcept { return methods_[static_cast<std::size_t>(one)]; }
 
-    // Whether it is connected to a server that has shown the right cluster ID.
+    // Whether the channel is connected to a server that has reported the right cluster ID.
     bool is_verified() noexcept {
         if (grpc_channel_check_connectivity_state(channel_, 0) != GRPC_CHANNEL_READY) set_verified(false);
         return verified_.load();
@@ -74,11 +74,11 @@ private:
 
 struct Server {
     std::string endpoint{};
-    bool discovered = false; // otherwise it is in Options::endpoints
+    bool discovered = false; // false if it is listed in Options::endpoints
     std::vector<std::unique_ptr<Connection>> connections{};
 };
 
-// Reads a file that an option names.
+// Reads the PEM file at `path`. `option` names the option in error messages.
 inline Result<std::string> read_pem(const char* option, const std::string& path) {
     std::string text;
     std::FILE* const file = std::fopen(path.c_str(), "re");
@@ -90,7 +90,7 @@ inline Result<std::string> read_pem(const char* option, const std::string& path)
     return text;
 }
 
-// Releases what grpc_..._credentials_create() has returned.
+// The deleter for credentials from grpc_..._credentials_create().
 struct ReleaseCredentials {
     void operator()(grpc_channel_credentials* one) const { grpc_channel_credentials_release(one); }
 };
@@ -112,7 +112,7 @@ inline Result<ChannelCredentials> make_credentials(const Tls& tls) {
     KVILT_TRY(read(".tls.certificate_file", tls.certificate_file, certificate));
     if (key.empty() != certificate.empty())
         return failure(Errc::invalid_option, "open store",
-                       "a client shows its certificate only with both .tls.certificate_file and .tls.key_file");
+                       "a client certificate requires both .tls.certificate_file and .tls.key_file");
     grpc_ssl_pem_key_cert_pair pair{key.c_str(), certificate.c_str()};
     return ChannelCredentials(grpc_ssl_credentials_create_ex(authorities.empty() ? nullptr : authorities.c_str(),
                                                              key.empty() ? nullptr : &pair, nullptr, nullptr));
@@ -128,9 +128,9 @@ inline std::shared_ptr<Server> make_server(const std::string& endpoint, bool dis
         one.value.integer = value;
         arguments.push_back(one);
     };
-    set(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1); // else all channels to one server would share one connection
+    set(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1); // otherwise all channels to a server share one connection
     set(GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, -1);
-    // Notices in 13 s that a connection is dead. Servers end connections that ask more often than every 5 s.
+    // Detects a dead connection within 13 s. Servers close connections that ping more often than every 5 s.
     set(GRPC_ARG_KEEPALIVE_TIME_MS, 10'000);
     set(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 3'000);
     set(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
@@ -138,7 +138,7 @@ inline std::shared_ptr<Server> make_server(const std::string& endpoint, bool dis
     set(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2'000);
     set(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 2'000);
     set(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
-    set(GRPC_ARG_ENABLE_HTTP_PROXY, 0); // those of the environment are for the web
+    set(GRPC_ARG_ENABLE_HTTP_PROXY, 0); // ignore the environment's HTTP proxy settings
     if (!options.tls.server_name.empty()) {
         grpc_arg one{};
         one.type = GRPC_ARG_STRING;

@@ -1,5 +1,5 @@
-// When a value expires. A lease removes it from etcd some seconds later; its number, which the client chooses, tells
-// the exact time.
+// Encodes a TTL deadline in an etcd lease ID. The lease removes the key a few seconds late, but the client chooses its
+// ID, so readers can recover the exact deadline from it.
 // docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
 #pragma once
 
@@ -9,8 +9,8 @@
 
 namespace kvilt::remote::etcd {
 
-// Bits 12 to 62: microseconds since 2020, which last until 2091. Bits 0 to 11 are a check value, because leases of
-// other clients have random numbers.
+// Bits 12 to 62 hold microseconds since 2020, which is enough until 2091. Bits 0 to 11 hold a checksum, to tell these
+// IDs from the random lease IDs of other clients.
 inline constexpr Deadline first_deadline = 1'577'836'800'000'000;
 inline constexpr unsigned check_bits = 12;
 inline constexpr Deadline last_deadline = first_deadline + (Deadline{1} << (63 - check_bits)) - 1;
@@ -19,14 +19,14 @@ constexpr std::uint64_t check_of(std::uint64_t time) noexcept {
     return ((time + 0x9e3779b97f4a7c15U) * 0xbf58476d1ce4e5b9U) >> (64 - check_bits);
 }
 
-// One after 2091 is as good as none: 0.
+// Returns 0 (no lease) for a deadline after 2091.
 constexpr std::int64_t lease_of(Deadline deadline) noexcept {
     if (deadline > last_deadline) return 0;
     const std::uint64_t time = std::max(deadline, first_deadline) - first_deadline;
     return static_cast<std::int64_t>(time << check_bits | check_of(time));
 }
 
-// The leases of others have no deadline that a client could know.
+// Returns no_deadline for other clients' leases, whose IDs do not encode a deadline.
 constexpr Deadline deadline_of(std::int64_t lease) noexcept {
     const auto bits = static_cast<std::uint64_t>(lease);
     const std::uint64_t time = bits >> check_bits;

@@ -1,5 +1,4 @@
-// What an error of etcd or of the connection means for a request: whether it may be sent again, and what the caller
-// gets.
+// Classifies etcd and gRPC errors: whether the request can be retried, and which error the caller gets.
 // docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
 #pragma once
 
@@ -13,54 +12,58 @@
 namespace kvilt::remote::etcd {
 
 enum class Outcome : std::uint8_t {
-    refused,     // for a reason that remains
-    not_begun,   // the server has done nothing, and may do it later
-    needs_token, // the server has done nothing, because it does not know this client any more
-    over_quota,  // etcd checks its quota before and after it executes a write, and reports both failures alike
-    unknown,     // the request may have been executed, or may still be
+    refused,      // rejected permanently
+    not_executed, // not executed, but a retry may succeed
+    needs_token,  // not executed, because the auth token is missing or invalid
+    over_quota,   // ambiguous: etcd checks its quota both before and after a write, with the same error
+    unknown,      // the request may have been executed, or may still be
 };
 
 struct ServerError {
-    std::string_view text; // in the server's message
+    std::string_view text; // a substring of the server's message
     Outcome outcome;
     Errc code;
     const char* advice;
     int os_code = 0;
 };
 
-// All that a client can cause or cure. Messages are part of etcd's interface: its own clients compare them, too.
+// The errors that a client can cause or fix. The messages are part of etcd's API: its own clients match on them too.
 inline constexpr ServerError server_errors[] = {
-    {"invalid auth token", Outcome::needs_token, Errc::io, "the server does not accept this user's token", EACCES},
-    {"revision of auth store is old", Outcome::needs_token, Errc::io, "the rights of users are being changed", EACCES},
-    {"user name is empty", Outcome::needs_token, Errc::io, "the servers want a user and a password: set .credentials",
-     EACCES},
+    {"invalid auth token", Outcome::needs_token, Errc::io, "the server rejected this user's token", EACCES},
+    {"revision of auth store is old", Outcome::needs_token, Errc::io, "user permissions are being changed", EACCES},
+    {"user name is empty", Outcome::needs_token, Errc::io,
+     "the servers require a user name and password: set .credentials", EACCES},
     {"invalid user ID or password", Outcome::refused, Errc::io,
-     "the servers refuse this user or the password in .credentials", EACCES},
+     "the servers rejected the user name or password in .credentials", EACCES},
     {"permission denied", Outcome::refused, Errc::io,
-     "this user has no right to do that: grant its role the keys with this .prefix (etcdctl role grant-permission)",
+     "this user lacks permission: grant its role access to the keys under .prefix (etcdctl role grant-permission)",
      EACCES},
-    {"authentication is not enabled", Outcome::refused, Errc::not_found, "the servers know no users"},
+    {"authentication is not enabled", Outcome::refused, Errc::not_found, "authentication is disabled on the servers"},
     {"required revision has been compacted", Outcome::refused, Errc::gap,
-     "etcd has compacted this older version: take a new snapshot, or let the servers keep versions for longer "
+     "etcd has compacted this revision: take a new snapshot, or have the servers retain revisions for longer "
      "(--auto-compaction-retention)"},
     {"required revision is a future revision", Outcome::refused, Errc::gap,
-     "etcd does not have this version, so it was probably restored from a backup: take a new snapshot"},
+     "etcd does not have this revision, so it was probably restored from a backup: take a new snapshot"},
     {"request is too large", Outcome::refused, Errc::invalid_argument,
-     "the servers take at most 1.5 MiB at once: split the value or the batch, or raise --max-request-bytes"},
+     "the request exceeds the servers' limit (1.5 MiB by default): split the value or the batch, or raise "
+     "--max-request-bytes"},
     {"received message larger than max", Outcome::refused, Errc::invalid_argument,
-     "the servers take at most 1.5 MiB at once: split the value or the batch, or raise --max-request-bytes"},
+     "the request exceeds the servers' limit (1.5 MiB by default): split the value or the batch, or raise "
+     "--max-request-bytes"},
     {"too many operations in txn request", Outcome::refused, Errc::invalid_argument,
-     "the servers take at most some 70,000 writes and reads at once: split the batch, or raise --max-txn-ops"},
+     "the request exceeds the servers' limit (about 70,000 reads and writes by default): split the batch, or raise "
+     "--max-txn-ops"},
     {"database space exceeded", Outcome::over_quota, Errc::full,
-     "etcd has reached its quota: compact and defragment it, then call "
-     "etcdctl alarm disarm, or raise --quota-backend-bytes"},
-    {"requested lease not found", Outcome::refused, Errc::not_found, "the lease of this value has ended"},
-    {"key not found", Outcome::refused, Errc::conflict, "another write has changed what this one depends on"},
-    {"lease already exists", Outcome::refused, Errc::exists, "the lease exists already"},
-    {"corrupt cluster", Outcome::refused, Errc::corruption, "the data of the members differs: restore the cluster"},
-    {"too many requests", Outcome::not_begun, Errc::unavailable, "the servers have too much to do"},
-    {"no leader", Outcome::not_begun, Errc::unavailable, "most servers of the cluster cannot be reached"},
-    {"rpc not supported for learner", Outcome::not_begun, Errc::unavailable, "the server is still learning the data"},
+     "etcd has reached its quota: compact and defragment it and run etcdctl alarm disarm, or raise "
+     "--quota-backend-bytes"},
+    {"requested lease not found", Outcome::refused, Errc::not_found, "the value's lease has expired"},
+    {"key not found", Outcome::refused, Errc::conflict, "another write changed a key that this write depends on"},
+    {"lease already exists", Outcome::refused, Errc::exists, "the lease already exists"},
+    {"corrupt cluster", Outcome::refused, Errc::corruption, "the members' data is inconsistent: restore the cluster"},
+    {"too many requests", Outcome::not_executed, Errc::unavailable, "the servers are overloaded"},
+    {"no leader", Outcome::not_executed, Errc::unavailable, "a majority of the cluster is unreachable"},
+    {"rpc not supported for learner", Outcome::not_executed, Errc::unavailable,
+     "the server is a learner and is still catching up"},
 };
 
 inline const ServerError* find_error(std::string_view message) {
@@ -86,11 +89,11 @@ inline Outcome outcome_of(grpc_status_code status, std::string_view message) {
     }
 }
 
-// The error of a request whose outcome is known.
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> refusal(const char* operation, std::string_view message) {
+// Builds the error for a request whose outcome is known.
+[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> rejection(const char* operation, std::string_view message) {
     if (const ServerError* const known = find_error(message))
         return failure(known->code, operation, known->advice, known->os_code);
-    return failure(Errc::io, operation, "the server refuses: " + std::string(message));
+    return failure(Errc::io, operation, "the server rejected the request: " + std::string(message));
 }
 
 } // namespace kvilt::remote::etcd

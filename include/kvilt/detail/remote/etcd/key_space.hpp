@@ -1,4 +1,4 @@
-// The keys of one store in etcd, and requests that concern them.
+// Maps one store's keys into etcd's key space, and builds the requests that read and write them.
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -7,7 +7,7 @@
 #include <kvilt/detail/remote/etcd/client.hpp>
 #include <kvilt/detail/remote/etcd/deadline.hpp>
 #include <kvilt/detail/remote/etcd/messages.hpp>
-#include <kvilt/detail/remote/etcd/snapshot_mark.hpp>
+#include <kvilt/detail/remote/etcd/read_point.hpp>
 #include <kvilt/detail/remote/etcd/transaction_request.hpp>
 #include <kvilt/detail/remote/key_prefix.hpp>
 
@@ -21,8 +21,8 @@
 
 namespace kvilt::remote::etcd {
 
-// A batch as operations of one transaction of etcd, which refuses two writes of one key.
-// Keeps the last write of each key, and ranges to erase that contain none of these keys. The batch must outlive it.
+// Normalizes a batch for an etcd transaction, which may not write a key twice. Keeps the last write to each key, and
+// splits erased ranges around those keys. The batch must outlive this object.
 class BatchOperations {
 public:
     explicit BatchOperations(const Batch& batch) {
@@ -48,7 +48,7 @@ private:
         ranges_.push_back(std::move(range));
     }
 
-    // Adds the parts of the range between the keys that are written later.
+    // Adds the parts of `range` that lie between the keys written later in the batch.
     void add_without_writes(Range range) {
         for (auto write = writes_.lower_bound(range.from); write != writes_.end() && range.before_end(write->first);
              ++write) {
@@ -63,34 +63,34 @@ private:
     std::vector<Range> ranges_{};
 };
 
-// The least key above all that begin with `prefix`.
+// Returns the smallest key greater than every key with this prefix.
 inline std::string end_of(Bytes prefix) { return kvilt::prefix(prefix).to.value_or(std::string(no_end)); }
 
-// A range of the store's keys as etcd has it. It must not be empty.
+// Converts a non-empty range of store keys to etcd keys.
 inline StoredRange stored_range(const std::string& prefix, const Range& range) {
     StoredRange stored{prefix + range.from, range.to ? prefix + *range.to : end_of(prefix)};
-    if (stored.from.empty()) stored.from.push_back('\0'); // the least key that etcd has
+    if (stored.from.empty()) stored.from.push_back('\0'); // the smallest key that etcd allows
     return stored;
 }
 
-// Calls visit(StoredRange) unless etcd can have no key in the range.
+// Calls visit(StoredRange), unless the range contains no valid etcd key.
 template <class Visitor>
 void visit_stored(const std::string& prefix, const Range& range, Visitor visit) {
     if (range.empty()) return;
     StoredRange stored = stored_range(prefix, range);
-    // Without a prefix, a range that ends at the key "\0" has only the empty key. But for etcd this end means `no_end`.
+    // Without a prefix, a range that ends at "\0" holds only the empty key, but etcd would read that end as `no_end`.
     if (!range.to || stored.from < stored.end) visit(std::move(stored));
 }
 
-// Calls visit(StoredRange) for the parts of a range that are to be read, in order: one, or those before and behind the
-// rows of maps.
+// Calls visit(StoredRange) for each part of a range to read, in order. For KeySpace::user, these are the parts before
+// and after the rows of collections.
 template <class Visitor>
 void visit_parts(const std::string& prefix, const Range& range, KeySpace rows, Visitor visit) {
     const auto pass_on = [&](const Range& part) { visit_stored(prefix, part, visit); };
     if (rows == KeySpace::all) return pass_on(range);
     const std::string marker(row_marker);
     pass_on({range.from, range.to ? std::min(*range.to, marker) : marker});
-    pass_on({std::max(range.from, std::string(behind_rows)), range.to});
+    pass_on({std::max(range.from, std::string(rows_end)), range.to});
 }
 
 // Thread-safe.
@@ -101,7 +101,7 @@ public:
           clock_(options.clock == nullptr ? conflict::Expiring::system_clock() : *options.clock),
           client_(std::move(client)) {}
 
-    // Only while the store is being opened.
+    // May be called only while the store is being opened.
     void set_prefix(KeyPrefix prefix) noexcept { prefix_ = std::move(prefix); }
 
     const std::string& prefix() const noexcept { return prefix_.bytes; }
@@ -119,10 +119,11 @@ public:
         if (!key.empty() || !prefix().empty()) [[likely]]
             return prefix_.check_owns(key);
         return failure(Errc::invalid_argument, "use key",
-                       "etcd has no empty key: open the store with a .prefix, or use another key");
+                       "etcd does not allow an empty key: open the store with a .prefix, or use another key");
     }
 
-    // Calls write(pbf_writer&) and sends the message. Returns the reply. A request that does not write may be repeated.
+    // Builds a message with write(pbf_writer&), sends it and returns the reply. Unless `writes` is true, the request
+    // may be sent more than once.
     template <class Write>
     Result<Slice> send(Method method, const char* operation, Write write, bool writes, bool needs_leader = true) const {
         std::string bytes;
@@ -133,7 +134,7 @@ public:
 
     // ---- reading
 
-    // Calls use(const KeyValue&) if the key is present and has not expired. Returns whether it did.
+    // Calls use(const KeyValue&) and returns true if the key exists and has not expired.
     template <class Use>
     Result<bool> find(Bytes key, RangeOptions options, const std::optional<ReadPoint>& at, Use&& use) const {
         KVILT_TRY(check_key(key));
@@ -156,11 +157,11 @@ public:
         return found;
     }
 
-    // Asks where the servers are.
-    Result<Header> present() const { return client_->present(); }
+    // Returns the cluster ID and the current revision.
+    Result<Header> current_header() const { return client_->current_header(); }
 
-    // Calls visit(Bytes key) for each name in the range, in order, until it returns Visit::stop. This includes the keys
-    // of other stores, and reads no snapshot.
+    // Calls visit(Bytes key) for each etcd key in the range, in order, until it returns Visit::stop. Includes the keys
+    // of other stores, and does not read from a snapshot.
     template <class Visitor>
     Result<void> for_each_name(const Range& range, Visitor visit) const {
         constexpr std::int64_t page_keys = 8'192;
@@ -184,7 +185,7 @@ public:
 
     // ---- writing
 
-    // Returns a lease that ends at the deadline or later. Values with the same deadline share it.
+    // Returns a lease that expires at or after the deadline. Values with the same deadline share a lease.
     Result<std::int64_t> grant_lease(Deadline deadline) const {
         const std::int64_t lease = lease_of(deadline);
         if (lease == 0) return lease;
@@ -205,7 +206,7 @@ public:
             request.then(Operation::erase, [&](pbf_writer& to) { write_erase(to, stored(key)); });
     }
 
-    // Adds the writes of a batch. First grants the leases that they need.
+    // Adds a batch's writes, after granting the leases that they need.
     Result<void> add_writes(TransactionRequest& request, const BatchOperations& operations) const {
         Deadline granted = no_deadline;
         for (const auto& [key, record] : operations.writes()) {
@@ -229,8 +230,8 @@ public:
         return {};
     }
 
-    // Returns whether the comparisons held. Otherwise calls use(n, pbf_reader) with the replies to the operations that
-    // were to be executed then. Errc::not_found: a lease has ended.
+    // Returns whether the comparisons held. If they did not, calls use(n, pbf_reader) with each reply from the
+    // `otherwise` branch. Fails with Errc::not_found if a lease has expired.
     template <class Use>
     Result<bool> commit(const TransactionRequest& request, Use use) const {
         auto reply = client_->send({Method::transaction, "commit", Slice(request.encode()), true});
@@ -247,8 +248,8 @@ public:
         return failure(Errc::unknown, "commit", "the reply is malformed, so the commit may have been executed");
     }
 
-    // Commits a batch if the comparisons hold that add(TransactionRequest&) adds. Returns whether it did.
-    // Errc::conflict: a fence of the batch does not hold.
+    // Commits a batch, conditional on the comparisons from add(TransactionRequest&), and returns whether they held.
+    // Fails with Errc::conflict if one of the batch's fences is broken.
     template <class Add>
     Result<bool> commit_batch(const Batch& batch, Add add) const {
         const BatchOperations operations(batch);
@@ -264,17 +265,19 @@ public:
         }
     }
 
-    // Commits what add(TransactionRequest&, std::int64_t lease of the first key) adds, if all keys have their expected
-    // values, and the first one this deadline, if one is given. `add` returns a Result<void>. Returns whether it
-    // committed. An element of `expected` has a key, and a value or nothing.
-    // The first request assumes that no value has another lease. If that fails, we learn what is there, and whether it
-    // has expired. If it is as expected, we commit on condition that it has not changed since.
-    // Errc::not_found: a lease has ended, that of the present value or one that `add` has used. Then begin again.
-    // Errc::conflict: a fence of `fenced` does not hold.
+    // Multi-key compare-and-set. Commits the operations from add(TransactionRequest&, std::int64_t lease of the first
+    // key) if every key in `expected` has its expected value (or is absent), and the first key has the deadline
+    // `first`, if given. `add` returns a Result<void>. Returns whether it committed.
+    //
+    // The first request guesses the leases. If it fails, the reply shows each key's value and lease, and so whether the
+    // value has expired. If the values match after all, the next request is conditional on their revisions instead.
+    //
+    // Fails with Errc::not_found if the current value's lease or one that `add` used has expired; the caller should
+    // then retry. Fails with Errc::conflict if a fence of `fenced` is broken.
     template <class List, class Add>
     Result<bool> commit_if(const List& expected, std::optional<Deadline> first, const Batch& fenced, Add add) const {
         const std::int64_t usual_lease = first && *first != no_deadline ? lease_of(*first) : 0;
-        std::vector<KeyValue> present; // without keys and values
+        std::vector<KeyValue> present; // only the revisions and leases
         for (;;) {
             TransactionRequest request(prefix());
             for (std::size_t n = 0; n < expected.size(); ++n) {
@@ -285,7 +288,7 @@ public:
                 if (!present.empty()) {
                     compare(Target::changed_at, present[n].changed_at);
                 } else if (!value) {
-                    compare(Target::changed_at, 0); // it is absent
+                    compare(Target::changed_at, 0); // the key must be absent
                 } else {
                     request.compare([&](pbf_writer& to) { write_comparison(to, stored(key), *value); });
                     compare(Target::lease, usual_lease);
@@ -305,20 +308,20 @@ public:
             auto committed = commit(request, take);
             if (!committed || *committed) return committed;
             if (read != expected.size())
-                KVILT_TRY(get_all(expected, take)); // a large request does not say what is there
+                KVILT_TRY(get_all(expected, take)); // a nested request has no `otherwise` branch
             if (!same) return false;
             KVILT_TRY(check_fences(fenced));
         }
     }
 
 private:
-    // Returns the parts of a range that may be erased: it leaves out terminated stores whose prefixes start with ours.
-    // Errc::incompatible: the range contains a plain store, whose keys cannot be told from ours.
+    // Returns the parts of a range that may be erased, skipping terminated stores whose prefixes start with ours. Fails
+    // with Errc::incompatible if the range contains a plain store, whose keys are indistinguishable from ours.
     Result<std::vector<Range>> own_parts(const Range& range) const {
-        const bool is_within_rows = is_row_key(range.from) && range.to && *range.to <= behind_rows;
+        const bool is_within_rows = is_row_key(range.from) && range.to && *range.to <= rows_end;
         if (!prefix_.shared || is_within_rows) return std::vector<Range>{range};
         std::vector<Range> parts;
-        std::optional<std::string> from = range.from; // of the next part
+        std::optional<std::string> from = range.from; // the start of the next part
         while (from) {
             std::optional<std::string> foreign;
             KVILT_TRY(for_each_name({*from, range.to}, [&](Bytes key) {
@@ -334,9 +337,9 @@ private:
         return parts;
     }
 
-    // Returns the range around a name that belongs to another store, or that is our layout record.
+    // Returns the range to skip around `key`, which belongs to another store or is our layout record.
     Result<Range> keys_to_skip(Bytes key) const {
-        for (const Bytes word : {prefix_terminator, layout_key}) // of a store with a shorter prefix
+        for (const Bytes word : {prefix_terminator, layout_key}) // left by a store with a shorter prefix
             if (const std::size_t bytes = prefix_.completed_bytes(word, key); bytes != 0)
                 return kvilt::prefix(key.substr(0, bytes));
         if (const std::size_t at = key.find(reserved_word); at != Bytes::npos)
@@ -364,11 +367,11 @@ private:
                 if (fence->value)
                     write_comparison(to, stored(fence->key), Bytes(*fence->value));
                 else
-                    write_comparison(to, stored(fence->key), Target::changed_at, 0); // it is absent
+                    write_comparison(to, stored(fence->key), Target::changed_at, 0); // the key must be absent
             });
     }
 
-    // The reply to a transaction does not say which comparison has failed, so this reads the keys of the fences.
+    // A transaction's reply does not say which comparison failed, so this reads the fences' keys to find out.
     Result<void> check_fences(const Batch& batch) const {
         for (const auto& fence : batch.fences()) {
             std::optional<std::string> present;
@@ -393,7 +396,7 @@ private:
         return {};
     }
 
-    // Reads what a key has. Returns whether that is as expected.
+    // Parses one key's current state into `present`, and returns whether it matches `expected`.
     template <class Expected>
     bool read_expected(pbf_reader message, const Expected& expected, std::optional<Deadline> wanted,
                        KeyValue& present) const {

@@ -14,10 +14,10 @@ inline bool is_loopback(Bytes host) noexcept {
     return host == "localhost" || host == "::1" || host.starts_with("127.");
 }
 
-/// Returns the endpoints, as HOST:PORT, of all voting members except the member that has sent the list, which the
-/// client already reaches at `via`. Leaves out URLs that cannot lead to these members from here.
+// Returns the HOST:PORT endpoints of all voting members except the sender of the list, which the client already reaches
+// at `via`. Omits URLs that cannot reach those members from this machine.
 inline std::vector<std::string> other_members(const MemberList& list, Bytes via, bool tls) {
-    constexpr std::size_t urls_max = 4; // of one member; each endpoint costs a channel
+    constexpr std::size_t urls_max = 4; // per member, because each endpoint costs a channel
     const Bytes scheme = tls ? "https://" : "http://";
     // A cluster on other machines may advertise etcd's default, localhost.
     const bool is_local = is_loopback(Endpoint::split(via).host);
@@ -37,8 +37,8 @@ inline std::vector<std::string> other_members(const MemberList& list, Bytes via,
     return endpoints;
 }
 
-/// Returns whether two different servers have sent these lists under the same member ID. etcd derives its IDs from the
-/// peer URLs and the cluster token, so unrelated servers with the default configuration all have the same IDs.
+// Returns whether these lists come from two different servers with the same member ID. etcd derives IDs from the peer
+// URLs and the cluster token, so unrelated servers with the default configuration all have the same IDs.
 inline bool are_twins(const MemberList& a, const MemberList& b) {
     const auto own_urls = [](const MemberList& list) {
         for (const Member& member : list.members)

@@ -1,4 +1,4 @@
-// The messages of etcd's protocol that kvilt uses. Names and numbers are those of etcd's rpc.proto and kv.proto, which
+// Encodes and decodes the etcd messages that kvilt uses. Field numbers come from etcd's rpc.proto and kv.proto, and
 // have not changed since version 3.3.
 // docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
 #pragma once
@@ -19,10 +19,10 @@ namespace kvilt::remote::etcd {
 using protozero::pbf_reader;
 using protozero::pbf_writer;
 
-// Revisions count the transactions of a cluster, from 1 on; 0 is the present one.
+// A revision numbers a cluster's transactions, starting at 1. In a request, 0 means the current revision.
 using Revision = std::int64_t;
 
-// A key as etcd stores it, in two parts.
+// An etcd key: the store's prefix followed by the user's key.
 struct StoredKey {
     Bytes prefix{};
     Bytes key{};
@@ -30,13 +30,13 @@ struct StoredKey {
     bool is(Bytes name) const noexcept { return name.starts_with(prefix) && name.substr(prefix.size()) == key; }
 };
 
-// A range of keys as etcd stores them. `end` is the first key behind it; without it this is a single key.
+// A range of etcd keys. `end` is exclusive; if it is empty, the range is the single key `from`.
 struct StoredRange {
     std::string from{};
     std::string end{};
 };
 
-// The value of .end that stands for all keys from .from on.
+// As StoredRange::end, selects every key starting at `from`.
 inline constexpr Bytes no_end("\0", 1);
 
 struct KeyValue {
@@ -44,10 +44,10 @@ struct KeyValue {
     Bytes value{};
     Revision changed_at = 0; // `mod_revision`
     std::int64_t lease = 0;
-    std::int64_t version = 0; // how often the key was written since it was created
+    std::int64_t version = 0; // the number of writes since the key was created
 };
 
-// Within parse(): rejects a reply that is valid as a message but impossible as an answer to its request.
+// Rejects a reply that is a valid message but an impossible answer to its request. Call it only within parse().
 inline void require(bool holds) {
     if (!holds) throw protozero::exception();
 }
@@ -58,7 +58,7 @@ inline Revision read_revision(pbf_reader& message) {
     return revision;
 }
 
-// A field with this number, and a type as etcd sends it. A damaged message may have others.
+// Match a field number together with its expected wire type, because a corrupt message may use another type.
 constexpr std::uint32_t text(protozero::pbf_tag_type number) noexcept {
     return protozero::tag_and_type(number, protozero::pbf_wire_type::length_delimited);
 }
@@ -94,7 +94,7 @@ inline KeyValue read_key_value(pbf_reader message) {
     return one;
 }
 
-// Where a server was when it answered.
+// The response header: which server answered, and at which revision.
 struct Header {
     std::uint64_t cluster = 0;
     Revision revision = 0;
@@ -126,7 +126,7 @@ struct RangeOptions {
     std::int64_t limit = 0;
     Revision revision = 0;
     bool descending = false;
-    bool serializable = false; // one member answers, without asking the others
+    bool serializable = false; // one member answers without consulting the others
     bool keys_only = false;
     bool count_only = false;
 };
@@ -157,23 +157,23 @@ inline void write_put(pbf_writer& to, const StoredKey& key, Bytes value, std::in
 
 inline void write_erase(pbf_writer& to, const StoredKey& key) { to.add_bytes_vectored(1, key.prefix, key.key); }
 
-// What a transaction compares before it writes.
+// The property of a key that a transaction compares.
 enum class Target : std::uint8_t { created_at = 1, changed_at = 2, value = 3, lease = 4 };
 
-// Whether a number of the key is `wanted`; 0 as .created_at and .changed_at stands for an absent key.
+// Compares a numeric property of the key with `wanted`. An absent key has a created_at and changed_at of 0.
 inline void write_comparison(pbf_writer& to, const StoredKey& key, Target target, std::int64_t wanted) {
     to.add_enum(2, static_cast<std::int32_t>(target));
     to.add_bytes_vectored(3, key.prefix, key.key);
     to.add_int64(target == Target::lease ? 8 : static_cast<protozero::pbf_tag_type>(target) + 4, wanted);
 }
-// Whether the key is present and has this value.
+// Checks that the key exists and has this value.
 inline void write_comparison(pbf_writer& to, const StoredKey& key, Bytes value) {
     to.add_enum(2, static_cast<std::int32_t>(Target::value));
     to.add_bytes_vectored(3, key.prefix, key.key);
     to.add_bytes(7, value.data(), value.size());
 }
 
-// Whether a number of every key in the range is less than `bound`. That holds for an empty range.
+// Checks that a numeric property of every key in the range is less than `bound`. Holds for an empty range.
 inline void write_bound(pbf_writer& to, const StoredRange& range, Target target, std::int64_t bound) {
     to.add_enum(1, 2);
     to.add_enum(2, static_cast<std::int32_t>(target));
@@ -182,11 +182,10 @@ inline void write_bound(pbf_writer& to, const StoredRange& range, Target target,
     if (!range.end.empty()) to.add_bytes(64, range.end);
 }
 
-// What a transaction does. A transaction within another one is a single operation of it.
+// An operation in a transaction. A nested transaction counts as one operation.
 enum class Operation : std::uint8_t { get = 1, put = 2, erase = 3, transaction = 4 };
 
-// These add to the message of a transaction, which `write` completes: a comparison that must hold; what the transaction
-// then does; and what it does if one does not hold.
+// These add a comparison, a success operation or a failure operation to a transaction. `write` fills in the message.
 template <class Write>
 void add_comparison(pbf_writer& transaction, Write write) {
     pbf_writer comparison(transaction, 1);
@@ -218,7 +217,7 @@ inline std::uint64_t read_leader(pbf_reader message) {
     return message.next(4, protozero::pbf_wire_type::varint) ? message.get_uint64() : 0;
 }
 
-// Returns the token in a reply to Authenticate. It is sent back as a value of HTTP metadata.
+// Returns the token from an Authenticate reply. It must be printable, because it is sent back as HTTP metadata.
 inline std::string read_token(pbf_reader message) {
     std::string token = message.next(2, protozero::pbf_wire_type::length_delimited) ? message.get_string() : "";
     for (const char one : token) require(one >= ' ' && one <= '~');
@@ -240,7 +239,7 @@ struct MemberList {
     std::vector<Member> members{};
 };
 inline MemberList read_member_list(pbf_reader message) {
-    constexpr std::size_t count_max = 64; // of members, and of the URLs of one; etcd recommends at most 7 members
+    constexpr std::size_t count_max = 64; // members, and URLs per member; etcd recommends at most 7 members
     MemberList list{.header = read_reply_header(message)};
     while (list.members.size() < count_max && message.next(2, protozero::pbf_wire_type::length_delimited)) {
         Member& member = list.members.emplace_back();
@@ -258,7 +257,7 @@ inline MemberList read_member_list(pbf_reader message) {
     return list;
 }
 
-// Calls use(const KeyValue&) for each pair of a reply to a range request.
+// read_range_reply() calls use(const KeyValue&) for each entry in the reply.
 struct RangeReply {
     Header header{};
     bool more = false;
@@ -288,7 +287,7 @@ RangeReply read_range_reply(pbf_reader message, Use&& use) {
     return reply;
 }
 
-// The same for a request for one key: calls `use` at most once, and only with that key.
+// Like read_range_reply(), for a single key. Calls `use` at most once, and only with that key.
 template <class Use>
 Header read_get_reply(pbf_reader message, const StoredKey& key, Use&& use) {
     std::optional<KeyValue> found;
@@ -300,8 +299,8 @@ Header read_get_reply(pbf_reader message, const StoredKey& key, Use&& use) {
     return reply.header;
 }
 
-// The same for one page of a range. Its keys are in the range and in order, and a page that announces more is not
-// empty, so paging always makes progress.
+// Like read_range_reply(), for one page of a range. Checks that the keys are in range and in order, and that a page
+// with `more` set is not empty, so that paging always makes progress.
 template <class Use>
 RangeReply read_page_reply(pbf_reader message, const StoredRange& range, bool descending, Use&& use) {
     std::optional<Bytes> last;
@@ -315,7 +314,7 @@ RangeReply read_page_reply(pbf_reader message, const StoredRange& range, bool de
     return reply;
 }
 
-// Calls use(succeeded, n, pbf_reader) with the reply to the operation number n of those that were executed.
+// read_transaction_reply() calls use(succeeded, n, pbf_reader) with the reply to the nth executed operation.
 struct TransactionReply {
     bool succeeded = false;
     std::size_t operations = 0;
@@ -341,7 +340,7 @@ TransactionReply read_transaction_reply(pbf_reader message, Use&& use) {
     return reply;
 }
 
-// The same for a transaction of `count` gets: calls use(n, pbf_reader) exactly once for each.
+// Reads the reply to a transaction of `count` gets, calling use(n, pbf_reader) exactly once for each.
 template <class Use>
 TransactionReply read_gets_reply(pbf_reader message, std::size_t count, Use&& use) {
     const TransactionReply reply = read_transaction_reply(message, [&](bool, std::size_t n, pbf_reader one) {
@@ -372,14 +371,14 @@ inline WatchEvent read_watch_event(pbf_reader message) {
     return event;
 }
 
-// One message of a watch stream. Calls use(const WatchEvent&) for each change. Their keys start with `prefix`, and
-// their revisions are above `seen` and ascend.
+// One message from a watch stream. read_watch_reply() calls use(const WatchEvent&) for each event, after checking that
+// its key starts with `prefix` and that revisions are greater than `seen` and never decrease.
 struct WatchReply {
     Header header{};
     bool created = false;
     bool canceled = false;
-    Revision compacted = 0; // etcd has no older changes
-    std::string reason{};   // of being canceled
+    Revision compacted = 0; // etcd has discarded the changes before this revision
+    std::string reason{};   // why the watch was canceled
 };
 template <class Use>
 WatchReply read_watch_reply(pbf_reader message, Bytes prefix, Revision seen, Use&& use) {
@@ -416,13 +415,13 @@ WatchReply read_watch_reply(pbf_reader message, Bytes prefix, Revision seen, Use
     return reply;
 }
 
-// Runs read(pbf_reader) with a message. Errc::corruption: it is damaged.
+// Calls read(pbf_reader) on a message. Fails with Errc::corruption if the message is malformed.
 template <class Read>
 auto parse(Bytes message, Read&& read) -> Result<decltype(read(pbf_reader()))> {
     try {
         return read(pbf_reader(message.data(), message.size()));
     } catch (const protozero::exception&) {
-        return failure(Errc::corruption, "read reply", "the server's reply is no valid message of etcd's protocol");
+        return failure(Errc::corruption, "read reply", "the server's reply is not a valid etcd protocol message");
     }
 }
 

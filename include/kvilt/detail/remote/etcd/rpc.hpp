@@ -1,5 +1,5 @@
-// The part of gRPC that the client of etcd uses: connections, and calls that wait for one reply. It uses the core
-// library, which compiles in a tenth of the time of gRPC's C++ headers, and whose messages are plain bytes.
+// A thin wrapper for unary gRPC calls. It uses gRPC's core library, which compiles in a tenth of the time of the C++
+// headers and treats messages as plain bytes.
 // docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
 #pragma once
 
@@ -18,14 +18,14 @@
 
 namespace kvilt::remote::etcd {
 
-/// While one exists, the functions of gRPC may be called.
-///
-/// gRPC's state is global. A child that is forked while gRPC is running has none of its threads, but shares its epoll
-/// instance with the parent: any call in the child would consume events that the parent waits for. gRPC keeps running
-/// for up to a few seconds after the last RpcLibrary is gone, until its reconnect timers have fired.
+// Keeps gRPC initialized. gRPC functions may be called only while an RpcLibrary exists.
+//
+// gRPC's state is global. A child forked while gRPC is running has none of its threads but shares the parent's epoll
+// instance, so any call in the child would consume events that the parent is waiting for. gRPC keeps running for up to
+// a few seconds after the last RpcLibrary is destroyed, until its reconnect timers have fired.
 class RpcLibrary {
 public:
-    /// @retval Errc::io With ENOTSUP: this process was forked while gRPC was running.
+    // Fails with Errc::io and ENOTSUP if this process was forked while gRPC was running.
     static Result<RpcLibrary> start() {
         static const int registered = register_fork_handlers();
         if (registered != 0) kvilt::detail::throw_bad_alloc();
@@ -49,7 +49,7 @@ private:
     }
 
     static int register_fork_handlers() {
-        (void)grpc_is_initialized(); // its first call may register fork handlers, which no fork handler may do
+        (void)grpc_is_initialized(); // the first call may register fork handlers, so it cannot be made from one
         const auto before = [] {
             mutex_.lock();
             running_at_fork_ = inherited_ || grpc_is_initialized() != 0;
@@ -61,17 +61,18 @@ private:
         return ::pthread_atfork(before, [] { mutex_.unlock(); }, in_child);
     }
 
-    static inline constinit std::mutex mutex_{}; // held across fork(), so that gRPC does not start or stop meanwhile
+    static inline constinit std::mutex mutex_{}; // held across fork(), so that gRPC cannot start or stop
     static inline constinit bool running_at_fork_ = false;
     static inline constinit bool inherited_ = false; // changes only while the process has one thread
 };
 
-// Owns one reference to bytes that gRPC counts.
+// Owns one reference to a grpc_slice.
 class Slice {
 public:
     Slice() noexcept : slice_(grpc_empty_slice()) {}
     explicit Slice(grpc_slice owned) noexcept : slice_(owned) {}
-    // Large strings are not copied: they live until the last reference is gone, which may be after the call.
+    // Large strings are moved rather than copied. They live until the last reference is dropped, possibly after the
+    // call.
     explicit Slice(std::string text) : slice_(grpc_empty_slice()) {
         if (text.size() < copied_bytes_max)
             slice_ = copy(text);
@@ -87,7 +88,7 @@ public:
 
     static grpc_slice copy(Bytes text) { return grpc_slice_from_copied_buffer(text.data(), text.size()); }
 
-    // Valid as long as this object stays where it is, because a slice contains short texts itself.
+    // Invalidated by moving this object, because short slices are stored inline.
     Bytes bytes() const noexcept {
         return {reinterpret_cast<const char*>(GRPC_SLICE_START_PTR(slice_)), GRPC_SLICE_LENGTH(slice_)};
     }
@@ -105,7 +106,7 @@ private:
     grpc_slice slice_;
 };
 
-// Returns a message that has come in one piece without copying it.
+// Extracts a message, without copying if it arrived in one piece.
 inline Slice read_message(grpc_byte_buffer* buffer) {
     grpc_byte_buffer_reader reader;
     if (buffer == nullptr || grpc_byte_buffer_reader_init(&reader, buffer) == 0) return {};
@@ -120,7 +121,7 @@ inline Slice read_message(grpc_byte_buffer* buffer) {
     return message;
 }
 
-// Where finished calls are reported. Each thread that waits has its own.
+// A gRPC completion queue. Each waiting thread has its own.
 class CallQueue {
 public:
     CallQueue() : queue_(grpc_completion_queue_create_for_pluck(nullptr)) {}
@@ -137,7 +138,7 @@ public:
     grpc_event wait(void* tag, gpr_timespec until) const {
         return grpc_completion_queue_pluck(queue_, tag, until, nullptr);
     }
-    // Lets gRPC notice what has happened to its connections. It looks at one event at a time.
+    // Lets gRPC process pending connection events, which it handles one at a time.
     void poll() const {
         for (int events = 0; events < 4; ++events) (void)wait(nullptr, gpr_time_0(GPR_CLOCK_MONOTONIC));
     }
@@ -146,24 +147,24 @@ private:
     grpc_completion_queue* queue_;
 };
 
-// What the server answered, or why there is no answer.
+// The server's reply, or the reason for its absence.
 struct Reply {
     grpc_status_code status = GRPC_STATUS_UNKNOWN;
-    std::string details{}; // of an error
+    std::string details{}; // the error message
     Slice message{};
 
     bool ok() const noexcept { return status == GRPC_STATUS_OK; }
 };
 
-// One call from its beginning to its end, which wait() must have seen before the object is destroyed.
+// One unary call. The destructor cancels an unfinished call and waits for it to complete.
 class Call {
 public:
     struct Options {
         gpr_timespec until{};
-        bool wait_for_connection = false; // else it fails at once if there is none
+        bool wait_for_connection = false; // if false, fail immediately when not connected
     };
 
-    // `method` is what grpc_channel_register_call() has returned for this channel.
+    // `method` must come from grpc_channel_register_call() on this channel.
     Call(grpc_channel* channel, const CallQueue& queue, void* method, const Options& options)
         : call_(grpc_channel_create_registered_call(channel, nullptr, GRPC_PROPAGATE_DEFAULTS, queue.get(), method,
                                                     options.until, nullptr)),
@@ -176,7 +177,7 @@ public:
     Call(const Call&) = delete;
     Call& operator=(const Call&) = delete;
     ~Call() {
-        if (started_ && !finished_) { // gRPC still writes to the members
+        if (started_ && !finished_) { // gRPC may still write to our members
             cancel();
             (void)finished(gpr_inf_future(GPR_CLOCK_REALTIME));
         }
@@ -187,7 +188,7 @@ public:
         grpc_call_unref(call_);
     }
 
-    // Adds a name and a value that are sent with the request. The name is a literal.
+    // Adds request metadata. `name` must be a string literal.
     void add(const char* name, Slice value) {
         metadata_[metadata_count_].key = grpc_slice_from_static_string(name);
         metadata_[metadata_count_].value = value.get();
@@ -220,7 +221,7 @@ public:
 
     // Waits until the call is finished.
     Reply wait() {
-        if (!started_) return {.status = GRPC_STATUS_INTERNAL, .details = "gRPC refuses the call"};
+        if (!started_) return {.status = GRPC_STATUS_INTERNAL, .details = "gRPC rejected the call"};
         (void)finished(gpr_inf_future(GPR_CLOCK_REALTIME));
         Reply reply{.status = status_};
         if (status_ == GRPC_STATUS_OK)
@@ -229,7 +230,7 @@ public:
             reply.details = std::string(details_.bytes());
         return reply;
     }
-    // Waits until then, and returns whether it is finished.
+    // Waits until `by` at the latest, and returns whether the call has finished.
     bool finished(gpr_timespec by) {
         if (started_ && !finished_) finished_ = queue_.wait(this, by).type == GRPC_OP_COMPLETE;
         return finished_ || !started_;
@@ -240,7 +241,7 @@ private:
     const CallQueue& queue_;
     std::uint32_t flags_;
     std::array<grpc_metadata, 2> metadata_{};
-    std::array<Slice, 2> values_{}; // keeps those of metadata_
+    std::array<Slice, 2> values_{}; // owns the values in metadata_
     std::size_t metadata_count_ = 0;
     grpc_metadata_array leading_{};
     grpc_metadata_array trailing_{};

@@ -1,4 +1,4 @@
-// Transactions on etcd: <kvilt/transaction.hpp> has the calls.
+// Commits transactions on etcd. The public API is in <kvilt/transaction.hpp>.
 // docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
 #pragma once
 
@@ -7,8 +7,8 @@
 
 namespace kvilt::remote::etcd {
 
-// Reads everything at the revision of the first read. The commit is one transaction of etcd, which compares when the
-// keys that were read have changed. For one thread; destroy it before the backend.
+// All reads use the revision of the first read. The commit is a single etcd transaction that checks the mod_revision of
+// every key read. Not thread-safe. Must be destroyed before the backend.
 class Committer {
 public:
     explicit Committer(Backend& backend) : backend_(backend) {}
@@ -22,11 +22,11 @@ public:
         return mark_;
     }
 
-    // etcd cannot make other clients wait, so every attempt is optimistic.
+    // etcd cannot block other clients, so every attempt is optimistic.
     void hold_back_writers(kvilt::detail::LeaseClock::duration) const noexcept {}
 
-    // Applies the batch unless `reads` has changed since the snapshot. Returns whether it did. The
-    // first value that was read expires at `read_until`.
+    // Applies the batch and returns true, unless anything in `reads` has changed since the snapshot. `read_until` is
+    // the earliest deadline of any value that was read.
     Result<bool> commit(const Batch& batch, engine::ReadSet& reads, const WriteOptions&, Deadline read_until) {
         reads.sort();
         if (read_until <= backend_.now()) return false;
@@ -39,7 +39,7 @@ public:
             for (const auto& [key, changed_at] : found_.keys) compare(key, changed_at);
             for (const std::string& key : reads.keys())
                 if (!found_.keys.contains(key)) compare(key, 0); // still absent
-            // Above, we find the pairs of a range that were changed or erased, and here those that were added.
+            // The comparisons above catch changed and erased keys in a scanned range. These catch inserted keys.
             for (const auto& [place, ranges] : reads.ranges())
                 for (const Range& range : ranges)
                     visit_parts(keys.prefix(), range, place.rows, [&](const StoredRange& part) {

@@ -1,4 +1,4 @@
-// The request for a transaction of etcd: comparisons, and operations that it executes if they all hold.
+// Builds an etcd Txn request: a list of comparisons, and the operations to execute if they all hold.
 // docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
 #pragma once
 
@@ -11,16 +11,17 @@
 
 namespace kvilt::remote::etcd {
 
-// Servers take at most 128 comparisons and 128 operations in a transaction. But an operation may itself be a
-// transaction, and the sizes of those within each other may have this sum. So 42 * 42 * 42 fit into groups of groups.
-// The comparisons of a group cannot stop the operations of another one. Therefore, if one does not hold, the group puts
-// the value of a key that is never there "as it was". etcd checks that before it writes anything, and refuses the whole
+// By default, etcd allows 128 comparisons and 128 operations per transaction. An operation may itself be a transaction,
+// though, as long as the sizes along each nesting path add up to at most 128. Three levels therefore fit 42 * 42 * 42.
+//
+// A failed comparison in one nested group cannot stop the operations in another. So the group's failure branch issues
+// an `ignore_value` put for a key that never exists. etcd validates that before writing anything, and rejects the whole
 // request with "key not found".
 class TransactionRequest {
 public:
     explicit TransactionRequest(const std::string& prefix) : prefix_(prefix) {}
 
-    // Calls write(pbf_writer&) to write the message.
+    // Calls write(pbf_writer&) to fill in the comparison.
     template <class Write>
     void compare(Write write) {
         pbf_writer to(comparisons_.bytes);
@@ -33,7 +34,7 @@ public:
         add_operation(to, kind, write);
         operations_.ends.push_back(operations_.bytes.size());
     }
-    // Needs at most `together_max` comparisons.
+    // Ignored if the request has to be nested, because it has more than `together_max` comparisons or operations.
     template <class Write>
     void otherwise(Operation kind, Write write) {
         pbf_writer to(otherwise_);
@@ -63,13 +64,13 @@ public:
 private:
     static constexpr std::size_t together_max = 128;
 
-    // Encoded fields of a transaction, back to back.
+    // A sequence of encoded transaction fields.
     struct Fields {
         std::string bytes{};
         std::vector<std::size_t> ends{};
     };
 
-    // Adds transactions that have `size` of these fields each.
+    // Wraps `fields` in nested transactions of `size` fields each.
     void add_groups(Fields& to, const Fields& fields, std::size_t size, bool refuses) const {
         for (std::size_t first = 0; first < fields.ends.size(); first += size) {
             const std::size_t begin = first == 0 ? 0 : fields.ends[first - 1];
@@ -80,23 +81,24 @@ private:
                 if (!refuses) return;
                 add_otherwise(transaction, Operation::put, [&](pbf_writer& put) {
                     put.add_bytes(1, prefix_ + absent_key(to.ends.size()));
-                    put.add_bool(5, true); // `ignore_value`: the present one stays
+                    put.add_bool(5, true); // `ignore_value`, which requires the key to exist
                 });
             });
             to.ends.push_back(to.bytes.size());
         }
     }
 
-    // protozero adds encoded fields only as they are in a message of their own, so this adds them one by one.
+    // protozero cannot splice pre-encoded fields into a message, so this copies them one by one.
     static void append(pbf_writer& to, Bytes fields) {
         pbf_reader from(fields.data(), fields.size());
         while (from.next()) {
-            const auto number = from.tag(); // get_view() forgets it
+            const auto number = from.tag(); // get_view() clears the tag
             to.add_message(number, from.get_view());
         }
     }
 
-    // No row has such a key: eight bytes would follow. Each group has its own, because etcd refuses equal ones.
+    // A key that no row can have, since a row key has eight bytes after 0xFF. Each group gets its own, because etcd
+    // rejects duplicate keys.
     static std::string absent_key(std::size_t group) {
         std::string key(row_marker);
         key.push_back('\xff');

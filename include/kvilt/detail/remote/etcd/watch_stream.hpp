@@ -1,4 +1,4 @@
-// A stream of changes from one server.
+// A watch stream from one etcd server.
 #pragma once
 
 #include <kvilt/detail/remote/etcd/connection.hpp>
@@ -9,7 +9,7 @@
 
 namespace kvilt::remote::etcd {
 
-// For one thread. The server ends the stream when it stops or knows no leader.
+// Not thread-safe. The server ends the stream when it shuts down or loses its leader.
 class WatchStream {
 public:
     // `token` may be empty.
@@ -67,7 +67,7 @@ public:
         grpc_call_unref(call_);
     }
 
-    // Returns the next message, or an empty optional if none has come by then, or if the stream has ended.
+    // Returns the next message, or an empty optional if none arrives by `until` or the stream has ended.
     std::optional<Slice> next(gpr_timespec until) {
         if (!receiving_ || queue_.wait(&message_, until).type != GRPC_OP_COMPLETE) return std::nullopt;
         receiving_ = false;
@@ -81,7 +81,7 @@ public:
 
 private:
     void start(const grpc_op* steps, std::size_t count, void* tag) {
-        (void)grpc_call_start_batch(call_, steps, count, tag, nullptr); // fails only for calls that are no valid ones
+        (void)grpc_call_start_batch(call_, steps, count, tag, nullptr); // fails only if gRPC is misused
     }
     void receive() {
         grpc_op step{};

@@ -1,4 +1,4 @@
-// The calls of a store on Redis.
+// The backend for a store on Redis.
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -48,7 +48,7 @@ public:
             return failure(
                 Errc::invalid_option, "open store",
                 "the prefix \"" + options.prefix +
-                    "\" has a brace, which Redis would take for the beginning of a hash tag: choose another");
+                    "\" contains a brace, which Redis would treat as part of a hash tag: choose another prefix");
         KVILT_TRY(check_prefix(options.prefix));
         KVILT_TRY_ASSIGN(client, Client::open(options));
         std::unique_ptr<Backend> backend(new Backend(options, std::move(client)));
@@ -70,8 +70,8 @@ public:
         return write_if_equal(key, condition.value, desired, kvilt::detail::as_put_options<PutOptions>(options));
     }
 
-    // For maps and tables: a put in one round trip, unless it would replace a row of another schema. Returns whether it
-    // wrote.
+    // A put for maps and tables that takes one round trip. Returns false, without writing, if it would replace a row
+    // with a different schema tag.
     Result<bool> put_over_same_tag(Bytes key, Bytes value, const PutOptions& options) {
         KVILT_TRY(check_write("put", key, value, options.sync));
         const Expiry expiry(options);
@@ -84,12 +84,12 @@ public:
         return true;
     }
 
-    // Writes everything or nothing.
+    // Writes the batch atomically, using a script.
     Result<void> commit(const TaggedBatch& batch, Always, const WriteOptions& options) {
         constexpr const char* operation = "apply batch";
         if (batch.tag().empty() || batch.tag().find('}') != std::string::npos)
             return failure(Errc::invalid_argument, operation,
-                           "name the hash tag without braces, as in TaggedBatch(\"ann\"); it must not be empty");
+                           "the hash tag must be non-empty and without braces, as in TaggedBatch(\"ann\")");
         if (batch.empty()) return {};
         std::vector<Bytes> keys;
         std::vector<Bytes> arguments;
@@ -116,7 +116,7 @@ public:
         return view(key, kind, [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
     }
 
-    // Sends many commands before it waits for replies. It asks the primaries at every level.
+    // Pipelines the reads. Always reads from the primaries, regardless of the consistency level.
     template <class Use>
     Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
         constexpr std::size_t keys_at_once = 512;
@@ -130,9 +130,9 @@ public:
         return {};
     }
 
-    // These two are for copies: docs/guides/moving_data.md. The first one makes all writes of a batch, each by itself
-    // and in any order; a key occurs once. The second one calls use(n, const Record&) for each key that is present; the
-    // stamp of the record is its deadline.
+    // These two functions support copying (docs/guides/moving_data.md). write_each() applies a batch's writes
+    // independently and in any order, so each key may occur only once. read_each() calls use(n, const Record&) for each
+    // key that exists, with the key's deadline as the record's stamp.
     Result<void> write_each(const Batch& writes) {
         std::vector<Request> requests;
         std::vector<const LogRecord*> records;
@@ -150,9 +150,9 @@ public:
         });
         KVILT_TRY(valid);
         return client_->call_many(requests, [&](std::size_t n, const Reply* reply) -> Result<void> {
-            if (reply == nullptr) return failure(Errc::unknown, "copy", "a server has not answered");
+            if (reply == nullptr) return failure(Errc::unknown, "copy", "a server did not respond");
             if (!reply->is_error() && replicas_min_ == 0) return {};
-            const LogRecord& record = *records[n]; // follows redirections, tries again, and waits for replicas
+            const LogRecord& record = *records[n]; // the slow path redirects, retries and waits for replicas
             return record.kind() == Kind::put ? put(record.key(), record.value(), options_of(record))
                                               : erase(record.key(), {});
         });
@@ -190,8 +190,8 @@ public:
         });
     }
 
-    // Calls visit(Bytes key) for each key, also for those of maps and tables, until it returns Visit::stop. The order
-    // means nothing. Keys that are written or erased meanwhile may be missing, and others may come twice.
+    // Calls visit(Bytes key) for each key, including collection rows, in no particular order, until it returns
+    // Visit::stop. Keys that are written or erased concurrently may be missed, and other keys may be visited twice.
     template <class Visitor>
     Result<void> for_each_key(Visitor visit) const {
         KVILT_TRY(check_connected_here(creator_));
@@ -199,14 +199,14 @@ public:
         return KeyList(*client_, prefix_.bytes).for_each(visit_own);
     }
 
-    // Asks the primary at every level.
+    // Always reads from the primary, regardless of the consistency level.
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const {
         KVILT_TRY(check_level(at.level));
         KVILT_TRY(check_connected_here(creator_));
         KVILT_TRY(prefix_.check_owns(key));
         Request request{.reply_type = ReplyType::ttl};
         begin(request, "PTTL", key);
-        KVILT_TRY_ASSIGN(answer, client_->call("time left", request));
+        KVILT_TRY_ASSIGN(answer, client_->call("get TTL", request));
         return time_of(answer->reply().integer);
     }
 
@@ -214,7 +214,7 @@ public:
 
     Stats stats() const { return client_->stats(); }
     std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
-    Result<void> close() { return {}; } // the destructor ends the connections
+    Result<void> close() { return {}; } // the destructor closes the connections
 
 private:
     Backend(const Options& options, std::unique_ptr<Client> client)
@@ -224,11 +224,11 @@ private:
     static Result<void> check_level(ConsistencyLevel level) {
         if (offers(level)) return {};
         return failure(Errc::invalid_argument, "get",
-                       std::string("Redis does not offer the level ").append(name_of(level)) +
-                           ": use standard, which asks the primary, or one, which asks a replica");
+                       std::string("Redis does not support the consistency level ").append(name_of(level)) +
+                           ": use standard to read from the primary, or one to read from a replica");
     }
 
-    // What PTTL answers.
+    // Converts a PTTL reply.
     static std::optional<std::chrono::microseconds> time_of(std::int64_t milliseconds) noexcept {
         if (milliseconds == -2) return std::nullopt; // absent
         return milliseconds == -1 ? Ttl(forever) : Ttl(std::chrono::milliseconds(milliseconds));
@@ -243,7 +243,7 @@ private:
         return options;
     }
 
-    // Writes the name of a command and its key. `more` arguments follow the key.
+    // Writes a command's name and key. `more` is the number of arguments that follow the key.
     CommandWriter begin(Request& request, Bytes command, Bytes key, std::size_t more = 0, std::size_t bytes = 0) const {
         request.text.reserve(prefix_.bytes.size() + key.size() + bytes + 128);
         CommandWriter writer(request.text, 2 + more);
@@ -267,7 +267,7 @@ private:
         return check_can_sync(operation, key);
     }
 
-    // Before the first such write, because afterwards it would be too late to refuse it.
+    // Probes for WAITAOF before the first synced write. After the write, it would be too late to reject it.
     Result<void> check_can_sync(const char* operation, Bytes key) const {
         Request request{.reply_type = ReplyType::two_counts, .slot = slot_of(name_of(prefix_.bytes, key))};
         CommandWriter(request.text, 4).add("WAITAOF").add(1).add(0).add(1);
@@ -278,7 +278,8 @@ private:
         }
         if (answer.error() != Errc::io || answer.error().os_code != 0) return std::unexpected(answer.error());
         return failure(Errc::invalid_argument, operation,
-                       "only Redis 7.2 and later with \"appendonly yes\" say when a write is on disk: leave out .sync");
+                       ".sync requires Redis 7.2 or later with \"appendonly yes\": upgrade or reconfigure the server, "
+                       "or omit .sync");
     }
 
     Result<void> put(Bytes key, Bytes value, const PutOptions& options) {
@@ -301,7 +302,7 @@ private:
         return confirm("erase", answer, options.sync);
     }
 
-    // Without a deadline the value keeps the one that it has.
+    // If `options` sets no TTL, the value keeps its current one.
     Result<bool> write_if_equal(Bytes key, std::optional<Bytes> expected, std::optional<Bytes> desired,
                                 const PutOptions& options) {
         constexpr const char* operation = "compare and set";
@@ -334,29 +335,29 @@ private:
         return true;
     }
 
-    // Waits until as many replicas have the write as the options say, and with `sync` until it is on the primary's
-    // disk.
+    // Waits until `replicas_min_` replicas have the write and, if `sync` is set, until it is on the primary's disk.
     Result<void> confirm(const char* operation, Lease& written, bool sync) const {
         if (sync) {
             std::string request;
             const std::chrono::milliseconds time_max = client_->call_time_max();
             CommandWriter(request, 4).add("WAITAOF").add(1).add(0).add(std::uint64_t(time_max.count()));
-            KVILT_TRY(
-                wait(operation, written, request, ReplyType::two_counts, 1, time_max, "has not synced it in time"));
+            KVILT_TRY(wait(operation, written, request, ReplyType::two_counts, 1, time_max, "did not sync it in time"));
         }
         if (replicas_min_ == 0) return {};
         std::string request;
         CommandWriter(request, 3).add("WAIT").add(replicas_min_).add(std::uint64_t(replicas_time_max_.count()));
         return wait(operation, written, request, ReplyType::count, replicas_min_, replicas_time_max_,
-                    "too few replicas have it in time");
+                    "too few replicas acknowledged it in time");
     }
 
-    // Redis waits for all writes of a connection, so the one that has written must ask.
+    // WAIT and WAITAOF cover the writes made on one connection, so they must be sent on the connection that wrote.
     Result<void> wait(const char* operation, Lease& written, Bytes request, ReplyType type, std::size_t wanted,
                       std::chrono::milliseconds time_max, const char* otherwise) const {
         const TimeLimit until(time_max + client_->call_time_max());
         if (written->exchange(request, until) != Delivery::answered)
-            return failure(Errc::unknown, operation, "the server has the write, but is gone now", written->error());
+            return failure(Errc::unknown, operation,
+                           "the server accepted the write, but the connection was lost before it was confirmed",
+                           written->error());
         const Reply& reply = written->reply();
         const Reply& count = reply.elements.empty() ? reply : reply.elements[0];
         if (!has_type(reply, type))
@@ -365,7 +366,7 @@ private:
             return {};
         return failure(Errc::unknown, operation,
                        std::string("the primary has the write, but ")
-                           .append(reply.is_error() ? "says: " + shown_text(reply) : otherwise));
+                           .append(reply.is_error() ? "then reported: " + shown_text(reply) : otherwise));
     }
 
     template <class Use>
@@ -387,7 +388,7 @@ private:
         std::vector<Request> requests(keys.size(), Request{.reply_type = ReplyType::value});
         for (std::size_t n = 0; n < keys.size(); ++n) begin(requests[n], "GET", keys[n]);
         return client_->call_many(requests, [&](std::size_t n, const Reply* reply) -> Result<void> {
-            if (reply == nullptr || reply->is_error()) { // follows redirections, and tries again
+            if (reply == nullptr || reply->is_error()) { // the slow path redirects and retries
                 KVILT_TRY(view(keys[n], Request::Kind::read, [&](Bytes value) { use(n, value); }));
             } else if (reply->type != Reply::Type::nil) {
                 use(n, Bytes(reply->text));

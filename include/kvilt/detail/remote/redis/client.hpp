@@ -1,4 +1,4 @@
-// Sends each command to the server that has its key, follows redirections, and repeats what certainly did not happen.
+// Routes each command to the server that owns its key, follows redirections, and retries when that is safe.
 // docs/decisions/0040-what-a-redis-client-repeats.md
 #pragma once
 
@@ -17,18 +17,34 @@ namespace kvilt::remote::redis {
 struct Request {
     enum class Kind : std::uint8_t { read, replica_read, write };
 
-    ReplyType reply_type; // has no default, so that no command can omit it
+    ReplyType reply_type; // no default, so that every command has to specify it
     Kind kind = Kind::read;
     std::size_t slot = 0;
-    std::string text{};          // in the protocol of Redis
-    bool names_a_script = false; // by its hash, so the server may answer NOSCRIPT
+    std::string text{};          // the command, encoded in RESP
+    bool names_a_script = false; // the server may answer NOSCRIPT
 };
 
+// Retries and redirections
+//
+// Redis has no request IDs, so a client cannot tell whether an unanswered command was executed. Each attempt goes to
+// the server that the slot map names, and server_error.hpp decides how to react to an error reply. Retries use
+// exponential backoff with jitter and stop at Options::call_time_max.
+//
+// Invariants:
+//   1. A write is retried only if it certainly was not executed: it was not completely sent, or the server answered
+//      with an error such as MOVED, ASK, TRYAGAIN or LOADING. It therefore takes effect at most once.
+//   2. A write that was sent but got no reply, or a reply of the wrong type, fails with Errc::unknown.
+//      Errc::unavailable means that nothing was written.
+//   3. A read may also be retried after a lost reply. Each attempt gets half of the remaining time, to leave time for
+//      another server.
+//   4. A connection is closed after a lost or mistyped reply, so one call never receives another call's reply.
+//   5. Commands go only to servers that have passed the identity check (see Cluster).
+//
 // Thread-safe.
 class Client {
 public:
     static Result<std::unique_ptr<Client>> open(const Options& options) {
-        // To the system and to Redis, 0 means for ever.
+        // Both the OS and Redis treat a timeout of 0 as infinite.
         if (options.call_time_max.count() <= 0 || options.replicas_time_max.count() <= 0)
             return failure(Errc::invalid_option, "open store",
                            "call_time_max and replicas_time_max must be at least a millisecond");
@@ -60,9 +76,9 @@ public:
         return made;
     }
 
-    // Returns the connection that has the reply, which has the type that the request names, or is NOSCRIPT if the
-    // request names a script. Errc::unavailable: nothing was written. Errc::unknown: a write may have happened.
-    // Errc::corruption: a read got a reply of another type.
+    // Returns the connection that holds the reply. The reply has the request's type, or is NOSCRIPT if the request
+    // names a script. Fails with Errc::unavailable or Errc::unknown (invariant 2), or with Errc::corruption if a read
+    // got a reply of the wrong type.
     Result<Lease> call(const char* operation, const Request& request) {
         const TimeLimit until(call_time_max_);
         Result<Lease> answer = try_until(operation, request, until);
@@ -73,9 +89,9 @@ public:
         return answer;
     }
 
-    // Sends all requests before it waits for replies. Calls use(n, const Reply*), which returns a Result<void>, for
-    // each request in order. The reply is an error or has the type that the request names; otherwise, or if there is no
-    // answer, the pointer is null. Follows no redirection and repeats nothing.
+    // Pipelines the requests, without following redirections or retrying. Calls use(n, const Reply*), which returns a
+    // Result<void>, for each request in order. The pointer is null if there was no reply, or if the reply is neither an
+    // error nor of the request's type.
     template <class Use>
     Result<void> call_many(std::span<const Request> requests, Use use) {
         struct Batch {
@@ -128,7 +144,7 @@ public:
     }
 
 private:
-    static constexpr unsigned redirections_max = 4; // one after the other without a pause
+    static constexpr unsigned redirections_max = 4; // consecutive redirections before backing off
 
     struct Target {
         Server* server = nullptr;
@@ -163,19 +179,19 @@ private:
             if (out_of_date_.load(std::memory_order_relaxed) && out_of_date_.exchange(false))
                 static_cast<void>(cluster_.refresh(seen, until));
             if (target.server == nullptr) target.server = choose(request);
-            Cure cure = Cure::refresh;
+            RetryAction action = RetryAction::refresh;
             if (target.server != nullptr) {
                 Result<Lease> answer = send(operation, request, target, until);
                 if (!answer && answer.error() != Errc::unavailable) return answer;
                 if (answer) {
                     const Reply& reply = (*answer)->reply();
-                    cure = cure_of(reply);
-                    if (cure == Cure::none &&
+                    action = retry_action_of(reply);
+                    if (action == RetryAction::none &&
                         (!reply.is_error() || (request.names_a_script && reply.is_error("NOSCRIPT"))))
                         return answer;
-                    if (cure == Cure::none) return server_failure(operation, reply);
+                    if (action == RetryAction::none) return server_failure(operation, reply);
                     error = server_failure(operation, reply).error();
-                    if (cure == Cure::follow || cure == Cure::ask) {
+                    if (action == RetryAction::follow || action == RetryAction::ask) {
                         target = redirect(reply, *target.server, request.slot, seen, until);
                         if (target.server != nullptr && ++redirections <= redirections_max) continue;
                     }
@@ -185,7 +201,7 @@ private:
             }
             retries_.fetch_add(1, std::memory_order_relaxed);
             if (!pause(tries, until)) return give_up(operation, std::move(error));
-            if (cure == Cure::refresh) static_cast<void>(cluster_.refresh(seen, until));
+            if (action == RetryAction::refresh) static_cast<void>(cluster_.refresh(seen, until));
             target = {};
             redirections = 0;
         }
@@ -196,16 +212,16 @@ private:
                                                            : cluster_.primary_of(request.slot);
     }
 
-    // Returns a connection whose reply is an error or has the right type. Errc::unavailable: the server has done
-    // nothing, or a read got no answer. Errc::unknown: a write got no answer, or one of another type.
+    // Makes one attempt, and returns a connection whose reply is an error or has the right type. Fails with
+    // Errc::unavailable if a retry is safe, and with Errc::unknown if a write got no reply or one of the wrong type.
     Result<Lease> send(const char* operation, const Request& request, const Target& target, const TimeLimit& until) {
         const bool writes = request.kind == Request::Kind::write;
-        // A read that gets no answer has time for another server.
+        // Invariant 3.
         const TimeLimit attempt = writes ? until : until.at_most(std::max(until.left() / 2, least_wait));
         Result<Lease> connected =
             cluster_.connect(*target.server, request.kind == Request::Kind::replica_read, attempt);
         if (!connected) {
-            // A server that refuses our password or shows another certificate may be an unrelated one.
+            // A server that rejects our password or presents the wrong certificate may be an unrelated one.
             if (connected.error() != Errc::unavailable) out_of_date_.store(true, std::memory_order_relaxed);
             return connected;
         }
@@ -225,13 +241,13 @@ private:
         const std::string server = target.server->endpoint().text();
         if (delivery == Delivery::answered)
             return failure(writes ? Errc::unknown : Errc::corruption, operation,
-                           server + " has sent a reply of the wrong type: check the server and any proxy before it");
+                           server + " sent a reply of the wrong type: check the server and any proxy in front of it");
         if (delivery == Delivery::lost && writes)
-            return failure(Errc::unknown, operation, server + " has not answered", connection->error());
+            return failure(Errc::unknown, operation, server + " did not respond", connection->error());
         return failure(Errc::unavailable, operation, server, connection->error());
     }
 
-    // The target has no server if the redirection is malformed.
+    // Returns a target without a server if the redirection is malformed.
     Target redirect(const Reply& reply, const Server& from, std::size_t slot, std::uint64_t seen,
                     const TimeLimit& until) {
         redirections_.fetch_add(1, std::memory_order_relaxed);
@@ -245,11 +261,11 @@ private:
     }
 
     static std::unexpected<Error> give_up(const char* operation, std::optional<Error> error) {
-        if (!error) return failure(Errc::unavailable, operation, "no server has the slot of this key");
+        if (!error) return failure(Errc::unavailable, operation, "no server owns this key's hash slot");
         return failure(Errc::unavailable, operation, error->reason());
     }
 
-    // Waits longer after each try, and each thread another time. Returns false if there is no time left.
+    // Exponential backoff with jitter. Returns false if the time limit has passed.
     static bool pause(unsigned tries, const TimeLimit& until) {
         const auto longest = std::min(5u << std::min(tries, 6u), 250u);
         const auto chosen = TimeLimit::Clock::now().time_since_epoch().count() / 1000 % longest + longest / 2;
@@ -262,13 +278,13 @@ private:
 
     const std::chrono::milliseconds call_time_max_;
     Cluster cluster_;
-    std::atomic<bool> out_of_date_{false}; // a server has not answered, so another may be the primary soon
+    std::atomic<bool> out_of_date_{false}; // a server failed to respond, so a failover may follow
     std::atomic<std::uint64_t> requests_{0};
     std::atomic<std::uint64_t> retries_{0};
     std::atomic<std::uint64_t> redirections_{0};
     std::atomic<std::uint64_t> errors_{0};
     std::atomic<std::uint64_t> time_us_{0};
-    std::optional<ThreadWorker> refresher_{}; // the last member: its thread uses cluster_
+    std::optional<ThreadWorker> refresher_{}; // declared last, because its thread uses cluster_
 };
 
 } // namespace kvilt::remote::redis

@@ -1,5 +1,5 @@
-// Which server has which hash slot. A single server that is in no cluster has them all.
-// Redis Cluster Specification, redis.io.
+// The slot map: which server owns each hash slot. A standalone server owns them all. See the Redis Cluster
+// Specification at redis.io.
 #pragma once
 
 #include <kvilt/detail/remote/redis/identity.hpp>
@@ -20,18 +20,20 @@ namespace kvilt::remote::redis {
 
 // Thread-safe. Servers are never forgotten, so pointers to them stay valid.
 //
-// The first server that answers defines the identity of the deployment. Invariants:
-//  1. connect() returns only connections whose server has matched that identity on this very connection.
-//  2. A slot map is taken only from a server that matches it.
-//  3. Each matching server replaces the identity with its own, so the client follows gradual membership changes.
+// The first server that responds defines the identity of the deployment.
+//
+// Invariants:
+//   1. connect() returns a connection only after its server has matched that identity on that same connection.
+//   2. A slot map is accepted only from a matching server.
+//   3. Each matching server replaces the identity with its own, so the client tracks gradual membership changes.
 class Cluster {
 public:
     Cluster(std::vector<Endpoint> endpoints, Access access, IdentityCheck check)
         : access_(std::move(access)), endpoints_(std::move(endpoints)), check_(check) {}
 
-    /// Returns a connection on which commands may be sent. After an error, no command has been sent.
-    /// @retval Errc::unavailable The server cannot be reached, or is unrelated to the servers of this store.
-    /// @retval Errc::io The server refuses the user, or its certificate is not accepted.
+    // Returns a verified connection. On error, no user command has been sent. Fails with Errc::unavailable if the
+    // server is unreachable or unrelated to this store's servers, and with Errc::io if it rejects the user or its
+    // certificate is not trusted.
     Result<Lease> connect(Server& server, bool replica_reads, const TimeLimit& until) {
         KVILT_TRY_ASSIGN(connection, server.connect(replica_reads, until));
         if (!connection->is_verified()) [[unlikely]]
@@ -39,8 +41,8 @@ public:
         return connection;
     }
 
-    /// Checks that all reachable endpoints of the options belong together. Call it after the first refresh().
-    /// @retval Errc::invalid_option They do not.
+    // Fails with Errc::invalid_option unless all reachable configured endpoints belong to one deployment. Call it after
+    // the first refresh().
     Result<void> check_endpoints(const TimeLimit& until) {
         if (endpoints_.size() == 1 || check_ == IdentityCheck::off) return {};
         for (const Endpoint& endpoint : endpoints_) {
@@ -52,10 +54,10 @@ public:
             const Result<ServerReport> report = ServerProbe(**connection, endpoint, until).run();
             if (!report) continue;
             lock.lock();
-            // Two servers that run at the same time are not a restart of each other.
+            // Two servers that are running at the same time cannot be one server that restarted.
             if (!identity_->matches(report->identity, IdentityCheck::strict))
                 return failure(Errc::invalid_option, "open store",
-                               endpoint.text() + " is unrelated to another server in .endpoints: name nodes of one "
+                               endpoint.text() + " is unrelated to another server in .endpoints: list the nodes of one "
                                                  "cluster, or one primary and its replicas");
             (*connection)->set_verified(true);
         }
@@ -65,7 +67,7 @@ public:
     // The primary of a slot, or a null pointer if the cluster has none.
     Server* primary_of(std::size_t slot) const noexcept { return primaries_[slot].load(std::memory_order_acquire); }
 
-    // One of the replicas of a slot, in turn; the primary if there are none.
+    // Picks one of a slot's replicas in round-robin order, or the primary if there are none.
     Server* replica_of(std::size_t slot) {
         Server* const primary = primary_of(slot);
         const std::lock_guard lock(mutex_);
@@ -74,32 +76,34 @@ public:
         return found->second[turn_++ % found->second.size()];
     }
 
-    // For the address in an answer of `from`, whose host may be empty: then it is the host of `from`.
+    // Resolves an address from a reply sent by `from`. An empty host means the host of `from`.
     Server& server(Endpoint endpoint, const Server& from) {
         if (endpoint.host.empty()) endpoint.host = from.endpoint().host;
         const std::lock_guard lock(mutex_);
         return server(std::move(endpoint));
     }
 
-    // What a server has said about one slot. refresh() should follow soon, because others may have moved too.
+    // Records a redirection for one slot. A refresh() should follow soon, because other slots may have moved too.
     void set_primary(std::size_t slot, Server& server) noexcept {
         primaries_[slot].store(&server, std::memory_order_release);
     }
 
-    // False for a single server that is in no cluster.
+    // False for a standalone server.
     bool has_slots() const noexcept { return has_slots_.load(std::memory_order_relaxed); }
 
-    // Changes with each refresh(). Read it before you use what may be out of date.
+    // Incremented by each refresh(). Read it before using the slot map, and pass it to refresh() if the map was stale.
     std::uint64_t version() const noexcept { return version_.load(std::memory_order_acquire); }
 
-    // Asks the servers for the present assignment of slots, unless another thread has done so since `seen`. Asks
-    // `first` first. Errc: unavailable: no server knows; io with EACCES: the servers refuse the user.
+    // Fetches the current slot map, unless another thread has done so since version `seen`. Tries the server `first`
+    // before the others. Fails with Errc::unavailable if no server has the map, or with Errc::io and EACCES if the
+    // servers reject the user.
     Result<void> refresh(std::uint64_t seen, const TimeLimit& until, Server* first = nullptr) {
         const std::unique_lock lock(refreshing_, until.end());
-        if (!lock.owns_lock()) return failure(Errc::unavailable, "ask for slots", "another thread still waits for it");
+        if (!lock.owns_lock())
+            return failure(Errc::unavailable, "fetch slot map", "another thread is still waiting for it");
         if (version() != seen) return {};
         std::optional<Error> error;
-        std::vector<Server*> candidates = whom_to_ask();
+        std::vector<Server*> candidates = refresh_candidates();
         if (first != nullptr) candidates.insert(candidates.begin(), first);
         for (Server* const candidate : candidates) {
             if (until.passed()) break;
@@ -111,7 +115,7 @@ public:
             if (!error || asked.error() != Errc::unavailable) error = std::move(asked).error();
         }
         if (error) return std::unexpected(std::move(*error));
-        return failure(Errc::unavailable, "ask for slots", "no server has answered", ETIMEDOUT);
+        return failure(Errc::unavailable, "fetch slot map", "no server responded", ETIMEDOUT);
     }
 
     std::uint64_t connections() {
@@ -124,16 +128,16 @@ public:
 private:
     using Replicas = std::map<const Server*, std::vector<Server*>>;
 
-    // With mutex_.
+    // Requires mutex_.
     Server& server(Endpoint endpoint) {
         std::unique_ptr<Server>& place = servers_[endpoint.text()];
         if (place == nullptr) place = std::make_unique<Server>(std::move(endpoint), access_);
         return *place;
     }
 
-    // First those that belong to the cluster, each time beginning with another: one of them may be cut off, and have an
-    // old assignment. Then those of the options, whose names may have new addresses.
-    std::vector<Server*> whom_to_ask() {
+    // Known cluster members come first, rotated on each call because one of them may be partitioned and have a stale
+    // map. The configured endpoints follow, because their names may resolve to new addresses.
+    std::vector<Server*> refresh_candidates() {
         const std::lock_guard lock(mutex_);
         std::vector<Server*> candidates = members_;
         if (!candidates.empty())
@@ -154,7 +158,7 @@ private:
         if (identity_ && !identity_->matches(report.identity, check_))
             return failure(Errc::unavailable, "connect",
                            server.endpoint().text() + " is unrelated to the servers that this store was opened on: if "
-                                                      "they were replaced on purpose, open the store again");
+                                                      "they were replaced on purpose, reopen the store");
         identity_ = report.identity;
         connection.set_verified(true);
         return report;
@@ -191,13 +195,13 @@ private:
     }
 
     const Access access_;
-    const std::vector<Endpoint> endpoints_; // of the options
+    const std::vector<Endpoint> endpoints_; // as configured
     const IdentityCheck check_;
     std::array<std::atomic<Server*>, slot_count> primaries_{};
     std::atomic<std::uint64_t> version_{0};
     std::atomic<bool> has_slots_{true};
-    std::timed_mutex refreshing_{}; // comes before mutex_
-    std::mutex mutex_{};            // protects what follows
+    std::timed_mutex refreshing_{}; // acquired before mutex_
+    std::mutex mutex_{};            // guards the members below
     std::map<std::string, std::unique_ptr<Server>> servers_{};
     std::vector<Server*> members_{};
     Replicas replicas_{};

@@ -12,22 +12,22 @@
 
 namespace kvilt::remote::redis {
 
-// What all connections of a store have in common.
+// Settings shared by all of a store's connections.
 struct Access {
     Credentials credentials{};
     std::optional<TlsContext> tls{};
-    TimeLimit::Clock::duration timeout{}; // of one blocking read; with less time left, a call uses poll()
+    TimeLimit::Clock::duration timeout{}; // for one blocking read; poll() is used if less time is left
     std::size_t reply_bytes_max = ReplyReader::default_text_bytes_max;
 };
 
-// A write that was not answered may have happened if the whole command has left this process.
+// An unanswered write may have been executed (`lost`) only if the whole command was sent.
 enum class Delivery : std::uint8_t { answered, not_sent, lost };
 
-// For one thread at a time. After an error the connection is unusable.
+// Not thread-safe. The connection is unusable after an error.
 class Connection {
 public:
-    // With `replica_reads`, a replica answers reads itself. Otherwise it says who the primary is.
-    // Errc: unavailable; io with EACCES: the server refuses the user.
+    // With `replica_reads`, a replica serves reads itself instead of redirecting them to the primary. Fails with
+    // Errc::unavailable, or with Errc::io and EACCES if the server rejects the user.
     static Result<std::unique_ptr<Connection>> open(const Endpoint& to, const Access& access, bool replica_reads,
                                                     const TimeLimit& until) {
         std::unique_ptr<Connection> made(new Connection(access.reply_bytes_max));
@@ -42,7 +42,7 @@ public:
         KVILT_TRY(made->log_in(to, access.credentials, until));
         if (replica_reads) {
             std::string request;
-            CommandWriter(request, 1).add("READONLY"); // a server outside of a cluster answers with an error
+            CommandWriter(request, 1).add("READONLY"); // a standalone server answers with a harmless error
             if (made->exchange(request, until) != Delivery::answered)
                 return failure(Errc::unavailable, "connect", to.text(), made->error());
         }
@@ -52,7 +52,7 @@ public:
     // Sends a command and waits for its reply.
     Delivery exchange(Bytes request, const TimeLimit& until) {
         if (!send(request, until)) {
-            // A server that refuses a large value says so before it closes the connection.
+            // A server that rejects an oversized value sends an error before closing the connection.
             const bool refused =
                 error_ != ETIMEDOUT && receive(until.at_most(std::chrono::milliseconds(100))) && reply().is_error();
             broken_ = true;
@@ -61,7 +61,7 @@ public:
         return receive(until) ? Delivery::answered : Delivery::lost;
     }
 
-    // For several commands at a time. Returns false after an error: then the last command has not left this process.
+    // Sends one or more commands. Returns false on error, in which case the last command was not completely sent.
     bool send(Bytes bytes, const TimeLimit& until) {
         ++replies_due_;
         while (!bytes.empty()) {
@@ -75,7 +75,7 @@ public:
         }
         return true;
     }
-    // `count` more replies will come than calls of send().
+    // Expects `count` additional replies, for a send() that carries several commands.
     void expect_more(std::size_t count) noexcept { replies_due_ += count; }
 
     // Waits for the next reply.
@@ -87,7 +87,7 @@ public:
                 --replies_due_;
                 return true;
             }
-            if (has_read && until.passed()) return fail(ETIMEDOUT); // a server that keeps sending never makes us wait
+            if (has_read && until.passed()) return fail(ETIMEDOUT); // a server that keeps sending never blocks us
             char bytes[buffer_bytes];
             const Transfer got = receive_some(bytes, until);
             if (got.error != 0) return fail(got.would_block() ? ETIMEDOUT : got.error);
@@ -100,21 +100,21 @@ public:
     const Reply& reply() const noexcept { return reader_.reply(); }
     int error() const noexcept { return error_; }
 
-    // Whether another call can use this connection. It would take surplus bytes for its own reply.
+    // Whether another call can use this connection. Leftover bytes would be mistaken for that call's reply.
     bool reusable() const noexcept { return !broken_ && replies_due_ == 0 && !reader_.has_unread_bytes(); }
-    // After a reply that does not fit its command: later replies may be out of step, too.
+    // Call this after a reply that does not match its command, because later replies may be out of sync too.
     void abandon() noexcept { broken_ = true; }
 
     // Whether the server at the other end has passed the identity check.
     bool is_verified() const noexcept { return verified_; }
     void set_verified(bool verified) noexcept { verified_ = verified; }
 
-    // Whether it is reusable after a time without calls, in which the server may have closed it. A request to a server
-    // that is gone has an unknown outcome, so it is worth asking the system first.
+    // Checks whether the server closed this connection while it was idle. A write on a dead connection has an unknown
+    // outcome, so the extra system call is worthwhile.
     bool still_open() {
         const Socket::Pending pending = socket_.pending();
         if (pending != Socket::Pending::bytes || !tls_) return pending == Socket::Pending::none;
-        char unexpected = 0; // TLS has messages of its own
+        char unexpected = 0; // the bytes may be TLS protocol messages
         return tls_->receive(&unexpected, 1).would_block();
     }
     void shrink() noexcept { reader_.shrink(); }
@@ -124,7 +124,7 @@ private:
 
     explicit Connection(std::size_t reply_bytes_max) : reader_(reply_bytes_max) {}
 
-    // No error contains what the server says: it may repeat the password.
+    // Errors never quote the server's reply, which might echo the password.
     Result<void> log_in(const Endpoint& to, const Credentials& credentials, const TimeLimit& until) {
         if (credentials.password.empty() && credentials.user.empty()) return {};
         std::string request;
@@ -135,12 +135,12 @@ private:
         if (exchange(request, until) != Delivery::answered)
             return failure(Errc::unavailable, "connect", to.text(), error());
         if (!reply().is_error()) return {};
-        if (cure_of(reply()) != Cure::none)
-            return failure(Errc::unavailable, "connect", to.text() + " accepts no clients at the moment");
-        return failure(Errc::io, "connect", to.text() + " refuses the user or the password", EACCES);
+        if (retry_action_of(reply()) != RetryAction::none)
+            return failure(Errc::unavailable, "connect", to.text() + " is not accepting clients at the moment");
+        return failure(Errc::io, "connect", to.text() + " rejected the user name or password", EACCES);
     }
 
-    // Usually enough time is left, and one call to the system waits and reads.
+    // Usually there is enough time left to wait and read with a single blocking system call.
     Transfer receive_some(char (&to)[buffer_bytes], const TimeLimit& until) {
         if (!tls_ && until.left() > wait_) {
             const Transfer got = socket_.receive_or_wait(to, buffer_bytes);

@@ -1,4 +1,4 @@
-// When a value in Redis expires.
+// Translates TTL options for Redis.
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>
@@ -8,7 +8,7 @@
 
 namespace kvilt::remote::redis {
 
-// The options of SET that say when a value expires. Redis counts in milliseconds; they are rounded up.
+// The PX or PXAT option of a SET command. Redis counts in milliseconds, so times are rounded up.
 class Expiry {
 public:
     Expiry() = default;
@@ -16,7 +16,7 @@ public:
         const Deadline now = system_time();
         const Deadline deadline = options.deadline(now);
         if (deadline == no_deadline) return;
-        // The server counts from its own clock, so a duration does not depend on that of this machine.
+        // The server measures a relative TTL on its own clock, so clock skew does not affect it.
         const bool relative = options.expires_in && deadline == deadline_after(*options.expires_in, now);
         name_ = relative ? "PX" : "PXAT";
         count_ = static_cast<std::int64_t>(((relative ? deadline - now : deadline) + 999) / 1000);
@@ -24,7 +24,7 @@ public:
         count_text_ = std::to_string(count_);
     }
 
-    bool given() const noexcept { return given_; } // `forever` too
+    bool given() const noexcept { return given_; } // also true for `forever`
     bool passed() const noexcept { return passed_; }
     std::size_t arguments() const noexcept { return name_.empty() ? 0 : 2; }
     Bytes name() const noexcept { return name_; }

@@ -1,4 +1,4 @@
-// Asks a server who it is, so that the client notices when an unrelated server has taken over an address.
+// Identifies a server, so that the client notices when an unrelated server has taken over an address.
 // docs/decisions/0057-clients-verify-their-servers.md
 #pragma once
 
@@ -13,16 +13,16 @@
 
 namespace kvilt::remote::redis {
 
-/// The facts that identify a Redis deployment. Redis has no ID for a whole cluster or for a data set.
+// The facts that identify a Redis deployment. Redis has no ID for a whole cluster or for a data set.
 struct Identity {
     bool is_cluster = false;
-    /// Sorted. In a cluster, the IDs of all nodes, which survive restarts. For a single server, the run ID and the
-    /// replication IDs, which a promoted replica shares with its previous primary. Empty if the user may not read them.
+    // Sorted. In a cluster, the IDs of all nodes, which survive restarts. For a single server, the run ID and the
+    // replication IDs, which a promoted replica shares with its previous primary. Empty if the user may not read them.
     std::vector<std::string> ids{};
-    /// Of a single server: its data directory, or else the paths of its executable and its configuration.
+    // For a standalone server: its data directory or, failing that, the paths of its executable and config file.
     std::string installation{};
 
-    /// Returns whether a server with the identity `other` serves the same data.
+    // Returns whether a server with the identity `other` serves the same data.
     bool matches(const Identity& other, IdentityCheck check) const {
         if (check == IdentityCheck::off) return true;
         if (is_cluster != other.is_cluster) return false;
@@ -32,21 +32,21 @@ struct Identity {
     }
 };
 
-/// A server's description of itself.
+// A server's description of itself.
 struct ServerReport {
     Identity identity{};
-    std::vector<SlotRange> slots{}; ///< Empty for a single server.
+    std::vector<SlotRange> slots{}; // Empty for a single server.
 };
 
-/// Obtains the ServerReport of one connection. Only reads, and needs no command of the ACL category `@dangerous`.
+// Obtains the ServerReport for one connection. It only reads, and works without the ACL category `@dangerous`.
 class ServerProbe {
 public:
     ServerProbe(Connection& connection, const Endpoint& endpoint, const TimeLimit& until)
         : connection_(connection), reply_(connection.reply()), endpoint_(endpoint), until_(until) {}
 
-    /// Costs two round trips in a cluster, and up to five for a single server.
-    /// @retval Errc::unavailable The server does not answer, has no slots yet, or is a replica outside a cluster.
-    /// @retval Errc::io With EACCES: the user lacks a necessary right.
+    // Costs two round trips in a cluster, and up to five for a standalone server. Fails with Errc::unavailable if the
+    // server does not respond, has no slots yet, or is a replica outside a cluster. Fails with Errc::io and EACCES if
+    // the user lacks a required permission.
     Result<ServerReport> run() {
         KVILT_TRY(ask({"CLUSTER", "SLOTS"}));
         ServerReport report;
@@ -69,8 +69,8 @@ private:
 
     Result<void> identify_cluster(ServerReport& report) {
         auto slots = parse_slots(reply_);
-        if (!slots) return unavailable(" has sent a malformed slot map");
-        if (slots->empty()) return unavailable(" knows no slots yet");
+        if (!slots) return unavailable(" sent a malformed slot map");
+        if (slots->empty()) return unavailable(" has no slots assigned yet");
         report.slots = std::move(*slots);
         // The slot map omits nodes without slots and replicas that have not replicated anything yet.
         KVILT_TRY(ask({"CLUSTER", "NODES"}));
@@ -95,10 +95,10 @@ private:
             role = field_of(reply_, "role");
         }
         if (role == "master") return {};
-        return unavailable(role == "slave" || role == "replica" ? " is a replica" : " is no primary of Redis");
+        return unavailable(role == "slave" || role == "replica" ? " is a replica" : " is not a Redis primary");
     }
 
-    // Both commands need @dangerous. If the server refuses them, their fields stay empty.
+    // Both commands need @dangerous. If the server rejects them, their fields stay empty.
     Result<void> identify_single_server(Identity& identity) {
         KVILT_TRY(ask({"INFO"}));
         for (const Bytes name : {"run_id", "master_replid", "master_replid2"})
@@ -117,7 +117,7 @@ private:
         for (const Bytes word : words) writer.add(word);
         if (connection_.exchange(request, until_.at_most(answer_max)) != Delivery::answered)
             return failure(Errc::unavailable, operation, endpoint_.text(), connection_.error());
-        if (cure_of(reply_) != Cure::none) return server_failure(operation, reply_);
+        if (retry_action_of(reply_) != RetryAction::none) return server_failure(operation, reply_);
         return {};
     }
 
@@ -126,7 +126,7 @@ private:
     }
 
     Connection& connection_;
-    const Reply& reply_; // to the last command
+    const Reply& reply_; // the reply to the last command
     const Endpoint& endpoint_;
     const TimeLimit& until_;
 };

@@ -10,7 +10,7 @@
 
 namespace kvilt::remote::redis {
 
-// Every key that is there from the beginning to the end is found, even if its slot moves meanwhile.
+// Finds every key that exists throughout the listing, even if its slot migrates in the meantime.
 class KeyList {
 public:
     KeyList(Client& client, Bytes prefix) : client_(client), prefix_(prefix) {}
@@ -30,9 +30,9 @@ public:
 
 private:
     using Keys = std::vector<std::string>;
-    static constexpr std::size_t keys_max = 1'000'000; // in one slot
+    static constexpr std::size_t keys_max = 1'000'000; // per slot
 
-    // A name in each slot. Nothing is written there.
+    // Returns one key name for each slot, for routing commands. Nothing is written to these keys.
     std::vector<std::string> names_in_slots() const {
         std::vector<std::string> names(slot_count);
         for (std::size_t found = 0, n = 0; found < slot_count; ++n) {
@@ -46,7 +46,7 @@ private:
         return names;
     }
 
-    // Asks each server for the keys that it has in a slot, and right after that whether the slot is its own.
+    // Asks each server for its keys in a slot, and immediately afterwards checks that it still owns the slot.
     Result<Keys> list(std::size_t begin, std::size_t end, const std::vector<std::string>& names) const {
         std::vector<Request> requests;
         for (std::size_t slot = begin; slot < end; ++slot) {
@@ -73,8 +73,8 @@ private:
         return keys;
     }
 
-    // While a slot moves, a key is on the old server or on the new one, and it never goes back. So we ask the old one
-    // first. The second request follows redirections, because it has a key.
+    // During a slot migration, keys only move from the old server to the new one, so we ask the old one first. The
+    // second request carries a key, so it follows the redirection to the new server.
     Result<void> list_moving(std::size_t slot, Bytes name, Keys& keys) const {
         static const Script script("return redis.call('CLUSTER', 'GETKEYSINSLOT', ARGV[1], ARGV[2])", ReplyType::names,
                                    Request::Kind::read);
@@ -108,7 +108,7 @@ private:
         return Visit::more;
     }
 
-    // A single server has no slots.
+    // A standalone server has no slots, so it is listed with SCAN.
     template <class Visitor>
     Result<void> scan(Visitor& visit) const {
         std::string cursor = "0";

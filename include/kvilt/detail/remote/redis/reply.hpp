@@ -1,4 +1,4 @@
-// Replies of a Redis server. hiredis' reader takes the protocol apart.
+// Parses Redis replies, using the hiredis protocol reader.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -24,22 +24,22 @@ struct Reply {
     std::vector<Reply> elements{};
 
     bool is_error() const noexcept { return type == Type::error; }
-    // Errors begin with a word that says what they are.
+    // The first word of an error is its type.
     bool is_error(Bytes word) const noexcept {
         return is_error() && text.starts_with(word) && (text.size() == word.size() || text[word.size()] == ' ');
     }
 };
 
-/// Parses the replies of one connection. For one thread at a time. Reuses the memory of the last reply.
-///
-/// Memory grows with the bytes that have arrived, never with a declared size. A reply is refused as soon as it declares
-/// more than `text_bytes_max` bytes of strings, `elements_max` elements or `depth_max` levels.
+// Parses the replies on one connection, reusing the previous reply's memory. Not thread-safe.
+//
+// Memory use grows with the bytes received, never with a declared size. A reply is rejected as soon as it declares more
+// than `text_bytes_max` bytes of strings, `elements_max` elements or `depth_max` levels.
 class ReplyReader {
 public:
     static constexpr std::size_t default_text_bytes_max = std::size_t{512} << 20; // Redis' proto-max-bulk-len
-    static constexpr std::size_t elements_max = 1 << 20;     // in all arrays; a list of keys has at most a million
-    static constexpr std::size_t depth_max = 5;              // of arrays; CLUSTER SLOTS and ROLE have at most four
-    static constexpr std::size_t line_bytes_max = 64 * 1024; // of a status, an error or a number
+    static constexpr std::size_t elements_max = 1 << 20;     // across all arrays; a key list has at most a million
+    static constexpr std::size_t depth_max = 5;              // CLUSTER SLOTS and ROLE nest at most four arrays
+    static constexpr std::size_t line_bytes_max = 64 * 1024; // for a status, an error or a number
 
     explicit ReplyReader(std::size_t text_bytes_max = default_text_bytes_max)
         : reader_(::redisReaderCreateWithFunctions(&functions())), text_bytes_max_(text_bytes_max) {
@@ -51,9 +51,9 @@ public:
 
     const Reply& reply() const noexcept { return reply_; }
 
-    // Returns false if the bytes so far are no reply of Redis.
+    // Buffers received bytes. Returns false if hiredis is in an error state or out of memory.
     bool feed(Bytes bytes) noexcept { return ::redisReaderFeed(reader_.get(), bytes.data(), bytes.size()) == REDIS_OK; }
-    // Returns whether reply() is the next one, or nothing if the bytes are no reply of Redis.
+    // Returns whether reply() now holds a complete reply, or std::nullopt on a protocol error.
     std::optional<bool> next() noexcept {
         void* root = nullptr;
         if (::redisReaderGetReply(reader_.get(), &root) != REDIS_OK) return std::nullopt;
@@ -61,10 +61,10 @@ public:
         text_bytes_ = elements_ = 0;
         return true;
     }
-    /// Whether bytes have arrived behind the last complete reply.
+    // Whether any bytes have arrived after the last complete reply.
     bool has_unread_bytes() const noexcept { return reader_->pos != reader_->len; }
 
-    // Gives back the memory of a large reply.
+    // Releases the memory of a large reply.
     void shrink() noexcept {
         constexpr std::size_t kept_bytes_max = 64 * 1024;
         if (reply_.text.capacity() > kept_bytes_max) reply_.text = std::string();
@@ -89,9 +89,9 @@ private:
 
     static ReplyReader& self(const redisReadTask* task) noexcept { return *static_cast<ReplyReader*>(task->privdata); }
 
-    // Adds the object that hiredis has just read: the whole reply, or the next element of an array. Growing an array
-    // moves only its complete elements, to which hiredis keeps no pointers.
-    // hiredis is C, so no exception may leave this function. A null pointer makes it refuse the reply.
+    // Adds the object that hiredis has just read: either the whole reply or the next element of an array. Growing an
+    // array moves only its completed elements, which hiredis no longer points to. hiredis is written in C, so no
+    // exception may escape; returning null makes it reject the reply.
     static Reply* create(const redisReadTask* task, Reply::Type type, Bytes text = {}) noexcept {
         KVILT_TRY_BLOCK {
             Reply& reply = task->parent == nullptr ? self(task).reply_
@@ -138,7 +138,7 @@ private:
         made.createInteger = create_integer;
         made.createNil = create_nil;
         made.freeObject = [](void*) {}; // all objects are parts of reply_
-        // From hiredis 1.0 on. Servers send these types only to clients that ask for them.
+        // Added in hiredis 1.0. Servers send these types only to clients that ask for them.
         if constexpr (requires { made.createDouble; })
             made.createDouble = [](const redisReadTask*, double, char*, std::size_t) -> void* { return nullptr; };
         if constexpr (requires { made.createBool; })
@@ -152,8 +152,8 @@ private:
 
     std::unique_ptr<redisReader, Free> reader_;
     const std::size_t text_bytes_max_;
-    std::size_t text_bytes_ = 0; // of the reply that is being read
-    std::size_t elements_ = 0;   // that it has declared
+    std::size_t text_bytes_ = 0; // in the current reply
+    std::size_t elements_ = 0;   // declared by the current reply
     Reply reply_{};
 };
 

@@ -1,5 +1,5 @@
-// The replies that each command may have, and parsers for those with a structure. Everything that a server sends passes
-// through here before the client acts on it.
+// The expected reply type of each command, and parsers for structured replies. Everything that a server sends is
+// validated here before the client acts on it.
 #pragma once
 
 #include <kvilt/detail/remote/endpoint.hpp>
@@ -15,21 +15,21 @@
 
 namespace kvilt::remote::redis {
 
-/// The form of a successful reply to a command.
+// The form of a successful reply to a command.
 enum class ReplyType : std::uint8_t {
-    ok,          ///< SET
-    ok_or_nil,   ///< SET NX
-    value,       ///< GET: a string or nil
-    flag,        ///< DEL and EXISTS of one key, and the compare-and-set script: 0 or 1
-    one,         ///< the batch script: 1
-    count,       ///< WAIT
-    two_counts,  ///< WAITAOF
-    ttl,         ///< PTTL: milliseconds, -1 for no TTL, or -2 for an absent key
-    names,       ///< CLUSTER GETKEYSINSLOT: an array of strings
-    page_of_scan ///< SCAN: a cursor and an array of strings
+    ok,          // SET
+    ok_or_nil,   // SET NX
+    value,       // GET: a string or nil
+    flag,        // DEL and EXISTS of one key, and the compare-and-set script: 0 or 1
+    one,         // the batch script: 1
+    count,       // WAIT
+    two_counts,  // WAITAOF
+    ttl,         // PTTL: milliseconds, -1 for no TTL, or -2 for an absent key
+    names,       // CLUSTER GETKEYSINSLOT: an array of strings
+    page_of_scan // SCAN: a cursor and an array of strings
 };
 
-/// Returns whether `reply` is a successful reply of this type.
+// Returns whether `reply` is a successful reply of this type.
 inline bool has_type(const Reply& reply, ReplyType type) noexcept {
     using enum Reply::Type;
     const auto is_count = [](const Reply& one) { return one.type == integer && one.integer >= 0; };
@@ -64,16 +64,16 @@ inline bool has_type(const Reply& reply, ReplyType type) noexcept {
     return false;
 }
 
-/// Returns the address that a server has announced, or nothing if no server can have it. An empty host stands for the
-/// host of the announcing server.
+// Returns the address that a server has announced, or nothing if no server can have it. An empty host stands for the
+// host of the announcing server.
 inline std::optional<Endpoint> announced_endpoint(Bytes host, std::int64_t port) {
-    constexpr std::size_t host_bytes_max = 255; // the limit of DNS
+    constexpr std::size_t host_bytes_max = 255; // the DNS limit
     if (port < 1 || port > 65'535 || host.size() > host_bytes_max || host.find('\0') != Bytes::npos)
         return std::nullopt;
     return Endpoint{std::string(host == "?" ? Bytes() : host), std::to_string(port)};
 }
 
-/// Returns the target of "MOVED 3999 127.0.0.1:6381" or "ASK 3999 127.0.0.1:6381", or nothing if it is malformed.
+// Returns the target of "MOVED 3999 127.0.0.1:6381" or "ASK 3999 127.0.0.1:6381", or nothing if it is malformed.
 inline std::optional<Endpoint> parse_redirection(const Reply& reply) {
     const Endpoint target = Endpoint::split(Bytes(reply.text).substr(reply.text.rfind(' ') + 1));
     std::int64_t port = 0;
@@ -82,21 +82,21 @@ inline std::optional<Endpoint> parse_redirection(const Reply& reply) {
     return announced_endpoint(target.host, port);
 }
 
-/// One entry of the reply to CLUSTER SLOTS.
+// One entry of the reply to CLUSTER SLOTS.
 struct SlotRange {
     struct Node {
         Endpoint endpoint{};
-        std::string id{}; ///< Empty if a proxy omits it.
+        std::string id{}; // Empty if a proxy omits it.
     };
     std::size_t first = 0;
-    std::size_t last = 0;      ///< Inclusive, and less than `slot_count`.
-    std::vector<Node> nodes{}; ///< The primary, then its replicas. Never empty.
+    std::size_t last = 0;      // Inclusive, and less than `slot_count`.
+    std::vector<Node> nodes{}; // The primary, then its replicas. Never empty.
 };
 
-/// Parses the reply to CLUSTER SLOTS. Returns nothing if it is malformed or assigns a slot twice.
+// Parses the reply to CLUSTER SLOTS. Returns nothing if it is malformed or assigns a slot twice.
 inline std::optional<std::vector<SlotRange>> parse_slots(const Reply& reply) {
     using enum Reply::Type;
-    constexpr std::size_t nodes_max = 64; // of one range: far more replicas than a primary can feed
+    constexpr std::size_t nodes_max = 64; // per range; far more replicas than a primary can feed
     const auto is_slot = [](const Reply& one) {
         return one.type == integer && one.integer >= 0 && one.integer < static_cast<std::int64_t>(slot_count);
     };
@@ -126,7 +126,7 @@ inline std::optional<std::vector<SlotRange>> parse_slots(const Reply& reply) {
     return ranges;
 }
 
-/// Returns the node IDs in the reply to CLUSTER NODES: the first word of each line.
+// Returns the node IDs in the reply to CLUSTER NODES: the first word of each line.
 inline std::vector<std::string> parse_node_ids(const Reply& reply) {
     constexpr std::size_t id_bytes = 40;
     std::vector<std::string> ids;
@@ -138,8 +138,8 @@ inline std::vector<std::string> parse_node_ids(const Reply& reply) {
     return ids;
 }
 
-/// Returns a field of the reply to INFO (lines of the form "name:value") or to HELLO or CONFIG GET (an array of names
-/// and values). Empty if the reply has no such field. Valid as long as the reply.
+// Returns a field of the reply to INFO (lines of the form "name:value") or to HELLO or CONFIG GET (an array of names
+// and values). Empty if the reply has no such field. Valid as long as the reply.
 inline Bytes field_of(const Reply& reply, Bytes name) noexcept {
     for (std::size_t n = 0; n + 1 < reply.elements.size(); n += 2)
         if (reply.elements[n].text == name) return reply.elements[n + 1].text;

@@ -1,4 +1,4 @@
-// Writes commands in the protocol of Redis.
+// Encodes commands in RESP, the Redis protocol.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -18,13 +18,13 @@ inline std::size_t slot_of(Bytes name) noexcept {
     return partition::detail::crc16(partition::detail::hash_tag(name)) % slot_count;
 }
 
-// The name that a key has in Redis, which keeps keys together that have the same hash tag. So a row of a table gets its
-// partition key as tag. There, a closing brace would end the tag too early. The tag is never empty, because it contains
-// the number of the table.
+// Returns a key's name in Redis. Redis keeps keys with the same hash tag together, so a table row uses its partition
+// key as the tag. Closing braces are escaped, because they would end the tag early. The tag is never empty, because it
+// includes the table's number.
 inline std::string name_of(Bytes prefix, Bytes key) {
     std::string name(prefix);
     const Bytes placed = placed_part(key);
-    if (placed.size() == key.size()) return name.append(key); // no row of a table
+    if (placed.size() == key.size()) return name.append(key); // not a table row
     name.append(table_marker).push_back('{');
     for (const char byte : placed.substr(table_marker.size())) {
         if (byte == '}' || byte == '\\') name.push_back('\\');
@@ -33,7 +33,7 @@ inline std::string name_of(Bytes prefix, Bytes key) {
     return name.append("}").append(key.substr(placed.size()));
 }
 
-// The key that has this name, or nothing if it belongs to another store.
+// The inverse of name_of(). Returns std::nullopt if the name belongs to another store.
 inline std::optional<std::string> key_of(Bytes prefix, Bytes name) {
     if (!name.starts_with(prefix)) return std::nullopt;
     name.remove_prefix(prefix.size());
@@ -48,7 +48,7 @@ inline std::optional<std::string> key_of(Bytes prefix, Bytes name) {
     return key.append(name.substr(std::min(at + 1, name.size())));
 }
 
-// Appends a command. The first line says how many arguments follow, the name of the command included.
+// Appends a command to a buffer. `arguments` is the number of arguments, including the command name.
 class CommandWriter {
 public:
     CommandWriter(std::string& to, std::size_t arguments) : to_(to) { add_number('*', arguments); }

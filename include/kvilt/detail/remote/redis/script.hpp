@@ -1,4 +1,4 @@
-// Scripts that servers run, each as one atomic step.
+// Lua scripts, each of which the server runs atomically.
 #pragma once
 
 #include <kvilt/detail/remote/redis/client.hpp>
@@ -22,7 +22,8 @@ public:
         }
     }
 
-    // All keys must be in one slot. Sends the hash, and the text only if the server does not know it.
+    // All keys must be in one slot. Tries EVALSHA first, and sends the full script only if the server has not cached
+    // it.
     Result<Lease> run(Client& client, const char* operation, Bytes prefix, std::span<const Bytes> keys,
                       std::span<const Bytes> arguments) const {
         for (const bool whole : {false, true}) {
@@ -44,8 +45,8 @@ private:
     std::string hash_{};
 };
 
-// Arguments: "+" and the expected value, or "-" and nothing if the key must be absent; the same for the new value; the
-// options of SET. Returns whether it wrote.
+// Arguments: "+" and the expected value, or "-" and an empty string if the key must be absent; the new value in the
+// same form; then any SET options. Returns whether it wrote.
 inline const Script& compare_and_set_script() {
     static const Script script("if redis.call('GET', KEYS[1]) ~= (ARGV[1] == '+' and ARGV[2]) then return 0 end "
                                "if ARGV[3] == '+' then redis.call('SET', KEYS[1], ARGV[4], unpack(ARGV, 5)) "
@@ -54,8 +55,8 @@ inline const Script& compare_and_set_script() {
     return script;
 }
 
-// Arguments: the value, and the options of SET. Writes unless the key has a value with other first four bytes. Returns
-// whether it wrote.
+// Arguments: the value, then any SET options. Writes unless the current value starts with a different four-byte schema
+// tag. Returns whether it wrote.
 inline const Script& put_over_same_tag_script() {
     static const Script script("local tag = redis.call('GETRANGE', KEYS[1], 0, 3) "
                                "if tag ~= '' and tag ~= string.sub(ARGV[1], 1, 4) then return 0 end "
@@ -64,9 +65,9 @@ inline const Script& put_over_same_tag_script() {
     return script;
 }
 
-// Arguments for each key: "+" and the value, or "-" and nothing to erase it; an option of SET with its argument, or two
-// empty ones. Redis does not roll a script back. So if a command fails after the first one, for example because an ACL
-// allows SET but not DEL, the error starts with PARTIAL.
+// Four arguments per key: "+" and the value, or "-" and an empty string to erase; then a SET option and its argument,
+// or two empty strings. Redis does not roll back scripts, so if any command after the first fails (because an ACL
+// allows SET but not DEL, say), the error starts with PARTIAL.
 inline const Script& batch_script() {
     static const Script script("for n = 1, #KEYS do local a = 4 * n - 3 "
                                "local call = n == 1 and redis.call or redis.pcall local r "

@@ -1,4 +1,4 @@
-// A Redis server, with the connections that no call uses at the moment.
+// A Redis server and its pool of idle connections.
 #pragma once
 
 #include <kvilt/detail/remote/redis/connection.hpp>
@@ -13,7 +13,7 @@ namespace kvilt::remote::redis {
 
 class Server;
 
-// A connection while a call uses it. The destructor gives it back, or closes it if it cannot be used again.
+// A connection borrowed for one call. The destructor returns it to the pool, or closes it if it cannot be reused.
 class Lease {
 public:
     Lease() = default;
@@ -38,18 +38,19 @@ private:
     std::unique_ptr<Connection> connection_{};
 };
 
-// Thread-safe. There are as many connections as threads that make calls at the same time.
+// Thread-safe. The pool grows to one connection per concurrent call.
 class Server {
 public:
     Server(Endpoint endpoint, const Access& access) : endpoint_(std::move(endpoint)), access_(access) {}
 
     const Endpoint& endpoint() const noexcept { return endpoint_; }
 
-    // Only for Cluster, which checks the identity of the server. Errc::unavailable: there is no connection.
+    // Only Cluster may call this, because it verifies the server's identity. Fails with Errc::unavailable if the server
+    // is unreachable.
     Result<Lease> connect(bool replica_reads, const TimeLimit& until) {
         while (std::unique_ptr<Connection> idle = take_idle(replica_reads))
             if (idle->still_open()) return Lease(*this, replica_reads, std::move(idle));
-        // A server that does not accept connections must not take the whole time of the call.
+        // An unresponsive server must not use up the call's entire time limit.
         constexpr std::chrono::seconds connect_max(1);
         KVILT_TRY_ASSIGN(made, Connection::open(endpoint_, access_, replica_reads, until.at_most(connect_max)));
         connections_.fetch_add(1, std::memory_order_relaxed);
@@ -61,10 +62,10 @@ public:
         connection->shrink();
         const std::lock_guard lock(mutex_);
         KVILT_TRY_BLOCK { idle_[replica_reads].push_back(std::move(connection)); }
-        KVILT_CATCH(...) {} // without memory for the list, the connection is closed
+        KVILT_CATCH(...) {} // out of memory: just close the connection
     }
 
-    // How many it has opened.
+    // The total number of connections opened.
     std::uint64_t connections() const noexcept { return connections_.load(std::memory_order_relaxed); }
 
 private:
@@ -80,7 +81,7 @@ private:
     const Endpoint endpoint_;
     const Access& access_;
     std::mutex mutex_{};
-    std::vector<std::unique_ptr<Connection>> idle_[2]{}; // the second for reads that a replica answers
+    std::vector<std::unique_ptr<Connection>> idle_[2]{}; // indexed by `replica_reads`
     std::atomic<std::uint64_t> connections_{0};
 };
 

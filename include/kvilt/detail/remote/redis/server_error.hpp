@@ -1,4 +1,4 @@
-// What the errors mean that Redis servers answer with.
+// Classifies the error replies of Redis servers.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -11,39 +11,39 @@
 
 namespace kvilt::remote::redis {
 
-// What to do about an answer. Of a command with one of these errors, a server has done nothing.
-enum class Cure : std::uint8_t {
-    none,    // it is a result, or repeating does not help
+// How to react to a reply. Every value except `none` implies that the server did not execute the command.
+enum class RetryAction : std::uint8_t {
+    none,    // a result, or an error that retrying will not fix
     follow,  // MOVED: the slot belongs to another server
-    ask,     // ASK: this key is already on another server, to which the slot is moving
+    ask,     // ASK: the slot is migrating, and this key has already moved
     wait,    // the server will be able to answer soon
     refresh, // another server may be the primary now
 };
 
-inline Cure cure_of(const Reply& reply) noexcept {
+inline RetryAction retry_action_of(const Reply& reply) noexcept {
     if (!reply.is_error()) [[likely]]
-        return Cure::none;
-    if (reply.is_error("MOVED")) return Cure::follow;
-    if (reply.is_error("ASK")) return Cure::ask;
+        return RetryAction::none;
+    if (reply.is_error("MOVED")) return RetryAction::follow;
+    if (reply.is_error("ASK")) return RetryAction::ask;
     for (const Bytes word : {"TRYAGAIN", "LOADING", "BUSY", "NOREPLICAS"})
-        if (reply.is_error(word)) return Cure::wait;
+        if (reply.is_error(word)) return RetryAction::wait;
     for (const Bytes word : {"CLUSTERDOWN", "READONLY", "MASTERDOWN"})
-        if (reply.is_error(word)) return Cure::refresh;
-    return reply.text.starts_with("ERR max number of clients") ? Cure::wait : Cure::none;
+        if (reply.is_error(word)) return RetryAction::refresh;
+    return reply.text.starts_with("ERR max number of clients") ? RetryAction::wait : RetryAction::none;
 }
 
-// Servers repeat the arguments of commands that they do not know.
+// Returns an error's text without the command arguments that servers sometimes echo.
 inline std::string shown_text(const Reply& reply) {
     return reply.text.substr(0, std::min(reply.text.find(", with args"), reply.text.find(" script: ")));
 }
 
 inline Errc errc_of(const Reply& reply) noexcept {
-    const auto says = [&](Bytes text) { return reply.text.find(text) != std::string::npos; }; // also from a script
+    const auto says = [&](Bytes text) { return reply.text.find(text) != std::string::npos; }; // even in a script
     if (reply.is_error("PARTIAL")) return Errc::unknown;                                      // see batch_script()
     if (says("OOM ")) return Errc::full;
     if (says("WRONGTYPE ")) return Errc::incompatible;
     if (says("invalid bulk length") || says("exceeds maximum allowed size")) return Errc::invalid_argument;
-    return cure_of(reply) != Cure::none || says("MISCONF ") ? Errc::unavailable : Errc::io;
+    return retry_action_of(reply) != RetryAction::none || says("MISCONF ") ? Errc::unavailable : Errc::io;
 }
 
 inline std::unexpected<Error> server_failure(const char* operation, const Reply& reply) {

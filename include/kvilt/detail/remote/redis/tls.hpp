@@ -1,4 +1,4 @@
-// TLS over a Socket, by OpenSSL.
+// TLS over a Socket, using OpenSSL.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -13,10 +13,10 @@
 
 namespace kvilt::remote::redis {
 
-// What all connections of a store have in common. Thread-safe once it is made.
+// The TLS configuration shared by all of a store's connections. Thread-safe after construction.
 class TlsContext {
 public:
-    // Errc::invalid_option: a file cannot be read, or does not contain what it should.
+    // Fails with Errc::invalid_option if a file is unreadable or has invalid contents.
     static Result<TlsContext> make(const Tls& options) {
         TlsContext made;
         made.server_name_ = options.server_name;
@@ -25,14 +25,14 @@ public:
         made.context_.reset(context, ::SSL_CTX_free);
         ::SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
         ::SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nullptr);
-        // A buffer whose rest is sent later may have moved.
+        // The buffer may move between a partial write and its continuation.
         ::SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
         const auto check = [](int done, const std::string& file) -> Result<void> {
             if (done == 1) return {};
             return failure(Errc::invalid_option, "open store", "TLS cannot use " + file + ": " + last_reason());
         };
         if (options.ca_file.empty())
-            KVILT_TRY(check(::SSL_CTX_set_default_verify_paths(context), "the certificates of this machine"));
+            KVILT_TRY(check(::SSL_CTX_set_default_verify_paths(context), "the system's CA certificates"));
         else
             KVILT_TRY(
                 check(::SSL_CTX_load_verify_locations(context, options.ca_file.c_str(), nullptr), options.ca_file));
@@ -47,7 +47,7 @@ public:
     SSL_CTX* get() const noexcept { return context_.get(); }
     const std::string& server_name() const noexcept { return server_name_; }
 
-    // Why OpenSSL refused the last call of this thread.
+    // Returns the reason for this thread's last OpenSSL error, and clears the error queue.
     static std::string last_reason() {
         const char* const reason = ::ERR_reason_error_string(::ERR_peek_last_error());
         ::ERR_clear_error();
@@ -59,10 +59,11 @@ private:
     std::string server_name_{};
 };
 
-// One connection. For one thread at a time. The socket must stay where it is.
+// One TLS connection. Not thread-safe. The Socket must not be moved.
 class TlsStream {
 public:
-    // Errc: io: the server is not who it should be; unavailable: it does not answer, or has no TLS.
+    // Fails with Errc::io if the server's certificate is rejected, and with Errc::unavailable if the server does not
+    // respond or does not speak TLS.
     static Result<TlsStream> connect(const TlsContext& context, Socket& socket, const Endpoint& to,
                                      const TimeLimit& until) {
         TlsStream made(::SSL_new(context.get()));
@@ -73,7 +74,7 @@ public:
         SSL* const ssl = made.ssl_.get();
         ::SSL_set_bio(ssl, through, through);
         const std::string& name = context.server_name().empty() ? to.host : context.server_name();
-        // An address stands in another part of the certificate than a name, and is not told to the server.
+        // An IP address is matched against a different certificate field than a host name, and is not sent as SNI.
         if (::X509_VERIFY_PARAM_set1_ip_asc(::SSL_get0_param(ssl), name.c_str()) != 1) {
             ::ERR_clear_error();
             if (::SSL_set1_host(ssl, name.c_str()) != 1) kvilt::detail::throw_bad_alloc();
@@ -89,18 +90,18 @@ public:
                     return failure(Errc::unavailable, "connect",
                                    to.text() + ": TLS failed: " + TlsContext::last_reason());
                 return failure(Errc::io, "connect",
-                               to.text() + " has a certificate that is not accepted: " +
+                               to.text() + " presented a certificate that was rejected: " +
                                    ::X509_verify_cert_error_string(verified));
             }
             if (!made.wait(socket, until))
-                return failure(Errc::unavailable, "connect", to.text() + ": TLS got no answer", ETIMEDOUT);
+                return failure(Errc::unavailable, "connect", to.text() + ": the TLS handshake timed out", ETIMEDOUT);
         }
     }
 
-    // These two do not wait. If they would have to, wait() does.
+    // send() and receive() never block. If they report would_block(), call wait().
     Transfer send(Bytes bytes) {
         std::size_t sent = 0;
-        ::ERR_clear_error(); // others leave theirs, which SSL_get_error() would take for one of this call
+        ::ERR_clear_error(); // SSL_get_error() would blame this call for stale errors
         const int returned = ::SSL_write_ex(ssl_.get(), bytes.data(), bytes.size(), &sent);
         return returned == 1 ? Transfer{sent, 0} : failed(returned);
     }
@@ -127,7 +128,7 @@ private:
         return {0, ECONNRESET};
     }
 
-    // OpenSSL's own functions for sockets would raise SIGPIPE.
+    // A custom BIO, because OpenSSL's socket BIO would raise SIGPIPE.
     static const BIO_METHOD* method() {
         static const BIO_METHOD* const made = [] {
             BIO_METHOD* const fresh = ::BIO_meth_new(::BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "kvilt socket");

@@ -25,7 +25,7 @@ public:
     CrdtClient(const RingClient<Ring>& client, std::string prefix)
         : requests_(BackendAccess::requests(client)), prefix_(std::move(prefix)) {
         static_assert(RingWithCrdts<Ring>,
-                      "kvilt: this store has no counters and sets. Choose conflict::Crdt and replication::Quorum.");
+                      "kvilt: this store has no counters or sets. Use conflict::Crdt with replication::Quorum.");
     }
 
     Result<WriteSummary> write(KeyView key, Bytes operation, const RingWriteOptions& options) const {

@@ -70,7 +70,7 @@ public:
             if (auto read = requests_.read(key, *asked, take); !read)
                 return again ? older_than_seen(read.error().code, read.error().reason()) : read;
             if (used) return {};
-            if (!next) return older_than_seen(Errc::unavailable, "no replica has what it has seen");
+            if (!next) return older_than_seen(Errc::unavailable, "no other replica has caught up");
             asked = next;
         }
     }
@@ -159,8 +159,8 @@ private:
 
     static Result<void> older_than_seen(Errc code, const std::string& why) {
         return failure(code, "read",
-                       "the replicas that have answered are older than what this session has seen, and " + why +
-                           ": start the nodes that are down, or begin a new session");
+                       "the replicas that responded are behind what this session has already seen, and " + why +
+                           ": start the nodes that are down, or start a new session");
     }
 
     std::uint64_t fence_epoch() const { return requests_.cluster->front_coordinator().fence_epoch(); }

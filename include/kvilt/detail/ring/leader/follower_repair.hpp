@@ -45,7 +45,7 @@ public:
     std::uint64_t received() const noexcept { return this->cells_sent(); } // as RepairOperation
 
     void expire() override {
-        if (!this->done()) this->fail(Errc::unavailable, "catch up", "a node does not answer");
+        if (!this->done()) this->fail(Errc::unavailable, "catch up", "a node is not responding");
     }
 
     std::uint64_t repaired_followers() const noexcept {
@@ -61,7 +61,7 @@ private:
     void next_group() {
         const auto& placement = this->coordinator().placement();
         if (this->is_outdated())
-            return this->fail(Errc::unavailable, "catch up", "the members of the ring have changed: try again");
+            return this->fail(Errc::unavailable, "catch up", "the ring's membership has changed: try again");
         while (at_ < placement.end_group() && !is_wanted(at_) && !must_recover_vote(at_)) ++at_;
         if (at_ == placement.end_group()) return this->finish(std::move(result_));
         this->set_group(at_++, local_handler_ ? node_ : no_node, lost_);
@@ -121,9 +121,9 @@ private:
     void fail_vote_recovery(NodeId node) {
         ++round_;
         if (result_)
-            result_ = failure(Errc::unavailable, "rebuild node",
-                              "node " + std::to_string(node.number) +
-                                  " does not tell for which leader the lost node had voted");
+            result_ =
+                failure(Errc::unavailable, "rebuild node",
+                        "node " + std::to_string(node.number) + " did not report which leader the lost node voted for");
         next_group();
     }
     static std::string first_position() {

@@ -316,7 +316,7 @@ private:
         if (chunk.after != 0 && !(session_ && session_->number == chunk.after && at_end(session_->next)))
             return make_status(false);
         TermHistory theirs;
-        if (!theirs.read(chunk.history)) return failure(Errc::corruption, "catch up", "a history is malformed");
+        if (!theirs.read(chunk.history)) return failure(Errc::corruption, "catch up", "the term history is malformed");
         const auto common = state_.history().common(state_.position(), theirs, chunk.to);
         const Position position = common.value_or(state_.position());
         if (position != state_.position() && state_.position().term >= leader.term) return make_status(false);
@@ -350,7 +350,7 @@ private:
     // Takes over the leader's position.
     Result<GroupStatus> finish_catch_up(const CatchUpChunk& chunk, Bytes cells) {
         TermHistory history;
-        if (!history.read(chunk.history)) return failure(Errc::corruption, "catch up", "a history is malformed");
+        if (!history.read(chunk.history)) return failure(Errc::corruption, "catch up", "the term history is malformed");
         EngineBatch records;
         KVILT_TRY(add_cells(cells, records, [](const payload::Entry&) {}));
         KVILT_TRY(state_.advance_to(records, chunk.to, false, history));

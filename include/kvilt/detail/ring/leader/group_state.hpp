@@ -98,7 +98,8 @@ private:
             well = well && reader.done();
         }));
         KVILT_TRY(read(terms_name_, [&](Bytes value) { well = history_.read(value) && well; }));
-        if (!well) return failure(Errc::corruption, "open node", "a vote, a position or its terms are malformed");
+        if (!well)
+            return failure(Errc::corruption, "open node", "the stored vote, log position or term history is malformed");
         loaded_ = true;
         return {};
     }

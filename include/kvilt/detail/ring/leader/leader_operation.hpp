@@ -180,8 +180,8 @@ private:
 
     void give_up() {
         ++round_;
-        on_no_leader("the replicas have no leader, and " + std::to_string(majority()) + " of " +
-                     std::to_string(voters_.size()) + " nodes must be reached to elect one");
+        on_no_leader("the replica group has no leader, and " + std::to_string(majority()) + " of " +
+                     std::to_string(voters_.size()) + " nodes must be reachable to elect one");
     }
 
     // A majority of the voters knows the last elected leader, if it still leads. If they name none, the others are

@@ -57,13 +57,14 @@ struct LeaderOrder {
         if constexpr (!compares) {
             if (!context.empty())
                 return failure(Errc::invalid_argument, "write",
-                               "a context was given, but " + std::string(C::name) + " has none: leave it empty");
+                               "a context was passed, but " + std::string(C::name) +
+                                   " does not use contexts: leave it empty");
             return {};
         } else {
             if (!context.empty() && context.size() != Position::bytes)
                 return failure(
                     Errc::invalid_argument, "write",
-                    "the context does not come from a read: pass back what a read returned, or leave it empty");
+                    "the context does not come from a read: pass the context that a read returned, or leave it empty");
             const Bytes there = present == nullptr ? Bytes() : named(*present);
             if (context.empty() ? present == nullptr || erased(*present) : context == there) return {};
             return failure(Errc::conflict, "write",

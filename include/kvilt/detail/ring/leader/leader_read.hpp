@@ -33,7 +33,7 @@ public:
     void expire() override {
         if (this->done()) return;
         this->fail(Errc::unavailable, name_,
-                   std::to_string(summary_.replies) + " of " + std::to_string(needed_) + " needed nodes have answered");
+                   std::to_string(summary_.replies) + " of " + std::to_string(needed_) + " required nodes responded");
     }
 
     const ReadSummary& summary() const noexcept { return summary_; }
@@ -55,7 +55,8 @@ private:
         if (const std::size_t alive = this->alive_replicas(); alive < needed_)
             return this->fail(Errc::unavailable, name_,
                               std::to_string(alive) + " of " + std::to_string(R::replication_factor) +
-                                  " replicas of the key can be reached, " + std::to_string(needed_) + " are needed");
+                                  " replicas of the key are reachable, but " + std::to_string(needed_) +
+                                  " are required");
         level_ == ConsistencyLevel::one ? ask_any() : this->find_leader();
     }
 
@@ -218,7 +219,7 @@ public:
             else if (*value)
                 page.pairs.emplace_back(entry.key, std::move(**value));
         });
-        if (!read) return failure(Errc::corruption, "scan", "an answer is malformed");
+        if (!read) return failure(Errc::corruption, "scan", "a response is malformed");
         KVILT_TRY(valued);
         if (more_) page.next = request_.reverse ? std::string(last) : std::string(last) + '\0';
         return page;

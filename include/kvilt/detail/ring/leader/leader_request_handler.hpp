@@ -163,7 +163,7 @@ private:
     Result<Group*> group_of(ShardId shard) {
         if (shard < coordinator_.placement().shards())
             if (Group* group = groups_[coordinator_.placement().group_of(shard)].get()) return group;
-        return failure(Errc::invalid_argument, "serve", "this node has no part in the shard");
+        return failure(Errc::invalid_argument, "serve", "this node is not a replica of the shard");
     }
 
     Result<void> dispatch(const Message& request, Message& reply, ReplySink& sink) {
@@ -196,7 +196,7 @@ private:
             break;
         }
         return failure(Errc::invalid_argument, "serve",
-                       std::string(name_of(request.kind)) + ": only the leader of a shard orders its writes");
+                       std::string(name_of(request.kind)) + ": writes to a shard must go through its leader");
     }
 
     static Leader leader_of(const Message& request) noexcept { return {request.number, request.hinted_for}; }
@@ -325,14 +325,15 @@ private:
         if (!reader.done() || !request.cell || !C::well_formed(*request.cell))
             return failure(Errc::corruption, "follow", "the message is malformed");
         const Position at = C::position(*request.cell);
-        if (at.term != request.number) return failure(Errc::corruption, "follow", "the write is of another term");
+        if (at.term != request.number)
+            return failure(Errc::corruption, "follow", "the write belongs to a different term");
         return answer(group, group.replicate(leader_of(request), before, at, request.shard, request.key, *request.cell),
                       request, reply, sink);
     }
 
     Result<void> read_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         const auto follower = GroupStatus::read(request.context);
-        if (!follower) return failure(Errc::corruption, "catch up", "the status of a follower is malformed");
+        if (!follower) return failure(Errc::corruption, "catch up", "the follower's status is malformed");
         std::string text;
         Result<GroupStatus> status;
         if (request.payload.empty()) {
@@ -350,7 +351,7 @@ private:
 
     Result<void> apply_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         const auto chunk = CatchUpChunk::read(request.context);
-        if (!chunk) return failure(Errc::corruption, "catch up", "the data for a follower is malformed");
+        if (!chunk) return failure(Errc::corruption, "catch up", "the catch-up data is malformed");
         return answer(group, group.take(leader_of(request), *chunk, request.payload), request, reply, sink);
     }
 

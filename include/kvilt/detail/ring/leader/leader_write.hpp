@@ -33,11 +33,11 @@ public:
         if (this->done()) return;
         if (!sent_)
             return this->fail(Errc::unavailable, "write",
-                              "the leader of the key does not answer; nothing was written: try again");
+                              "the key's leader is not responding; nothing was written: try again");
         this->fail(Errc::unknown, "write",
                    std::to_string(written_.replicas) + " of " + std::to_string(needed_) +
-                       " needed nodes have answered; the write may have taken effect or may still do so: read before "
-                       "you repeat it");
+                       " required nodes responded; the write may have taken effect or may still do so: read the key "
+                       "before retrying");
     }
 
     const WriteSummary& written() const noexcept { return written_; }
@@ -53,8 +53,8 @@ private:
         if (const std::size_t alive = this->alive_replicas(); alive < needed_)
             return this->fail(Errc::unavailable, "write",
                               std::to_string(alive) + " of " + std::to_string(R::replication_factor) +
-                                  " replicas of the key can be reached, " + std::to_string(needed_) +
-                                  " are needed; nothing was written");
+                                  " replicas of the key are reachable, but " + std::to_string(needed_) +
+                                  " are required; nothing was written");
         this->find_leader();
     }
 
@@ -84,7 +84,7 @@ private:
         coding::Reader reader(reply.payload);
         const Position before = Position::read(reader);
         if (!reader.ok() || !reply.cell || !C::well_formed(*reply.cell))
-            return this->fail(Errc::corruption, "write", "the leader has answered an update without a cell");
+            return this->fail(Errc::corruption, "write", "the leader's response to an update contains no value");
         cell_.assign(*reply.cell);
         const Position at = C::position(*reply.cell);
         this->coordinator().leader_cache().confirm_leader(this->group(), {at.term, sent.node});

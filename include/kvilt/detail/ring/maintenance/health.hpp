@@ -54,43 +54,45 @@ private:
             const NodeRecord record = cluster_.node_slot(node).record();
             if (const auto writable = member.engine().check_writable(); !writable)
                 add(ProblemKind::node_read_only, node,
-                    name_of(node) + " accepts no writes: " + writable.error().subject + if_disk_lost);
+                    name_of(node) + " is read-only: " + writable.error().subject + if_disk_lost);
             if (member.engine().device_full())
                 add(ProblemKind::node_full, node,
                     name_of(node) +
-                        " accepts no writes because its disk is full: make room there, or move the node to "
-                        "a larger disk with replace() or by copying its directory while the store is closed");
+                        " is rejecting writes because its disk is full: free some space, or move the node to a larger "
+                        "disk with replace() or by copying its directory while the store is closed");
             if (!member.knows_members())
                 add(ProblemKind::node_outdated, node,
-                    name_of(node) + " has missed a change of the nodes, and answers no requests: call maintain() or "
-                                    "continue_moves()");
+                    name_of(node) +
+                        " missed a membership change and is not serving requests: call maintain() or continue_moves()");
             if (member.corruption_errors() > record.settled_corruptions)
                 add(ProblemKind::node_damaged, node,
-                    name_of(node) + " has met damaged data " +
+                    name_of(node) + " has encountered corrupt data " +
                         count(member.corruption_errors() - record.settled_corruptions, "time") +
-                        ", and other replicas have answered for it: call maintain() or "
-                        "scrub(), which rebuild the node if its files are damaged");
+                        ", and other replicas served those requests: call maintain() or scrub(), which rebuild the "
+                        "node if its files are damaged");
             if (const std::uint64_t hints = member.hints().count(); hints != 0)
                 add(ProblemKind::hints_waiting, node,
-                    name_of(node) + " stores " + count(hints, "write") +
-                        " for nodes that were down or cut off: it delivers them when these nodes start, or at the "
+                    name_of(node) + " is holding hints for " + count(hints, "write") +
+                        " to nodes that were down or unreachable: it delivers them when those nodes start, or on the "
                         "next maintain() or repair()");
             if (member.hints().dropped() > record.settled_refusals)
                 add(ProblemKind::hints_refused, node,
-                    name_of(node) + " had no room for " +
+                    name_of(node) + " had no room to store hints for " +
                         count(member.hints().dropped() - record.settled_refusals, "write") +
-                        " to other nodes, which lack them: call maintain() or repair() when all nodes are running, "
+                        ", so other nodes are missing data: call maintain() or repair() once all nodes are running, "
                         "and raise hint_bytes_max");
             if (member.failed_writes() > record.settled_failed_writes)
                 add(ProblemKind::replicas_differ, node,
-                    name_of(node) + " could not store " +
+                    name_of(node) + " failed to store " +
                         count(member.failed_writes() - record.settled_failed_writes, "write") +
-                        ", which other nodes have: the next maintain() looks for its files and compares it with them" +
+                        " that other nodes accepted: the next maintain() checks its files and compares it with the "
+                        "other replicas" +
                         if_disk_lost);
             else if (record.doubts != record.settled_doubts)
                 add(ProblemKind::replicas_differ, node,
-                    name_of(node) + " was down or cut off, or ended without close(), and may lack writes: reads ask "
-                                    "other nodes, too, and the next maintain() or repair() compares it with them");
+                    name_of(node) +
+                        " was down, unreachable or stopped without close(), and may be missing writes: reads also "
+                        "query other nodes until the next maintain() or repair() compares it with them");
         });
     }
 
@@ -99,31 +101,32 @@ private:
         const std::string since = " for " + duration(cluster_.node_slot(node).down_us());
         if (record.down_reason && lost(*record.down_reason)) {
             add(ProblemKind::node_lost, node,
-                name_of(node) + " has lost its data, and has been down" + since + " (" + record.down_reason->reason() +
+                name_of(node) + " has lost its data and has been down" + since + " (" + record.down_reason->reason() +
                     "): " + shards_of(node) + why_not_mended(record));
         } else if (record.stopped) {
             add(ProblemKind::node_stopped, node,
-                name_of(node) + " has been stopped" + since + ": other nodes store its writes until you start() it");
+                name_of(node) + " has been stopped" + since + ": other nodes store hints for it until you start() it");
         } else {
             add(ProblemKind::node_down, node,
                 name_of(node) + " has been down" + since +
                     (record.down_reason ? " (" + record.down_reason->message() + ")" : std::string()) +
-                    ": other nodes store its writes until maintain() or start() starts it" +
+                    ": other nodes store hints for it until maintain() or start() restarts it" +
                     (record.down_reason && is_damage(*record.down_reason) ? if_disk_lost : ""));
         }
         if (cluster_.upkeep().has_tombstones.load())
             add(ProblemKind::tombstones_kept, node,
-                "tombstones of erased keys are kept because " + name_of(node) +
-                    " is down: they take space until it is started or rebuilt");
+                "tombstones cannot be purged because " + name_of(node) +
+                    " is down: they take up space until it is started or rebuilt");
     }
 
     // If maintain() has tried in vain to rebuild the node.
     static std::string why_not_mended(const NodeRecord& record) {
         if (!record.why_not_mended || record.why_not_mended->reason() == record.down_reason->reason()) return {};
-        return "; maintain() could not do that: " + record.why_not_mended->reason();
+        return "; maintain() tried and failed: " + record.why_not_mended->reason();
     }
 
-    static constexpr const char* if_disk_lost = "; if its disk is lost, mount another one there and rebuild() the node";
+    static constexpr const char* if_disk_lost =
+        "; if its disk has failed, mount a replacement at the same path and rebuild() the node";
     static bool lost(const Error& why) { return why == Errc::not_found || why == Errc::corruption; }
 
     // How many shards of a lost node have fewer replicas, or none, and what to do about it.
@@ -138,11 +141,11 @@ private:
                 any = any || cluster_.node_slot(replica).is_running();
             none += !any;
         }
-        return count(all, "shard") + (all == 1 ? " has" : " have") + " a copy less" +
-               (none == 0 ? "; start() it if the disk comes back, or else rebuild() it"
+        return count(all, "shard") + (all == 1 ? " has" : " have") + " lost a replica" +
+               (none == 0 ? "; start() the node if its disk comes back, otherwise rebuild() it"
                           : ", and " + std::to_string(none) +
-                                " of them no copy at all; try everything to start() one of their nodes, because "
-                                "rebuild({...}) deletes what is left of them");
+                                " of them have no running replica; make every effort to start() one of their nodes, "
+                                "because rebuild({...}) deletes any data that remains");
     }
 
     void check_moves() {
@@ -150,11 +153,12 @@ private:
         if (shards != 0)
             add(ProblemKind::under_replicated, no_node,
                 count(shards, "shard") + (shards == 1 ? " has" : " have") +
-                    " too few copies: maintain() makes the others little by little, and continue_moves() at once");
+                    " too few replicas: maintain() creates the missing ones gradually, and continue_moves() creates "
+                    "them now");
         else if (cluster_.upkeep().changes.load() == 0)
             add(ProblemKind::moves_waiting, no_node,
-                "nodes have joined or left, and some shards have yet to move: maintain() moves them little by little, "
-                "and continue_moves() at once");
+                "nodes have joined or left, and some shards have yet to move: maintain() moves them gradually, and "
+                "continue_moves() moves them now");
         if constexpr (Cluster::Ring::has_member_table)
             if (cluster_.upkeep().changes.load() == 0)
                 for (std::uint32_t node = 0; node < nodes(); ++node) check_received(NodeId{node});
@@ -165,9 +169,9 @@ private:
         cluster_.node_slot(node).with([&](auto& member) {
             if (member.receives_shards())
                 add(ProblemKind::node_incomplete, node,
-                    name_of(node) + " lacks the data of " + count(member.received_moves(), "shard") +
-                        " that it has taken over, so reads have one replica less: call continue_moves(), which says "
-                        "what is in the way, or stop() and remove() the node");
+                    name_of(node) + " has not received the data for " + count(member.received_moves(), "shard") +
+                        " assigned to it, so reads have one replica fewer: call continue_moves(), which reports what "
+                        "is blocking the move, or stop() and remove() the node");
         });
     }
 
@@ -179,8 +183,7 @@ private:
                     problems_.push_back(
                         {ProblemKind::nodes_cut_off, NodeId{a}, NodeId{b},
                          name_of(NodeId{a}) + " and " + name_of(NodeId{b}) +
-                             " are cut off from each other: their replicas cannot be compared until you "
-                             "heal() the link"});
+                             " cannot reach each other: their replicas cannot be compared until you heal() the link"});
     }
 
     Cluster& cluster_;

@@ -31,7 +31,7 @@ public:
             KVILT_TRY(check_running(no_node));
             node.number = static_cast<std::uint32_t>(std::max<std::size_t>(placement().nodes(), front() + 1));
             if (node.number < cluster_.nodes().slot_count() && cluster_.node_slot(node).is_running())
-                return failure(Errc::unavailable, "join", "another node is joining: try again when it has joined");
+                return failure(Errc::unavailable, "join", "another node is joining: try again when it has finished");
             while (spec.directory.empty() && cluster_.opener().is_taken(node, placement())) ++node.number;
             cluster_.opener().keep_path(spec);
             KVILT_TRY(start_empty(node, spec));
@@ -76,7 +76,7 @@ public:
         cluster_.opener().keep_path(spec);
         if (cluster_.opener().is_in(node, spec))
             return failure(Errc::invalid_argument, "replace node",
-                           name_of(node) + " is in this directory already: use rebuild(), or name another directory");
+                           name_of(node) + " is already in this directory: use rebuild(), or choose another directory");
         KVILT_TRY(cluster_.opener().check_directory(node, spec, placement())); // while the node still runs
         Rebuild<Ring> rebuild(cluster_, AcceptedLoss::some_writes);
         const auto change_directory = [&](const std::vector<NodeId>& lost) -> Result<void> {
@@ -108,7 +108,8 @@ public:
     Result<MoveReport> split(std::vector<std::string> keys, const MoveProgress& progress) {
         for (const std::string& key : keys)
             if (key.empty() || key.size() > key_bytes_max)
-                return failure(Errc::invalid_argument, "split shard", "name a key with which the new shard begins");
+                return failure(Errc::invalid_argument, "split shard",
+                               "a split key is empty or too long: pass the first key of the new shard");
         return run({.kind = MemberChange::Kind::split, .keys = std::move(keys)}, progress);
     }
 
@@ -138,9 +139,9 @@ public:
         const auto changed = former == copies ? finish_changing_copies() : try_to_change_copies();
         if (changed) return {};
         return failure(changed.error().code, "open store",
-                       "each key has " + std::to_string(former) + " replicas and is to have " + std::to_string(copies) +
-                           ", but " + changed.error().reason() + ": open the store with Quorum<" +
-                           std::to_string(former) + ", ...> to do that");
+                       "cannot change the replication factor from " + std::to_string(former) + " to " +
+                           std::to_string(copies) + ", because " + changed.error().reason() +
+                           ": open the store with Quorum<" + std::to_string(former) + ", ...> to do that");
     }
 
 private:
@@ -171,27 +172,28 @@ private:
 
     Result<void> check_member(NodeId node) const {
         if (cluster_.known(node)) return {};
-        return failure(Errc::invalid_argument, "name node", "there is no " + name_of(node) + " in this ring");
+        return failure(Errc::invalid_argument, "look up node", "there is no " + name_of(node) + " in this ring");
     }
     static Result<void> check_capacity(double capacity) {
         if (capacity >= 1e-9 && capacity <= 1e9) return {};
-        return failure(Errc::invalid_argument, "set capacity", "a capacity must be from 1e-9 to 1e9");
+        return failure(Errc::invalid_argument, "set capacity", "the capacity must be between 1e-9 and 1e9");
     }
     // All nodes but `dead` must be running, because each must learn the new table.
     Result<void> check_running(NodeId dead) const {
         for (std::uint32_t number = 0; number < placement().nodes(); ++number)
             if (const NodeId node{number};
                 node != dead && cluster_.known(node) && !cluster_.node_slot(node).is_running())
-                return failure(Errc::unavailable, "change members",
-                               name_of(node) +
-                                   " is down: first start() it, or if it is lost, replace(), rebuild() or remove() it");
+                return failure(
+                    Errc::unavailable, "change members",
+                    name_of(node) +
+                        " is down: start() it first, or, if it is lost, replace(), rebuild() or remove() it");
         return {};
     }
     // Call it with the lock under which the node is removed: maintenance starts nodes that have crashed.
     Result<void> check_removable(NodeId dead) const {
         if (cluster_.node_slot(dead).is_running())
             return failure(Errc::invalid_argument, "remove node",
-                           name_of(dead) + " is running: let it leave(), or stop() it first");
+                           name_of(dead) + " is running: use leave(), or stop() it first");
         std::uint64_t lost = 0;
         for (ShardId shard = 0; shard < placement().shards(); ++shard) {
             if (!placement().is_replica(shard, dead)) continue;
@@ -203,8 +205,9 @@ private:
         }
         if (lost == 0) return {};
         return failure(Errc::unavailable, "remove node",
-                       "no other running node has the keys of " + std::to_string(lost) + " shards of " + name_of(dead) +
-                           ": start other nodes first, or accept that these keys are lost with rebuild({...})");
+                       "no other running node has a replica of " + std::to_string(lost) + " shards of " +
+                           name_of(dead) +
+                           ": start the other nodes first, or accept the data loss with rebuild({...})");
     }
 
     // ---- nodes that begin and end

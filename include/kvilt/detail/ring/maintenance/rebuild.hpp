@@ -33,7 +33,7 @@ Result<std::vector<NodeId>> lost_nodes(Cluster<Ring>& cluster, NodeId except) {
         const auto there = cluster.check_startable(other);
         if (there || there.error() == Errc::locked || there.error() == Errc::incompatible)
             return failure(Errc::unavailable, "find lost nodes",
-                           "node " + std::to_string(number) + " is down, and may have data that others lack: " +
+                           "node " + std::to_string(number) + " is down and may hold data that no other node has: " +
                                (there ? "start it first" : there.error().message()));
         lost.push_back(other);
     }
@@ -124,14 +124,14 @@ private:
     Result<void> check_accepted(NodeId node, const RebuildReport& report) const {
         if (accepted_ == AcceptedLoss::none && !lost_.empty())
             return failure(Errc::unavailable, "rebuild node",
-                           name_of(lost_.front()) + " is lost, too: call rebuild() for it first");
+                           name_of(lost_.front()) + " is also lost: rebuild() it first");
         if (accepted_ != AcceptedLoss::everything && report.shards_empty != report_.shards_empty)
             return failure(Errc::unavailable, "rebuild node",
-                           "no other running node has the keys of " +
+                           "no other running node has a replica of " +
                                std::to_string(report.shards_empty - report_.shards_empty) + " shards of " +
                                name_of(node) +
-                               ": restore a lost disk, or accept that they are lost "
-                               "with rebuild({...}), which deletes what is left of the nodes");
+                               ": restore a lost disk, or accept the data loss with rebuild({...}), which deletes any "
+                               "data that remains on the lost nodes");
         return {};
     }
 
@@ -159,7 +159,7 @@ private:
     // Lets health() report the node as lost, not merely as down.
     std::unexpected<Error> leave_incomplete(NodeId node, Error why) {
         cluster_.node_slot(node).set_down_reason(
-            {Errc::not_found, 0, "rebuild node", "its rebuild did not finish: " + why.message()});
+            {Errc::not_found, 0, "rebuild node", "the rebuild did not finish: " + why.message()});
         return std::unexpected(std::move(why));
     }
 
@@ -168,7 +168,7 @@ private:
         auto& node_slot = cluster_.node_slot(node);
         if (Ring::has_leader && node_slot.is_running() && !lost_.empty() && accepted_ != AcceptedLoss::everything)
             return failure(Errc::unavailable, "rebuild node",
-                           name_of(node) + " is running, and may have data that others lack: rebuild " +
+                           name_of(node) + " is running and may hold data that no other node has: rebuild " +
                                name_of(lost_.front()) + " first");
         if (node_slot.is_running()) return node_slot.detach();
         auto revived = cluster_.open_existing(node);

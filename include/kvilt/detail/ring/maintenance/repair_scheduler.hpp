@@ -161,7 +161,7 @@ private:
             ++report_.removed;
             return {};
         }
-        return failure(Errc::unavailable, "remove node", "no node can leave this ring");
+        return failure(Errc::unavailable, "remove node", "this ring has fixed membership, so nodes cannot be removed");
     }
 
     // Whether a rebuild of the node was interrupted. Then nothing can be lost in its directory.

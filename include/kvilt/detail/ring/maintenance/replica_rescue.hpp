@@ -84,11 +84,11 @@ private:
             if (acknowledgement.error == Errc::full)
                 return failure(Errc::full, "rebuild node",
                                "node " + std::to_string(replica.number) +
-                                   " has no room for the rescued data: make room on its disk, or replace() the node");
+                                   " has no room for the rescued data: free some disk space, or replace() the node");
             if (acknowledgement.error)
                 return failure(Errc::unavailable, "rebuild node",
                                "node " + std::to_string(replica.number) +
-                                   " does not accept the rescued data: start it first");
+                                   " did not accept the rescued data: start it first");
         }
         return {};
     }

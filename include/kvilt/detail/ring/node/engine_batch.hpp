@@ -47,7 +47,7 @@ template <class P>
 Result<void> write_batch(engine::Engine<P>& engine, const EngineBatch& records) {
     const Bytes body = records.bytes();
     if (body.size() > batch_bytes_max)
-        return failure(Errc::invalid_argument, "write", "more than 2 GiB were to be written as one");
+        return failure(Errc::invalid_argument, "write", "a single write cannot exceed 2 GiB");
     return engine.commit_unsynced(body, records.count(), records.grows(), records.is_metadata());
 }
 

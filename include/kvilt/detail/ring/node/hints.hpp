@@ -163,8 +163,7 @@ private:
         if (bytes_.load() > bytes_max || bytes_max - bytes_.load() < bytes_about) {
             dropped_.fetch_add(1);
             return failure(Errc::full, "store hint",
-                           "this node stores as many bytes of hints as it may: start the nodes that are down, or raise "
-                           "hint_bytes_max");
+                           "this node's hint storage is full: start the nodes that are down, or raise hint_bytes_max");
         }
         const StoredKey stored = hint_key.stored();
         std::size_t before = 0;

@@ -21,7 +21,7 @@ Result<std::optional<MemberTable>> read_member_table(const BasicNodeMetadata<P>&
     KVILT_TRY_ASSIGN(text, metadata.read_text("members"));
     if (text.empty()) return std::optional<MemberTable>();
     auto table = MemberTable::read(text);
-    if (!table) return failure(Errc::corruption, "open node", "its record of the ring's members is malformed");
+    if (!table) return failure(Errc::corruption, "open node", "the stored member table is malformed");
     return table;
 }
 
@@ -166,7 +166,7 @@ private:
     }
 
     static Result<void> of_another_ring() {
-        return failure(Errc::incompatible, "adopt members", "the table of members belongs to another ring");
+        return failure(Errc::incompatible, "adopt members", "the member table belongs to another ring");
     }
 
     bool is_received(ShardId shard) const noexcept {

@@ -107,7 +107,7 @@ public:
     // over.
     Result<void> admit(std::uint64_t fence_epoch) const {
         if (fence_epoch >= this->fence_epoch()) return {};
-        return failure(Errc::unavailable, "serve", "the message is from before a fence");
+        return failure(Errc::unavailable, "serve", "the message was sent before the latest fence");
     }
 
     // Makes the number durable before this node accepts anything with the new fence epoch.

@@ -176,7 +176,7 @@ private:
     Result<void> fence(const Message& request, Message& reply, ReplySink& sink) {
         // A purge names times. Its fence must be new here: requests from before it may have the number of a former one.
         if (!request.context.empty() && request.number <= metadata_.fence_epoch())
-            return failure(Errc::unavailable, "fence", "another fence came first: try again");
+            return failure(Errc::unavailable, "fence", "a concurrent fence took precedence: try again");
         KVILT_TRY(adopt_times(request));
         KVILT_TRY(metadata_.set_fence_epoch(request.number));
         coordinator_.learn_fence_epoch(request.number);

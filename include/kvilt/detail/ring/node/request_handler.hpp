@@ -74,7 +74,7 @@ private:
     }
     [[gnu::noinline]] Result<void> why_refused(const Message& request) const {
         if (request.placement_version != members_.version())
-            return failure(Errc::unavailable, "serve", "the message is of another placement");
+            return failure(Errc::unavailable, "serve", "the sender has a different version of the shard placement");
         return metadata_.admit(request.fence_epoch);
     }
 
@@ -200,10 +200,12 @@ private:
     // one. So of two operations at most one can go on. A repeated message gets the same answer.
     Result<void> change_members(const Message& request, Message& reply, ReplySink& sink) {
         const auto again = std::pair(request.from, request.operation);
-        if constexpr (!Members::has_table) return failure(Errc::invalid_argument, "serve", "fixed members");
+        if constexpr (!Members::has_table)
+            return failure(Errc::invalid_argument, "serve", "this ring has fixed membership");
         if (request.number <= metadata_.fence_epoch() &&
             !(request.number == metadata_.fence_epoch() && again == members_changed_by_))
-            return failure(Errc::unavailable, "change members", "another change or fence came first: try again");
+            return failure(Errc::unavailable, "change members",
+                           "a concurrent membership change or fence took precedence: try again");
         KVILT_TRY(repair_.adopt_times(request));
         std::string text;
         if constexpr (Members::has_table) {

@@ -58,7 +58,7 @@ KVILT_DECL Result<void> NodeDirectories::check_parent(NodeId node) const {
     KVILT_TRY_ASSIGN(there, files_->exists(parent.substr(0, parent.size() - 1)));
     if (there) return {};
     return failure(Errc::not_found, "prepare node",
-                   parent + " does not exist: mount the disk, or create this directory first");
+                   parent + " does not exist: mount the disk or create the directory first");
 }
 
 KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node) const {

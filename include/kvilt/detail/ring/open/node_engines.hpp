@@ -79,7 +79,7 @@ public:
             if (engine && fresh) KVILT_TRY(directories_.owner(node).claim());
             if (!engine && !fresh && engine.error() == Errc::not_found)
                 return failure(Errc::not_found, "open node",
-                               directory_of(node) + " has no data of node " + std::to_string(node.number) +
+                               directory_of(node) + " contains no data for node " + std::to_string(node.number) +
                                    ": mount its disk there, or rebuild() the node");
             if (engine && !fresh) // a node that cannot start must not keep the others from starting
                 if (auto readable = NodeMetadata<P>(**engine).check_readable(); !readable)
@@ -165,7 +165,7 @@ protected:
         if (const NodeId other = directories_.neighbour(node, placement); other != no_node)
             return failure(Errc::exists, "prepare node",
                            directory_of(node) + " and the directory of node " + std::to_string(other.number) +
-                               " overlap: name another directory");
+                               " overlap: choose another directory");
         KVILT_TRY(directories_.check_parent(node));
         KVILT_TRY_ASSIGN(free, directories_.is_free(node));
         if (free) return directories_.owner(node).check();
@@ -178,7 +178,7 @@ protected:
                         .value_or(false);
         if (left_over) return {};
         return failure(Errc::exists, "prepare node",
-                       directory_of(node) + " is not empty: name another directory for the node, or empty this one");
+                       directory_of(node) + " is not empty: choose another directory for the node, or empty this one");
     }
 
     // Whether any directory contains a node that has run before: the nodes of a new ring first run when all engines
@@ -199,7 +199,7 @@ protected:
         while (!placement.is_member(NodeId{first})) ++first;
         Error why = *down_reason_[first];
         if (!left_behind_.empty())
-            why.subject += "; " + left_behind_ + " names the nodes of this ring: remove it to make a new ring";
+            why.subject += "; " + left_behind_ + " lists the nodes of this ring: remove it to create a new ring";
         return std::unexpected(std::move(why));
     }
 
@@ -268,12 +268,12 @@ private:
     static Error incomplete_error(NodeId node) {
         return {Errc::not_found, 0, "open node",
                 "node " + std::to_string(node.number) +
-                    " lacks data because its rebuild did not finish: rebuild it again"};
+                    " is missing data because its rebuild did not finish: rebuild it again"};
     }
 
     Result<void> open_node(NodeId node, const PlacementBase& placement) {
         if (!placement.is_member(node)) {
-            down_reason_[node.number] = Error{Errc::not_found, 0, "open node", "it has left the ring"};
+            down_reason_[node.number] = Error{Errc::not_found, 0, "open node", "the node has left the ring"};
             return {};
         }
         auto engine = open_engine(node, !exists_already_);

@@ -36,10 +36,10 @@ Result<bool> open_ring_directory(engine::StoreDirectory& disk, engine::OptionsOf
                     if (auto nodes = Ring::Partition::Map::nodes_of(stored)) {
                         if (nodes->size() != partition.nodes.size() && !partition.nodes.empty())
                             return failure(Errc::incompatible, "open store",
-                                           disk.directory + " was made with " + std::to_string(nodes->size()) +
-                                               " nodes, and this program names " +
+                                           disk.directory + " was created with " + std::to_string(nodes->size()) +
+                                               " nodes, but the options list " +
                                                std::to_string(partition.nodes.size()) +
-                                               ": leave .nodes out. More nodes join() while the store is open");
+                                               ": omit .nodes, and add nodes with join() while the store is open");
                         if (!partition.nodes.empty()) return known;
                         partition.nodes = std::move(*nodes);
                         format = stored;
@@ -161,10 +161,9 @@ private:
         if (!copies_can_change<Ring> && table.copies != placement.copies())
             return RingIdentity::refuse_copies(disk_.directory, table.copies, placement.copies());
         if (!placement.accepts(table))
-            return failure(
-                Errc::incompatible, "open store",
-                "nodes have joined or left this ring, and the record of that is of another ring: open the store "
-                "with the options that it was made with");
+            return failure(Errc::incompatible, "open store",
+                           "the stored membership history does not match this ring's configuration: open the store "
+                           "with the options it was created with");
         placement.adopt(table);
         return {};
     }

@@ -99,10 +99,10 @@ public:
 
     static Result<void> refuse_copies(const std::string& directory, std::size_t kept, std::size_t wanted) {
         return failure(Errc::incompatible, "open node",
-                       directory + " is of a ring with " + std::to_string(kept) +
-                           " copies of each key, and this program wants " + std::to_string(wanted) +
-                           ": only a ring with partition::Slots and replication::Quorum can get another number; open "
-                           "this one with its own, or copy() it into a new one");
+                       directory + " belongs to a ring with replication factor " + std::to_string(kept) +
+                           ", but this program uses " + std::to_string(wanted) +
+                           ": only a ring with partition::Slots and replication::Quorum can change its replication "
+                           "factor; open the ring with its original factor, or copy() it into a new ring");
     }
 
     // Checks a node against what the others know. Call it after load() of all nodes that can be opened.
@@ -111,15 +111,16 @@ public:
         std::size_t outdated = 0;
         for (std::size_t other = 0; other < own_.size(); ++other)
             outdated += own_[other] != 0 && own_[other] < present_.generations[other];
-        const char* const advice = outdated < std::max<std::size_t>(present_.copies, 2)
-                                       ? "put its newest directory back, or else rebuild it"
-                                       : "so are too many others, which may hold the only copies of keys. Open the "
-                                         "newest copy of the ring; if "
-                                         "there is none, close the store and move the directories of the nodes that "
-                                         "are running out of the way";
-        return failure(Errc::not_found, "open node",
-                       "node " + std::to_string(node.number) +
-                           " is older than the others know it, as if restored from a backup: " + advice);
+        const char* const advice =
+            outdated < std::max<std::size_t>(present_.copies, 2)
+                ? "put its most recent directory back, or rebuild it"
+                : "too many other nodes are also out of date, and they may hold the only replicas of some keys. Open "
+                  "the most recent copy of the ring; if there is none, close the store and move the directories of the "
+                  "running nodes out of the way";
+        return failure(
+            Errc::not_found, "open node",
+            "node " + std::to_string(node.number) +
+                " is older than the other nodes expect, as if it had been restored from a backup: " + advice);
     }
 
     void assign_ring_id(Random& random) {
@@ -164,7 +165,7 @@ private:
     static constexpr const char* name = "ring";
 
     Result<void> adopt(NodeId node, std::optional<RingRecord>& kept, const std::string& directory) {
-        if (!kept) return failure(Errc::corruption, "open node", directory + ": its record of the ring is malformed");
+        if (!kept) return failure(Errc::corruption, "open node", directory + ": the ring identity record is malformed");
         if (present_.ring == 0) {
             present_.ring = kept->ring;
             named_by_ = directory;
@@ -172,14 +173,14 @@ private:
         if (kept->ring != present_.ring)
             return failure(Errc::incompatible, "open node",
                            directory + " and " + named_by_ +
-                               " are of different rings: name the directories that belong together, or empty the wrong "
+                               " belong to different rings: list only directories of the same ring, or empty the wrong "
                                "one and rebuild its node");
         if (kept->node != node.number)
             return failure(Errc::incompatible, "open node",
-                           directory + " is the directory of node " + std::to_string(kept->node) +
-                               " and was named for node " + std::to_string(node.number) +
-                               ": mount the disks where they were, and name the directories in the order in which the "
-                               "ring was made");
+                           directory + " belongs to node " + std::to_string(kept->node) + " but was given for node " +
+                               std::to_string(node.number) +
+                               ": mount the disks at their original paths, and list the directories in the order used "
+                               "when the ring was created");
         if (copies_can_change_) present_.copies = kept->copies;
         if (kept->copies != present_.copies) return refuse_copies(directory, kept->copies, present_.copies);
         grow(kept->generations.size());

@@ -167,7 +167,7 @@ KVILT_DECL void give_back(MemberTable& table, NodeId dead) {
 KVILT_DECL Result<void> split(const MemberChange& change, MemberTable& table) {
     if (table.shards() + change.splits.size() > shards_max)
         return failure(Errc::invalid_argument, "split shard",
-                       "a ring can have " + std::to_string(shards_max) + " shards, and has " +
+                       "a ring can have at most " + std::to_string(shards_max) + " shards, and this one already has " +
                            std::to_string(table.shards()));
     for (const ShardSplit& split : change.splits) {
         table.splits.push_back(split);
@@ -258,8 +258,9 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table) {
         std::size_t nodes = 0;
         for (const MemberTable::Member& member : table.members) nodes += member.state == MemberState::present;
         if (nodes < change.copies)
-            return refuse(std::to_string(change.copies) + " replicas of each key need as many nodes, but there are " +
-                          std::to_string(nodes) + ": let other nodes join first");
+            return refuse(std::to_string(change.copies) +
+                          " replicas per key require at least that many nodes, but the ring has " +
+                          std::to_string(nodes) + ": add nodes with join() first");
         if (change.copies < table.copies) detail::drop_replicas(table, change.copies);
         if (change.copies > table.copies) detail::add_replicas(table, change.copies, change.node);
         return {};
@@ -268,11 +269,12 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table) {
     const std::string name = "node " + std::to_string(number);
     if (change.kind == Kind::join) {
         if (number < table.members.size())
-            return table.is_member(change.node) ? Result<void>{}
-                                                : refuse(name + " has left: a new node needs a new number");
+            return table.is_member(change.node)
+                       ? Result<void>{}
+                       : refuse(name + " has left the ring, and node numbers cannot be reused");
         if (number >= 2 * nodes_max)
-            return refuse("a ring can have " + std::to_string(2 * nodes_max) +
-                          " nodes in all, with those that have left: copy() this one into a new one");
+            return refuse("a ring can have at most " + std::to_string(2 * nodes_max) +
+                          " nodes, including those that have left: copy() this ring into a new one");
         table.members.resize(number, {.state = MemberState::unused});
         table.members.push_back({change.spec, MemberState::present});
         return {};
@@ -281,7 +283,8 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table) {
         return refuse("there is no " + name);
     MemberTable::Member& member = table.members[number];
     if (change.kind == Kind::specify || change.kind == Kind::replace) {
-        if (!table.is_member(change.node)) return refuse(name + " has left: remove() it if nodes() still lists it");
+        if (!table.is_member(change.node))
+            return refuse(name + " has left the ring: remove() it if nodes() still lists it");
         member.spec = change.spec;
         return {};
     }
@@ -290,9 +293,9 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table) {
     for (const MemberTable::Member& other : table.members)
         others += &other != &member && other.state == MemberState::present;
     if (others < table.copies)
-        return refuse("each key has " + std::to_string(table.copies) + " replicas, and without " + name +
-                      " there would be " + std::to_string(others) +
-                      " nodes: replace() it, or let another node join first");
+        return refuse("each key has " + std::to_string(table.copies) + " replicas, but without " + name +
+                      " the ring would have only " + std::to_string(others) +
+                      " nodes: replace() the node, or join() another one first");
     member.state = change.kind == Kind::leave ? MemberState::leaving : MemberState::dead;
     if (change.kind == Kind::remove) detail::give_back(table, change.node);
     return {};

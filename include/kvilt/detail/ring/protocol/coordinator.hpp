@@ -42,8 +42,9 @@ struct ClockOf<C> {
 // The placement of a ring. <kvilt/ring/multi_leader.hpp> adds that of rings with several sites.
 template <PartitionPolicy Partition, ReplicationPolicy Replication>
 struct PlacementOf {
-    static_assert(sites_of<Replication> == 1,
-                  "kvilt: a store with several sites needs one more header: #include <kvilt/ring/multi_leader.hpp>");
+    static_assert(
+        sites_of<Replication> == 1,
+        "kvilt: a store with several sites needs an additional header: #include <kvilt/ring/multi_leader.hpp>");
     using type = std::conditional_t<Replication::kind == ReplicationKind::leader, GroupedShardPlacement<Partition>,
                                     ShardPlacement<Partition>>;
 };

@@ -60,7 +60,7 @@ public:
     void expire() override {
         fail(Errc::unavailable, "scan",
              std::to_string(replicas_.counted(replies_.size())) + " of " + std::to_string(needed_) +
-                 " needed nodes have answered");
+                 " required nodes responded");
     }
 
     void reply(const Message& message) override {
@@ -89,7 +89,7 @@ public:
                 joined[std::string(entry.key)].add(entry.cell);
                 last = entry.key;
             });
-            if (!read) return failure(Errc::corruption, "scan", "an answer is malformed");
+            if (!read) return failure(Errc::corruption, "scan", "a response is malformed");
             if (reply.more && (!horizon || (request_.reverse ? last > *horizon : last < *horizon)))
                 horizon = std::string(last);
         }

@@ -43,8 +43,8 @@ public:
         const std::size_t alive = replicas_.count_alive(coordinator_);
         if (alive < plan_->needed && !plan_->uses_fallback_nodes)
             return fail(Errc::unavailable, "read",
-                        std::to_string(alive) + " of " + replicas_.text() + " can be reached, " +
-                            std::to_string(plan_->needed) + " are needed");
+                        std::to_string(alive) + " of " + replicas_.text() + " are reachable, but " +
+                            std::to_string(plan_->needed) + " are required");
         asking_ = true; // replies may come within send()
         Message read = read_message();
         std::size_t expected = 0;
@@ -82,10 +82,10 @@ public:
     void expire() override {
         if (done()) return;
         if (damage_ && summary_.replies == 0)
-            return fail(Errc::corruption, "read", "every replica that has answered has damaged data: repair the nodes");
+            return fail(Errc::corruption, "read", "every replica that responded has corrupt data: repair the nodes");
         fail(Errc::unavailable, "read",
              std::to_string(replicas_.counted(summary_.replies)) + " of " + std::to_string(plan_->needed) +
-                 " needed nodes have answered");
+                 " required nodes responded");
     }
 
     // Once the operation is done: the join of all replies, or nothing if the key is unknown.

@@ -44,7 +44,7 @@ public:
 
     std::string text() const {
         return std::to_string(at_each_site) + " replicas of the key at " +
-               (counted_ == at_each_site ? "the site of the coordinator" : "one of the sites");
+               (counted_ == at_each_site ? "the coordinator's site" : "one of the sites");
     }
 
 private:

@@ -87,15 +87,15 @@ public:
         // and a hint may have been stored.
         if (phase_ == Phase::write && refusal_ && *refusal_ != Errc::unavailable && written_.replicas == 0 &&
             replicas_.count(State::asked) == 0)
-            return fail(*refusal_, "write", "every replica that was reached refuses the write: " + why_refused_);
+            return fail(*refusal_, "write", "every reachable replica rejected the write: " + why_refused_);
         const std::string so_far = std::to_string(replicas_.counted(written_.replicas)) + " of " +
-                                   std::to_string(plan_->needed) + " needed nodes have answered";
+                                   std::to_string(plan_->needed) + " required nodes responded";
         if (phase_ == Phase::write ? !sent_ : phase_ == Phase::versions || !sent_)
             return fail(Errc::unavailable, "write",
                         so_far + "; nothing was written: try again when more nodes are running");
         fail(Errc::unknown, "write",
-             so_far + (refusal_ ? ", and one refuses: " + why_refused_ : "") +
-                 "; the write may have taken effect or may still do so: read before you repeat it");
+             so_far + (refusal_ ? ", and one rejected the write: " + why_refused_ : "") +
+                 "; the write may have taken effect or may still do so: read the key before retrying");
     }
 
     const WriteSummary& written() const noexcept { return written_; }
@@ -120,8 +120,8 @@ private:
 
     void refuse(std::size_t alive, std::size_t needed) {
         fail(Errc::unavailable, "write",
-             std::to_string(alive) + " of " + replicas_.text() + " can be reached, " + std::to_string(needed) +
-                 " are needed; nothing was written");
+             std::to_string(alive) + " of " + replicas_.text() + " are reachable, but " + std::to_string(needed) +
+                 " are required; nothing was written");
     }
 
     // ---- versions
@@ -179,7 +179,8 @@ private:
     [[gnu::noinline]] void take_update(const Message& message) {
         if (phase_ != Phase::update || done() || message.from != updater_) return;
         if (message.error) return finish_with(message, "write");
-        if (!message.cell) return fail(Errc::corruption, "write", "a replica has answered an update without a cell");
+        if (!message.cell)
+            return fail(Errc::corruption, "write", "a replica's response to an update contains no value");
         answered_.assign(*message.cell);
         cell_ = answered_.cell();
         write_to_all();

@@ -28,7 +28,7 @@ private:
     // are still there, so it starts over until it finds none.
     Result<void> send_next() override {
         if (!this->knows_shards()) // the hints are for other shards or nodes now
-            return failure(Errc::unavailable, "deliver hints", "the members of the ring have changed: try again");
+            return failure(Errc::unavailable, "deliver hints", "the ring's membership has changed: try again");
         KVILT_TRY_ASSIGN(batch, hints_.next(to_, batch_.empty() ? nullptr : &batch_.back(), bytes_at_once));
         const bool from_the_first = batch_.empty();
         batch_ = std::move(batch);

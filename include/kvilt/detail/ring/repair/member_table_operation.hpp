@@ -81,7 +81,7 @@ private:
         std::uint64_t version = 0;
         if (!reply.payload.empty()) {
             auto table = MemberTable::read(reply.payload);
-            if (!table) return failure(Errc::corruption, "change members", "an answer is malformed");
+            if (!table) return failure(Errc::corruption, "change members", "a response is malformed");
             version = table->version;
             if (version > table_.version) {
                 table_ = std::move(*table);

@@ -86,7 +86,7 @@ private:
         case Phase::fence:
             if (reply.number != 0)
                 return failure(Errc::unavailable, "purge tombstones",
-                               "node " + std::to_string(node_) + " stores hints: they must be delivered first");
+                               "node " + std::to_string(node_) + " has hints that must be delivered first");
             ++node_;
             this->coordinator().adopt(time_);
             this->coordinator().learn_fence_epoch(this->fence_epoch() + 1); // that node refuses earlier ones now

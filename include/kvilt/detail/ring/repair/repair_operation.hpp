@@ -201,7 +201,7 @@ private:
 
     Result<void> take_cells(const Message& reply) {
         if (!this->knows_shards()) // this node may have given these shards up, or have split them
-            return failure(Errc::unavailable, "repair", "the members of the ring have changed: try again");
+            return failure(Errc::unavailable, "repair", "the ring's membership has changed: try again");
         return replica_store_.write_and_sync(false, [&]() -> Result<void> {
             Result<bool> written = true;
             const bool read = payload::for_each_cell(reply.payload, [&](const payload::Entry& entry) {
@@ -217,7 +217,7 @@ private:
         });
     }
 
-    static Result<void> malformed() { return failure(Errc::corruption, "repair", "an answer is malformed"); }
+    static Result<void> malformed() { return failure(Errc::corruption, "repair", "a response is malformed"); }
 
     ReplicaStore<P>& replica_store_;
     ReplicaComparer<P>& comparer_;

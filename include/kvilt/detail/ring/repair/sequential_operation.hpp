@@ -34,7 +34,7 @@ public:
     }
 
     void expire() final {
-        fail(Errc::unavailable, name_, "node " + std::to_string(asked_.number) + " does not answer");
+        fail(Errc::unavailable, name_, "node " + std::to_string(asked_.number) + " is not responding");
     }
 
     // Over a network that delivers within send(): goes on for about `bytes`, which count as below. Returns whether the

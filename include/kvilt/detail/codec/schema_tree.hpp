@@ -1,9 +1,9 @@
-// Reads the text of a shape, which may come from a damaged disk.
+// Parses the text of a schema, such as "{url:string,hits:i64,}". The input may be corrupt.
 // docs/formats/typed.md
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/codec/shape_writers.hpp>
+#include <kvilt/detail/codec/schema_writers.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -16,21 +16,21 @@
 
 namespace kvilt::typed {
 
-struct ShapeNode;
+struct SchemaNode;
 
-// A member of a struct, an alternative of a variant, the element of a container.
-struct ShapePart {
-    std::string_view
-        name; // of a member or alternative; of a count of time, the seconds that one stands for; else empty
+// A struct field, a variant alternative, or the element type of a container.
+struct SchemaPart {
+    std::string_view name; // field or alternative name, or the tick period of a time; otherwise empty
     std::string_view text;
-    const ShapeNode* type;
+    const SchemaNode* type;
 
-    // The size of the shortest value, exactly 0 if the type has one value only. What "^" refers to has a container.
+    // The size of the shortest encoding; 0 only for a type with a single value. A "^" reference counts as 1 because the
+    // struct that it refers to contains a container.
     std::uint64_t bytes_min() const noexcept;
 };
 
-struct ShapeNode {
-    // `integer` and `real` have a width; `set` and `map` have keys, which are different from one another.
+struct SchemaNode {
+    // `integer` and `real` have a width. `set` and `map` have distinct keys.
     enum class Kind : std::uint8_t {
         boolean,
         character,
@@ -52,59 +52,60 @@ struct ShapeNode {
 
     Kind kind{};
     bool is_signed = false;
-    std::uint64_t count = 0; // of the elements of an array
+    std::uint64_t count = 0; // the length of an array
     std::uint64_t bytes_min = 0;
-    std::vector<ShapePart> parts{};
-    std::vector<std::string> defaults{}; // the encoded members of a new object: see value_type.hpp
+    std::vector<SchemaPart> parts{};
+    std::vector<std::string> defaults{}; // the encoded default of each field: see value_type.hpp
 };
 
-inline std::uint64_t ShapePart::bytes_min() const noexcept { return text.starts_with('^') ? 1 : type->bytes_min; }
+inline std::uint64_t SchemaPart::bytes_min() const noexcept { return text.starts_with('^') ? 1 : type->bytes_min; }
 
-// Limits for hostile texts; those of real types are far smaller.
-inline constexpr std::size_t shape_levels_max = 64;
-inline constexpr std::size_t shape_parts_max = 100'000;
-inline constexpr std::size_t shape_members_max = 256;
+// Limits that guard against malicious input. Real types stay far below them.
+inline constexpr std::size_t schema_levels_max = 64;
+inline constexpr std::size_t schema_parts_max = 100'000;
+inline constexpr std::size_t schema_fields_max = 256;
 
-// No value has so many bytes, and the sum of two such numbers does not overflow.
+// Larger than any real value, yet small enough that adding two sizes cannot overflow.
 inline constexpr std::uint64_t bytes_limit = std::uint64_t{1} << 62;
 constexpr std::uint64_t sum_of_bytes(std::uint64_t a, std::uint64_t b) noexcept { return std::min(a + b, bytes_limit); }
 constexpr std::uint64_t product_of_bytes(std::uint64_t bytes, std::uint64_t count) noexcept {
     return bytes == 0 || count <= bytes_limit / bytes ? bytes * count : bytes_limit;
 }
 
-// The type that a text describes. A struct that contains itself is a part of its own parts.
-class ShapeTree {
+// A parsed schema. A recursive struct makes the graph cyclic.
+class SchemaTree {
 public:
-    // Errc::corruption: this is no shape.
-    static Result<ShapeTree> parse(std::string text);
+    // Fails with Errc::corruption if `text` is not a valid schema.
+    static Result<SchemaTree> parse(std::string text);
 
-    const ShapePart& root() const noexcept { return root_; }
+    const SchemaPart& root() const noexcept { return root_; }
 
-    // The defaults of all structs, in the order in which their texts begin.
+    // Takes the field defaults of all structs, in the order in which the structs start in the text.
     void set_defaults(std::vector<std::vector<std::string>> defaults) {
         auto next = defaults.begin();
         for (const auto& node : nodes_)
-            if (node->kind == ShapeNode::Kind::structure && next != defaults.end()) node->defaults = std::move(*next++);
+            if (node->kind == SchemaNode::Kind::structure && next != defaults.end())
+                node->defaults = std::move(*next++);
     }
 
-    // For a tree that is only compared with others, and never the target of a translation that runs.
+    // For a tree that is only compared with others, and whose translation is never run.
     void set_empty_defaults() {
         for (const auto& node : nodes_) node->defaults.resize(node->parts.size());
     }
 
 private:
-    friend class ShapeParser;
+    friend class SchemaParser;
 
     std::unique_ptr<const std::string> text_{}; // the nodes point into it
-    std::vector<std::unique_ptr<ShapeNode>> nodes_{};
-    ShapePart root_{};
+    std::vector<std::unique_ptr<SchemaNode>> nodes_{};
+    SchemaPart root_{};
 };
 
-class ShapeParser {
-    using Kind = ShapeNode::Kind;
+class SchemaParser {
+    using Kind = SchemaNode::Kind;
 
 public:
-    explicit ShapeParser(ShapeTree& tree) : tree_(tree), rest_(*tree.text_) {}
+    explicit SchemaParser(SchemaTree& tree) : tree_(tree), rest_(*tree.text_) {}
 
     bool parse() { return part({}, tree_.root_) && rest_.empty(); }
     std::size_t position() const noexcept { return tree_.text_->size() - rest_.size(); }
@@ -122,10 +123,10 @@ private:
         {"u8", Kind::integer, false, 1},   {"u16", Kind::integer, false, 2},    {"u32", Kind::integer, false, 4},
         {"u64", Kind::integer, false, 8},  {"f32", Kind::real, true, 4},        {"f64", Kind::real, true, 8}};
 
-    // A struct whose members are being read.
+    // A struct whose fields are being parsed.
     struct Open {
-        const ShapeNode* type;
-        std::size_t containers; // around it
+        const SchemaNode* type;
+        std::size_t containers; // the number of enclosing containers
     };
 
     bool take(std::string_view text) {
@@ -134,8 +135,8 @@ private:
         return true;
     }
 
-    bool part(std::string_view name, ShapePart& to) {
-        if (++levels_ > shape_levels_max || tree_.nodes_.size() >= shape_parts_max) return false;
+    bool part(std::string_view name, SchemaPart& to) {
+        if (++levels_ > schema_levels_max || tree_.nodes_.size() >= schema_parts_max) return false;
         const char* const begin = rest_.data();
         to = {name, {}, take("^") ? outer_struct() : type()};
         if (to.type == nullptr) return false;
@@ -144,12 +145,12 @@ private:
         return true;
     }
 
-    const ShapeNode* type() {
-        ShapeNode& node = *tree_.nodes_.emplace_back(std::make_unique<ShapeNode>());
+    const SchemaNode* type() {
+        SchemaNode& node = *tree_.nodes_.emplace_back(std::make_unique<SchemaNode>());
         return read(node) ? &node : nullptr;
     }
 
-    bool read(ShapeNode& node) {
+    bool read(SchemaNode& node) {
         if (take("{")) return members(node);
         if (take("(")) return parts(node, Kind::tuple, ',');
         if (take("variant(")) return parts(node, Kind::variant, '|') && !node.parts.empty();
@@ -177,15 +178,15 @@ private:
         return false;
     }
 
-    // A struct can contain itself only in a container, or it would have no end.
-    const ShapeNode* outer_struct() {
+    // A struct can contain itself only through a container. Otherwise its values would be infinite.
+    const SchemaNode* outer_struct() {
         const std::optional<std::uint64_t> levels = number();
         if (!levels || *levels == 0 || *levels > open_.size()) return nullptr;
         const Open& outer = open_[open_.size() - *levels];
         return containers_ > outer.containers ? outer.type : nullptr;
     }
 
-    bool members(ShapeNode& node) {
+    bool members(SchemaNode& node) {
         node.kind = Kind::structure;
         open_.push_back({&node, containers_});
         while (!take("}")) {
@@ -193,10 +194,10 @@ private:
             if (end == 0 || end == rest_.npos || rest_[end] != ':') return false;
             const std::string_view name = rest_.substr(0, end);
             rest_.remove_prefix(end + 1);
-            const auto has_name = [&](const ShapePart& other) { return other.name == name; };
-            if (node.parts.size() == shape_members_max || std::any_of(node.parts.begin(), node.parts.end(), has_name))
+            const auto has_name = [&](const SchemaPart& other) { return other.name == name; };
+            if (node.parts.size() == schema_fields_max || std::any_of(node.parts.begin(), node.parts.end(), has_name))
                 return false;
-            ShapePart member;
+            SchemaPart member;
             if (!part(name, member) || !take(",")) return false;
             node.parts.push_back(member);
             node.bytes_min = sum_of_bytes(node.bytes_min, member.bytes_min());
@@ -205,10 +206,10 @@ private:
         return true;
     }
 
-    bool parts(ShapeNode& node, Kind kind, char separator) {
+    bool parts(SchemaNode& node, Kind kind, char separator) {
         node.kind = kind;
         while (!take(")")) {
-            ShapePart next;
+            SchemaPart next;
             if (!part(kind == Kind::variant ? alternative_name() : "", next) || !take({&separator, 1})) return false;
             node.parts.push_back(next);
             if (kind == Kind::tuple) node.bytes_min = sum_of_bytes(node.bytes_min, next.bytes_min());
@@ -226,14 +227,14 @@ private:
         return name;
     }
 
-    bool elements(ShapeNode& node, Kind kind, std::size_t count) {
+    bool elements(SchemaNode& node, Kind kind, std::size_t count) {
         const bool container = kind == Kind::sequence || kind == Kind::set || kind == Kind::map;
         node.kind = kind;
         node.bytes_min = 1;
         containers_ += container;
         bool empty = true;
         for (std::size_t n = 0; n < count; ++n) {
-            ShapePart next;
+            SchemaPart next;
             if ((n > 0 && !take(" ")) || !part({}, next)) return false;
             node.parts.push_back(next);
             if (next.bytes_min() > 0) empty = false;
@@ -242,7 +243,7 @@ private:
         return !container || !empty; // see read_count()
     }
 
-    bool array_size(ShapeNode& node) {
+    bool array_size(SchemaNode& node) {
         const std::optional<std::uint64_t> count = number();
         if (!count) return false;
         node.count = *count;
@@ -251,11 +252,11 @@ private:
         return true;
     }
 
-    bool time(ShapeNode& node, Kind kind) {
+    bool time(SchemaNode& node, Kind kind) {
         const std::size_t end = std::min(rest_.find_first_not_of("0123456789/"), rest_.size());
         const std::string_view seconds = rest_.substr(0, end);
         rest_.remove_prefix(end);
-        ShapePart count;
+        SchemaPart count;
         if (!take(":") || !part(seconds, count) || !take(")")) return false;
         node.kind = kind;
         node.bytes_min = count.type->bytes_min;
@@ -263,8 +264,8 @@ private:
         return count.type->kind == Kind::integer || count.type->kind == Kind::real;
     }
 
-    // The codec's text may be any, but its parentheses come in pairs.
-    bool user(ShapeNode& node) {
+    // A codec's schema name is arbitrary text, except that its parentheses must be balanced.
+    bool user(SchemaNode& node) {
         node.kind = Kind::user;
         node.bytes_min = 1;
         for (std::size_t open = 1; !rest_.empty();) {
@@ -278,7 +279,7 @@ private:
     }
 
     std::optional<std::uint64_t> number() {
-        constexpr std::size_t digits_max = 19; // so that no number overflows
+        constexpr std::size_t digits_max = 19; // prevents overflow
         const std::size_t digits = std::min(rest_.find_first_not_of("0123456789"), rest_.size());
         if (digits == 0 || digits > digits_max) return std::nullopt;
         std::uint64_t value = 0;
@@ -287,22 +288,22 @@ private:
         return value;
     }
 
-    ShapeTree& tree_;
+    SchemaTree& tree_;
     std::string_view rest_;
     std::vector<Open> open_{};
     std::size_t containers_ = 0;
     std::size_t levels_ = 0;
 };
 
-inline Result<ShapeTree> ShapeTree::parse(std::string text) {
-    ShapeTree tree;
+inline Result<SchemaTree> SchemaTree::parse(std::string text) {
+    SchemaTree tree;
     tree.text_ = std::make_unique<const std::string>(std::move(text));
-    ShapeParser parser(tree);
+    SchemaParser parser(tree);
     if (parser.parse()) return tree;
-    return failure(Errc::corruption, "read shape",
-                   "the description of a stored type is damaged at its byte " + std::to_string(parser.position()) +
-                       ", or it has more than " + std::to_string(shape_levels_max) +
-                       " levels: " + tree.text_->substr(0, 200));
+    return failure(Errc::corruption, "read schema",
+                   "the stored schema is corrupt at byte " + std::to_string(parser.position()) +
+                       ", or is nested more than " + std::to_string(schema_levels_max) +
+                       " levels deep: " + tree.text_->substr(0, 200));
 }
 
 } // namespace kvilt::typed

@@ -1,4 +1,4 @@
-// The moment from which a snapshot or a transaction reads.
+// The revision and time at which a snapshot or transaction reads.
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
@@ -12,20 +12,20 @@
 
 namespace kvilt::remote::etcd {
 
-// What a transaction has read: the commit compares it.
+// A transaction's read set, which the commit validates.
 struct TransactionReads {
-    Revision revision = 0;                               // of the first read; 0: nothing was read yet
-    std::map<std::string, Revision, std::less<>> keys{}; // when each key that was found had changed
+    Revision revision = 0;                               // set by the first read; 0 until then
+    std::map<std::string, Revision, std::less<>> keys{}; // the mod_revision of each key found
 };
 
 struct ReadPoint {
     Revision revision = 0;
-    Deadline now = 0;                   // what has expired then is absent
-    std::optional<Errc> failure{};      // why there is no snapshot
-    Deadline* first_deadline = nullptr; // for transactions: lowered to that of each value that is found
-    TransactionReads* reads = nullptr;  // for transactions: has the revision
+    Deadline now = 0;                   // values expired at this time are absent
+    std::optional<Errc> failure{};      // why the snapshot could not be taken
+    Deadline* first_deadline = nullptr; // transactions: the earliest deadline of any value read
+    TransactionReads* reads = nullptr;  // transactions: supplies the revision
 
-    // Returns the revision to read from; 0 is the present one, which note() then fixes.
+    // Returns the revision to read from. 0 means the current revision, which note() then pins.
     Result<Revision> revision_to_read() const {
         if (!failure) return reads == nullptr ? revision : reads->revision;
         return failure_of(*failure);
@@ -40,7 +40,7 @@ struct ReadPoint {
 
 private:
     [[gnu::cold, gnu::noinline]] static std::unexpected<Error> failure_of(Errc code) {
-        return kvilt::failure(code, "read snapshot", "no server could be asked when the snapshot was taken");
+        return kvilt::failure(code, "read snapshot", "no server was reachable when the snapshot was taken");
     }
 };
 

@@ -1,4 +1,4 @@
-// Describes the types of keys and values as text. Two types with the same text store the same bytes.
+// Builds the schema text for key and value types. Types with the same schema have the same encoding.
 // docs/formats/typed.md
 #pragma once
 
@@ -9,11 +9,11 @@
 
 namespace kvilt::typed {
 
-// The shape of a type that is made of others.
+// The schema of a compound key type.
 template <class T>
-struct KeyShape;
+struct KeySchema;
 
-// A codec of the user may name its schema, as one for values may: static constexpr std::string_view schema.
+// Like a value codec, a user-defined key codec may name its schema with `static constexpr std::string_view schema`.
 template <PartOfKey T>
 void append_key_shape(std::string& to) {
     if constexpr (UserKey<T>) {
@@ -23,7 +23,7 @@ void append_key_shape(std::string& to) {
     } else if constexpr (Scalar<T> || Time<T> || std::same_as<T, std::string>) {
         ValuePart<T>::shape(to);
     } else {
-        KeyShape<T>::append(to);
+        KeySchema<T>::append(to);
     }
 }
 
@@ -35,21 +35,21 @@ std::string key_shape_of() {
 }
 
 template <class T>
-struct KeyShape<std::optional<T>> {
+struct KeySchema<std::optional<T>> {
     static void append(std::string& to) { to.append("optional(").append(key_shape_of<T>()).append(")"); }
 };
 template <class T, class Allocator>
-struct KeyShape<std::vector<T, Allocator>> {
+struct KeySchema<std::vector<T, Allocator>> {
     static void append(std::string& to) { to.append("sequence(").append(key_shape_of<T>()).append(")"); }
 };
 template <class T, std::size_t count>
-struct KeyShape<std::array<T, count>> {
+struct KeySchema<std::array<T, count>> {
     static void append(std::string& to) {
         to.append("array(").append(key_shape_of<T>()).append(" ").append(std::to_string(count)).append(")");
     }
 };
 template <class... Ts>
-struct KeyShape<std::tuple<Ts...>> {
+struct KeySchema<std::tuple<Ts...>> {
     static void append(std::string& to) {
         to += '(';
         (to.append(key_shape_of<Ts>()).append(","), ...);
@@ -57,10 +57,10 @@ struct KeyShape<std::tuple<Ts...>> {
     }
 };
 template <class A, class B>
-struct KeyShape<std::pair<A, B>> : KeyShape<std::tuple<A, B>> {};
+struct KeySchema<std::pair<A, B>> : KeySchema<std::tuple<A, B>> {};
 
 template <StructOfKeyParts T>
-struct KeyShape<T> {
+struct KeySchema<T> {
     static void append(std::string& to) {
         to += '{';
         with_members<T>([&]<class... M>(M...) {
@@ -72,7 +72,7 @@ struct KeyShape<T> {
 
 template <class T>
 std::string value_shape_of() {
-    ShapeText shape;
+    SchemaText shape;
     Part<T>::shape(shape);
     return std::move(shape.text);
 }

@@ -1,4 +1,4 @@
-// What the shape of a type is written to: its text, or the hash of that text, which begins each stored value.
+// Sinks for a type's schema: one builds the text, and the other computes the hash that starts each stored value.
 // docs/formats/typed.md
 #pragma once
 
@@ -9,18 +9,18 @@
 
 namespace kvilt::typed {
 
-// A struct whose members are being written.
+// A struct whose fields are being written.
 struct OpenStruct {
     const char* type; // the address of its type_mark
     const OpenStruct* outer;
 };
 
-// Its address stands for a type, also at compile time.
+// The address of this variable identifies a type, even at compile time.
 template <class T>
 inline constexpr char type_mark = 0;
 
 // With -fsanitize=undefined, g++ 12 assumes that two variables may both be at address 0. At compile time it can then
-// only prove that two addresses are equal, but not that they differ.
+// prove that two addresses are equal, but not that they differ.
 constexpr bool is_same_mark(const char* a, const char* b) noexcept {
 #ifndef __clang__
     if consteval {
@@ -35,13 +35,13 @@ constexpr bool is_name_character(char c) noexcept {
            static_cast<unsigned char>(c) >= 0x80;
 }
 
-// The base of both. A struct that contains itself would have an endless shape. So inside of it, "^1" stands for the
-// innermost struct that is being written, "^2" for the one around that, and so on.
-struct ShapeWriter {
+// The base class of both sinks. A recursive struct would have an infinite schema, so it uses back references: "^1" is
+// the innermost struct being written, "^2" is the one that encloses it, and so on.
+struct SchemaWriter {
     const OpenStruct* innermost = nullptr;
     bool contains_itself = false; // whether something refers to the outermost struct
 
-    // Returns 0 if the type is none of the structs that are being written.
+    // Returns 0 if the type is not one of the structs being written.
     constexpr std::size_t levels_up_to(const char* type) noexcept {
         std::size_t levels = 1;
         for (const OpenStruct* at = innermost; at != nullptr; at = at->outer, ++levels) {
@@ -60,8 +60,8 @@ constexpr void append_decimal(auto& to, std::size_t number) {
     to += std::string_view(digits + at, sizeof digits - at);
 }
 
-// FNV-1a, 64 bits folded to 32. It is part of the format, and the same on every compiler.
-class SchemaHash : public ShapeWriter {
+// 64-bit FNV-1a, folded to 32 bits. It is part of the on-disk format and must not depend on the compiler.
+class SchemaHash : public SchemaWriter {
 public:
     constexpr SchemaHash& operator+=(char c) noexcept {
         hash_ = mix(hash_, c);
@@ -72,13 +72,13 @@ public:
         for (const char c : text) *this += c;
         return *this;
     }
-    // Appends a part of the "Name=" in front of an alternative of a variant.
+    // Appends part of the "Name=" that precedes a variant alternative.
     constexpr void append_name(std::string_view part) noexcept {
         for (const char c : part) hash_ = mix(hash_, c);
     }
 
     constexpr std::uint32_t value() const noexcept { return fold(hash_); }
-    // Without what append_name() has added: the hash that kvilt 0.6 has stored.
+    // The hash without the input from append_name(), which is what kvilt 0.6 stored.
     constexpr std::uint32_t unnamed_value() const noexcept { return fold(unnamed_); }
 
 private:
@@ -95,15 +95,15 @@ private:
     std::uint64_t unnamed_ = offset_basis;
 };
 
-// Its appends are not inlined: a shape needs several for each member, and only open() and errors write one.
-struct ShapeText : ShapeWriter {
+// The appends are kept out of line: a schema needs several per field, and only open() and error paths build one.
+struct SchemaText : SchemaWriter {
     std::string text{};
 
-    [[gnu::noinline]] ShapeText& operator+=(char c) {
+    [[gnu::noinline]] SchemaText& operator+=(char c) {
         text += c;
         return *this;
     }
-    [[gnu::noinline]] ShapeText& operator+=(std::string_view more) {
+    [[gnu::noinline]] SchemaText& operator+=(std::string_view more) {
         text += more;
         return *this;
     }

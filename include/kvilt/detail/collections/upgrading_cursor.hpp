@@ -1,4 +1,4 @@
-// Scans rows of which some were written with older types.
+// A cursor that upgrades rows written with older schemas.
 #pragma once
 
 #include <kvilt/detail/backend/cursor.hpp>
@@ -11,15 +11,15 @@
 
 namespace kvilt::collections {
 
-// A detail::Cursor that returns all values as if they had been written with the current type.
+// A detail::Cursor that returns every value as if it had been written with the program's current type.
 template <class Cursor>
-class PresentCursor {
+class UpgradingCursor {
 public:
-    // With the position of an `index`, the cursor fails if that index is no longer maintained.
-    PresentCursor(Cursor cursor, std::shared_ptr<const Collection> collection, std::optional<std::size_t> index = {})
+    // If `index` is given, the cursor fails when the index at that position is no longer maintained.
+    UpgradingCursor(Cursor cursor, std::shared_ptr<const Collection> collection, std::optional<std::size_t> index = {})
         : cursor_(std::move(cursor)), collection_(std::move(collection)), index_(index),
           needs_check_(index.has_value()) {
-        static_assert(detail::Cursor<PresentCursor>);
+        static_assert(detail::Cursor<UpgradingCursor>);
     }
 
     void seek(Bytes key) { cursor_.seek(key); }
@@ -37,7 +37,7 @@ private:
         return found && (collection_->is_plain(cursor_.value()) || upgrade());
     }
 
-    // The index is checked after the first read, because a transaction on etcd fixes its snapshot only then.
+    // The index is checked after the first read, because an etcd transaction does not take its snapshot until then.
     [[gnu::noinline]] bool check() {
         if (failed_) return false;
         if (auto usable = collection_->check_index(*index_); !usable) return fail(std::move(usable).error());
@@ -61,8 +61,8 @@ private:
     Cursor cursor_;
     std::shared_ptr<const Collection> collection_;
     std::optional<std::size_t> index_;
-    bool needs_check_;       // the index is unchecked or the cursor has failed; one flag, so that a step has one test
-    std::string upgraded_{}; // the value, if the row has an older type
+    bool needs_check_;       // index unchecked or cursor failed; one flag keeps it to one branch per step
+    std::string upgraded_{}; // the upgraded value, or empty if the row needed no upgrade
     std::optional<Error> failed_{};
 };
 

@@ -1,50 +1,50 @@
-// Names the types of a shape in error messages, as a C++ programmer does.
+// Describes the types in a schema for error messages, using their C++ names.
 #pragma once
 
-#include <kvilt/detail/codec/shape_tree.hpp>
+#include <kvilt/detail/codec/schema_tree.hpp>
 
 #include <string>
 
 namespace kvilt::typed {
 
-// For example "a string" or "an int32_t".
-inline std::string type_name(const ShapePart& part) {
-    const ShapeNode& type = *part.type;
+// Returns, for example, "a string" or "an int32_t".
+inline std::string type_name(const SchemaPart& part) {
+    const SchemaNode& type = *part.type;
     const auto of = [](const char* what, std::uint64_t count) { return what + std::to_string(count); };
     switch (type.kind) {
-    case ShapeNode::Kind::boolean:
+    case SchemaNode::Kind::boolean:
         return "a bool";
-    case ShapeNode::Kind::character:
+    case SchemaNode::Kind::character:
         return "a char";
-    case ShapeNode::Kind::integer: {
+    case SchemaNode::Kind::integer: {
         const std::string name = of(type.is_signed ? "int" : "uint", 8 * type.bytes_min) + "_t";
         return (part.text.starts_with("enum ") ? "an enum of " : type.is_signed ? "an " : "a ") + name;
     }
-    case ShapeNode::Kind::real:
+    case SchemaNode::Kind::real:
         return type.bytes_min == 4 ? "a float" : "a double";
-    case ShapeNode::Kind::duration:
+    case SchemaNode::Kind::duration:
         return "a duration";
-    case ShapeNode::Kind::time:
-        return "a point in time";
-    case ShapeNode::Kind::string:
+    case SchemaNode::Kind::time:
+        return "a time point";
+    case SchemaNode::Kind::string:
         return "a string";
-    case ShapeNode::Kind::user:
+    case SchemaNode::Kind::user:
         return "a type with the codec `" + std::string(part.text) + "`";
-    case ShapeNode::Kind::optional:
+    case SchemaNode::Kind::optional:
         return "an optional";
-    case ShapeNode::Kind::sequence:
+    case SchemaNode::Kind::sequence:
         return "a sequence";
-    case ShapeNode::Kind::set:
+    case SchemaNode::Kind::set:
         return "a set";
-    case ShapeNode::Kind::map:
+    case SchemaNode::Kind::map:
         return "a map";
-    case ShapeNode::Kind::variant:
+    case SchemaNode::Kind::variant:
         return "a variant";
-    case ShapeNode::Kind::array:
+    case SchemaNode::Kind::array:
         return of("an array of ", type.count);
-    case ShapeNode::Kind::tuple:
+    case SchemaNode::Kind::tuple:
         return of("a tuple of ", type.parts.size());
-    case ShapeNode::Kind::structure:
+    case SchemaNode::Kind::structure:
         return "a struct";
     }
     return {};

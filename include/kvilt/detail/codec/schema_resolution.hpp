@@ -1,10 +1,10 @@
-// Decides how values of an older type become values of a newer one: the rules of schema evolution.
+// The rules of schema evolution: builds the translation from an older type to a newer one.
 // docs/formats/typed.md
 #pragma once
 
 #include <kvilt/detail/codec/alternatives.hpp>
-#include <kvilt/detail/codec/shape_names.hpp>
-#include <kvilt/detail/codec/shape_tree.hpp>
+#include <kvilt/detail/codec/schema_names.hpp>
+#include <kvilt/detail/codec/schema_tree.hpp>
 #include <kvilt/detail/codec/translation.hpp>
 
 #include <algorithm>
@@ -16,39 +16,39 @@
 
 namespace kvilt::typed {
 
-// Each rule keeps all values apart, and gives each the value in the new type that a C++ programmer would expect. What
-// the rules do not cover is refused, and the error names the member.
-class ShapeResolver {
-    using Kind = ShapeNode::Kind;
+// Every rule keeps distinct values distinct, and converts them as a C++ programmer would expect. A change that no rule
+// covers is an error that names the field.
+class SchemaResolver {
+    using Kind = SchemaNode::Kind;
     using Step = TranslationStep;
     using Position = Result<std::uint32_t>; // of a step
 
 public:
-    // `newer` has the defaults of its members.
-    Result<Translation> resolve(const ShapeTree& older, const ShapeTree& newer) {
+    // `newer` must have its field defaults set.
+    Result<Translation> resolve(const SchemaTree& older, const SchemaTree& newer) {
         KVILT_TRY_ASSIGN(first, part(older.root(), newer.root()));
         return Translation(std::move(steps_), first);
     }
 
-    // Whether the newer type lacks members of the older one.
-    bool drops_members() const noexcept { return drops_members_; }
+    // Whether the newer type lacks fields that the older one has.
+    bool drops_fields() const noexcept { return drops_fields_; }
 
 private:
-    // A recursion through two types returns to a pair of structs that it has met, unless the texts are hostile.
+    // Recursion ends when it revisits a pair of structs, so only a malicious schema reaches this limit.
     static constexpr std::size_t levels_max = 1'000;
 
-    Position part(const ShapePart& from, const ShapePart& to) {
-        if (levels_ == levels_max) return refuse("has too many levels");
+    Position part(const SchemaPart& from, const SchemaPart& to) {
+        if (levels_ == levels_max) return refuse("is nested too deeply");
         ++levels_;
         auto step = from.bytes_min() == 0 && from.text == to.text ? Position(add({})) : type(from, to);
         --levels_;
         return step;
     }
 
-    Position type(const ShapePart& from, const ShapePart& to) {
-        const ShapeNode& old = *from.type;
-        const ShapeNode& now = *to.type;
-        if (now.kind == Kind::optional && old.kind != Kind::optional) return behind("\1", from, now.parts[0]);
+    Position type(const SchemaPart& from, const SchemaPart& to) {
+        const SchemaNode& old = *from.type;
+        const SchemaNode& now = *to.type;
+        if (now.kind == Kind::optional && old.kind != Kind::optional) return with_prefix("\1", from, now.parts[0]);
         if (now.kind == Kind::variant && old.kind != Kind::variant) return into_variant(from, to);
         if (is_bytes(old) && is_bytes(now)) return add({.kind = Step::Kind::blob});
         if (is_number(old) && is_number(now)) return number(from, to);
@@ -60,7 +60,7 @@ private:
             return add({.kind = Step::Kind::copy, .count = 1});
         case Kind::duration:
         case Kind::time:
-            if (old.parts[0].name != now.parts[0].name) return mismatch(from, to, " with another unit");
+            if (old.parts[0].name != now.parts[0].name) return mismatch(from, to, " with a different unit");
             return part(old.parts[0], now.parts[0]);
         case Kind::user:
             return from.text == to.text ? Position(add({.kind = Step::Kind::blob})) : mismatch(from, to);
@@ -86,38 +86,38 @@ private:
 
     // ---- numbers and containers
 
-    static bool is_number(const ShapeNode& type) { return type.kind == Kind::integer || type.kind == Kind::real; }
+    static bool is_number(const SchemaNode& type) { return type.kind == Kind::integer || type.kind == Kind::real; }
 
-    // A string, or a sequence of bytes, which is stored like one.
-    static bool is_bytes(const ShapeNode& type) {
+    // Whether the type is a string or a sequence of bytes, which have the same encoding.
+    static bool is_bytes(const SchemaNode& type) {
         if (type.kind == Kind::string) return true;
         if (type.kind != Kind::sequence) return false;
-        const ShapeNode& element = *type.parts[0].type;
+        const SchemaNode& element = *type.parts[0].type;
         return element.kind == Kind::character ||
                (element.kind == Kind::integer && element.bytes_min == 1 && !element.is_signed);
     }
 
-    static NumberFormat format_of(const ShapeNode& type) {
+    static NumberFormat format_of(const SchemaNode& type) {
         return {static_cast<std::uint8_t>(type.bytes_min), type.is_signed, type.kind == Kind::real};
     }
 
-    // Whether each number of the old type is one of the new type.
+    // Whether the new type can represent every value of the old type.
     static bool widens(NumberFormat old, NumberFormat now) {
         if (old.is_real) return now.is_real && now.bytes >= old.bytes;
-        if (now.is_real) return old.bytes < now.bytes; // f32 has all integers of 16 bits, f64 those of 32
+        if (now.is_real) return old.bytes < now.bytes; // f32 holds all 16-bit integers, f64 all 32-bit ones
         return old.is_signed == now.is_signed ? now.bytes >= old.bytes : now.is_signed && now.bytes > old.bytes;
     }
 
-    Position number(const ShapePart& from, const ShapePart& to) {
+    Position number(const SchemaPart& from, const SchemaPart& to) {
         const NumberFormat old = format_of(*from.type);
         const NumberFormat now = format_of(*to.type);
-        if (!widens(old, now)) return mismatch(from, to, ", which does not have all of its values");
+        if (!widens(old, now)) return mismatch(from, to, ", which cannot represent all of the old values");
         if (old == now) return add({.kind = Step::Kind::copy, .count = old.bytes});
         return add({.kind = Step::Kind::number, .from = old, .to = now});
     }
 
-    // Fills a step with the parts of two types, which have the same number of them.
-    Position parts(Step step, const ShapeNode& old, const ShapeNode& now) {
+    // Fills a step by resolving the parts of two types pairwise. Both types must have the same number of parts.
+    Position parts(Step step, const SchemaNode& old, const SchemaNode& now) {
         for (std::size_t n = 0; n < old.parts.size(); ++n) {
             KVILT_TRY_ASSIGN(next, part(old.parts[n], now.parts[n]));
             if (step.kind == Step::Kind::all)
@@ -128,8 +128,8 @@ private:
         return add(std::move(step));
     }
 
-    // Keys that were different stay so: a key may gain members, but lose none.
-    Position with_keys(const ShapeNode& old, const ShapeNode& now) {
+    // Distinct keys must stay distinct, so a key may gain fields but not lose any.
+    Position with_keys(const SchemaNode& old, const SchemaNode& now) {
         Step step{.kind = Step::Kind::repeat};
         for (std::size_t n = 0; n < old.parts.size(); ++n) {
             const bool key = n == 0 && now.kind != Kind::sequence;
@@ -142,14 +142,14 @@ private:
         return add(std::move(step));
     }
 
-    Position array(const ShapeNode& old, const ShapeNode& now) {
+    Position array(const SchemaNode& old, const SchemaNode& now) {
         KVILT_TRY_ASSIGN(element, part(old.parts[0], now.parts[0]));
         if (steps_[element].kind == Step::Kind::copy)
             return add({.kind = Step::Kind::copy, .count = product_of_bytes(steps_[element].count, old.count)});
         return add({.kind = Step::Kind::times, .count = old.count, .parts = {element}});
     }
 
-    Position array_to_sequence(const ShapePart& from, const ShapePart& to) {
+    Position array_to_sequence(const SchemaPart& from, const SchemaPart& to) {
         if (from.type->parts[0].bytes_min() == 0) return mismatch(from, to);
         KVILT_TRY_ASSIGN(elements, array(*from.type, *to.type));
         Step step;
@@ -160,9 +160,9 @@ private:
         return add(std::move(step));
     }
 
-    // ---- choices
+    // ---- optionals and variants
 
-    Position behind(std::string text, const ShapePart& from, const ShapePart& to) {
+    Position with_prefix(std::string text, const SchemaPart& from, const SchemaPart& to) {
         Step step;
         add_part(step, add({.kind = Step::Kind::text, .text = std::move(text)}));
         KVILT_TRY_ASSIGN(value, part(from, to));
@@ -170,30 +170,31 @@ private:
         return add(std::move(step));
     }
 
-    static std::vector<Alternative> alternatives_of(const ShapePart& variant) {
+    static std::vector<Alternative> alternatives_of(const SchemaPart& variant) {
         std::vector<Alternative> alternatives;
-        for (const ShapePart& one : variant.type->parts) alternatives.push_back({one.name, one.text});
+        for (const SchemaPart& one : variant.type->parts) alternatives.push_back({one.name, one.text});
         return alternatives;
     }
 
-    Position into_variant(const ShapePart& from, const ShapePart& to) {
+    Position into_variant(const SchemaPart& from, const SchemaPart& to) {
         const std::size_t place = AlternativeMatcher::find({{}, from.text}, alternatives_of(to));
         if (place == AlternativeMatcher::lost) return mismatch(from, to, " without this alternative");
-        if (place == AlternativeMatcher::ambiguous) return mismatch(from, to, " with several alternatives like it");
+        if (place == AlternativeMatcher::ambiguous) return mismatch(from, to, " with several matching alternatives");
         std::string index;
         coding::append_varint(index, place);
-        return behind(std::move(index), from, to.type->parts[place]);
+        return with_prefix(std::move(index), from, to.type->parts[place]);
     }
 
-    Position variant(const ShapePart& from, const ShapePart& to) {
-        const std::vector<ShapePart>& old = from.type->parts;
+    Position variant(const SchemaPart& from, const SchemaPart& to) {
+        const std::vector<SchemaPart>& old = from.type->parts;
         const std::vector<std::size_t> places = AlternativeMatcher::match(alternatives_of(from), alternatives_of(to));
         Step step{.kind = Step::Kind::choose};
         for (std::size_t n = 0; n < old.size(); ++n) {
             const std::string name = old[n].name.empty() ? type_name(old[n]) : "`" + std::string(old[n].name) + "`";
-            if (places[n] == AlternativeMatcher::lost) return refuse("has lost an alternative of its variant, " + name);
+            if (places[n] == AlternativeMatcher::lost)
+                return refuse("is a variant that has lost an alternative, " + name);
             if (places[n] == AlternativeMatcher::ambiguous)
-                return refuse("is a variant in which several alternatives could be the old one at index " +
+                return refuse("is a variant in which several alternatives could match the old one at index " +
                               std::to_string(n) + ", " + name);
             KVILT_TRY_ASSIGN(next, part(old[n], to.type->parts[places[n]]));
             step.parts.push_back(next);
@@ -204,8 +205,8 @@ private:
 
     // ---- structs
 
-    // A type that contains itself returns here with the same structs: then their step is already there.
-    Position structure(const ShapePart& from, const ShapePart& to) {
+    // A recursive type comes back here with the same pair of structs, and reuses their step.
+    Position structure(const SchemaPart& from, const SchemaPart& to) {
         const auto [known, is_new] =
             structs_.try_emplace({from.type, to.type, in_key_}, static_cast<std::uint32_t>(steps_.size()));
         const std::uint32_t place = known->second;
@@ -216,20 +217,20 @@ private:
         return place;
     }
 
-    Result<Step> members(const ShapePart& from, const ShapePart& to) {
-        const std::vector<ShapePart>& old = from.type->parts;
-        const std::vector<ShapePart>& now = to.type->parts;
+    Result<Step> members(const SchemaPart& from, const SchemaPart& to) {
+        const std::vector<SchemaPart>& old = from.type->parts;
+        const std::vector<SchemaPart>& now = to.type->parts;
         const std::vector<std::size_t> places = places_of(old, now);
         const auto kept = [&](std::size_t place) { return place < now.size(); };
         if (!old.empty() && std::none_of(places.begin(), places.end(), kept))
-            return refuse("was a struct of which no member is left: it seems to be another type");
+            return refuse("was a struct, but none of its fields remain, so it appears to be a different type");
 
         std::vector<std::size_t> kept_places;
         std::copy_if(places.begin(), places.end(), std::back_inserter(kept_places), kept);
         const bool in_order = std::is_sorted(kept_places.begin(), kept_places.end());
         Step step{.kind = in_order ? Step::Kind::all : Step::Kind::reorder};
         step.order.assign(now.size(), none);
-        std::size_t next = 0; // the new members before it have their step
+        std::size_t next = 0; // the new fields before this one already have a step
         for (std::size_t n = 0; n < old.size(); ++n) {
             const std::size_t place = places[n];
             if (!kept(place)) {
@@ -248,18 +249,18 @@ private:
         return step;
     }
 
-    // For each old member the place of the new one with its name, or the number of new members.
-    static std::vector<std::size_t> places_of(const std::vector<ShapePart>& old, const std::vector<ShapePart>& now) {
+    // Returns each old field's position in the new struct, matched by name, or now.size() if it was removed.
+    static std::vector<std::size_t> places_of(const std::vector<SchemaPart>& old, const std::vector<SchemaPart>& now) {
         std::vector<std::size_t> places;
-        for (const ShapePart& member : old) {
+        for (const SchemaPart& member : old) {
             const auto found = std::find_if(now.begin(), now.end(), [&](auto& one) { return one.name == member.name; });
             places.push_back(static_cast<std::size_t>(found - now.begin()));
         }
         return places;
     }
 
-    // The new members from `first` to `end` that no old member has written.
-    void add_defaults(Step& step, const ShapeNode& type, std::size_t first, std::size_t end) {
+    // Adds the defaults of the new fields in [first, end) that have no counterpart in the old struct.
+    void add_defaults(Step& step, const SchemaNode& type, std::size_t first, std::size_t end) {
         for (std::size_t n = first; n < end; ++n) {
             if (step.order[n] != none) continue;
             step.order[n] = static_cast<std::uint32_t>(step.parts.size());
@@ -267,11 +268,11 @@ private:
         }
     }
 
-    Result<void> drop(Step& step, const ShapePart& member) {
+    Result<void> drop(Step& step, const SchemaPart& member) {
         if (in_key_)
-            return refuse("is a key, or a part of one, and has lost the member `" + std::string(member.name) +
+            return refuse("is a key or part of one, and has lost the field `" + std::string(member.name) +
                           "`: two keys could become equal");
-        drops_members_ = true;
+        drops_fields_ = true;
         KVILT_TRY_ASSIGN(all, part(member, member));
         add_part(step, add({.kind = Step::Kind::drop, .parts = {all}}));
         return {};
@@ -284,7 +285,7 @@ private:
         return static_cast<std::uint32_t>(steps_.size() - 1);
     }
 
-    // Two steps that copy, or write a text, become one, so that unchanged members cost little.
+    // Merges adjacent copy steps, and adjacent text steps, so that unchanged fields are cheap.
     void add_part(Step& step, std::uint32_t next) {
         if (step.kind == Step::Kind::all && !step.parts.empty()) {
             const Step& last = steps_[step.parts.back()];
@@ -299,24 +300,24 @@ private:
         step.parts.push_back(next);
     }
 
-    Position mismatch(const ShapePart& from, const ShapePart& to, const char* why = "") const {
+    Position mismatch(const SchemaPart& from, const SchemaPart& to, const char* why = "") const {
         return refuse("was " + type_name(from) + " and is now " + type_name(to) + why);
     }
 
     std::unexpected<Error> refuse(const std::string& what) const {
-        std::string where = path_.empty() ? "the value" : "member `";
+        std::string where = path_.empty() ? "the value" : "field `";
         for (const std::string_view& name : path_) where.append(name).append(&name == &path_.back() ? "`" : ".");
-        return failure(Errc::incompatible, "resolve shapes", where + " " + what);
+        return failure(Errc::incompatible, "resolve schemas", where + " " + what);
     }
 
     static constexpr std::uint32_t none = ~std::uint32_t{0};
 
     std::vector<Step> steps_{};
-    std::map<std::tuple<const ShapeNode*, const ShapeNode*, bool>, std::uint32_t> structs_{};
-    std::vector<std::string_view> path_{}; // the members around the present part
+    std::map<std::tuple<const SchemaNode*, const SchemaNode*, bool>, std::uint32_t> structs_{};
+    std::vector<std::string_view> path_{}; // the fields that enclose the current part
     std::size_t levels_ = 0;
     bool in_key_ = false;
-    bool drops_members_ = false;
+    bool drops_fields_ = false;
 };
 
 } // namespace kvilt::typed
