@@ -190,7 +190,7 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
     if (!lost.empty() && directories.size() == 1)
         return failure(Errc::corruption, "restore", one.directory + " is damaged in every node");
     for (std::size_t n = directories.size(); n > 0; --n) // the top directory comes last
-        KVILT_TRY(engine::Manifest::name_first(environment_, directories[n - 1]));
+        KVILT_TRY(engine::Manifest::point_to_first_manifest(environment_, directories[n - 1]));
     return {};
 }
 

@@ -50,7 +50,7 @@ class SubscriptionPoint {
 public:
     explicit SubscriptionPoint(Backend& backend) : ends_(ends_of(backend)), snapshot_(backend) {
         for (std::size_t shard = 0; shard < ends_.size(); ++shard)
-            positions_.push_back(engine::present_position(backend.engine_at(shard), ends_[shard], mark_of(shard)));
+            positions_.push_back(engine::current_position(backend.engine_at(shard), ends_[shard], mark_of(shard)));
     }
 
     ReadAtOf<Backend> at() const noexcept { return snapshot_.at(); }

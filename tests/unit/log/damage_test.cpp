@@ -204,7 +204,7 @@ TEST_CASE("a missing segment is a hole") {
                 synced.zero(number, 0, 64);
             else
                 REQUIRE(synced.world.files().remove(LogFiles::path(number)));
-            synced.check_refused(by_header ? "the header is damaged" : "is in no file");
+            synced.check_refused(by_header ? "the header is damaged" : "is missing");
         }
     }
 }
@@ -232,7 +232,7 @@ TEST_CASE("segments that the manifest lists must exist completely") {
     REQUIRE(log_files.world.flip(LogFiles::path(2), log_files.begin(7) + 40, 1));
     log_files.check_refused("d/log-000002 at offset " + std::to_string(log_files.begin(7)));
     REQUIRE(log_files.world.files().remove(LogFiles::path(2)));
-    log_files.check_refused("segment 2, which the manifest lists, is in no file");
+    log_files.check_refused("segment 2, which the manifest lists, is missing");
 }
 
 TEST_CASE("segments that the manifest excludes are ignored") {

@@ -283,7 +283,7 @@ TEST_CASE("the hook may use the store, but not close it") {
     opened.put("key", "value").value();
     opened.flush().value();
     CHECK(opened.get("flushes").value() == "1");
-    CHECK(refused.find("its event hook has called this") != std::string::npos);
+    CHECK(refused.find("cannot be closed from its own event hook") != std::string::npos);
     opened.close().value();
 }
 

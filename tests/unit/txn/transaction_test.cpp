@@ -127,9 +127,9 @@ TEST_CASE("a transaction that never finds its reads unchanged gives up with its 
                                  {.attempts_max = 3});
     CHECK(result.error() == Errc::conflict);
     CHECK(result.error().message() ==
-          "transact: version conflict: other writes have changed what the function had read, 3 times: make it shorter, "
-          "let it read less, or raise .attempts_max; and write only through its argument, as in t.in(map).put(key, "
-          "value)");
+          "transact: version conflict: concurrent writes changed the data that the transaction read in all 3 attempts: "
+          "make it shorter, read less, or raise .attempts_max; also check that it writes only through its argument, as "
+          "in t.in(map).put(key, value)");
     CHECK(runs == 3);
     CHECK(!store.get("written").value());
 }

@@ -73,24 +73,24 @@ class CursorBase {
 public:
     void seek(Bytes key) {
         gap_.assign(key.data(), key.size());
-        rest(Rest::in_gap);
+        park(Position::in_gap);
     }
     [[gnu::always_inline]] bool next() { return move(Direction::forward); }
     [[gnu::always_inline]] bool prev() { return move(Direction::backward); }
 
 private:
     // The cursor's position when it is not on an entry.
-    enum class Rest : unsigned char { unused, in_gap, after_last, before_first };
+    enum class Position : unsigned char { unused, in_gap, after_last, before_first };
 
-    static constexpr Rest end_of(Direction direction) noexcept {
-        return direction == Direction::forward ? Rest::after_last : Rest::before_first;
+    static constexpr Position end_of(Direction direction) noexcept {
+        return direction == Direction::forward ? Position::after_last : Position::before_first;
     }
     [[gnu::always_inline]] unsigned char& moving(Direction direction) noexcept {
         return direction == Direction::forward ? moving_forward_ : moving_backward_;
     }
-    void rest(Rest where) noexcept {
+    void park(Position where) noexcept {
         moving_forward_ = moving_backward_ = 0;
-        rest_ = where;
+        position_ = where;
     }
 
     [[gnu::always_inline]] bool move(Direction direction) {
@@ -98,7 +98,7 @@ private:
             return start_pass(direction);
         if (static_cast<Derived&>(*this).advance(direction)) [[likely]]
             return true;
-        rest(end_of(direction));
+        park(end_of(direction));
         return false;
     }
 
@@ -108,17 +108,18 @@ private:
             seek(self.key());
             if (direction == Direction::forward) gap_.push_back('\0'); // the immediate successor of the current key
         }
-        if (rest_ == end_of(direction) || !self.status()) return false;
-        const bool found = self.start(direction, rest_ == Rest::in_gap ? std::optional<Bytes>(gap_) : std::nullopt);
+        if (position_ == end_of(direction) || !self.status()) return false;
+        const bool found =
+            self.start(direction, position_ == Position::in_gap ? std::optional<Bytes>(gap_) : std::nullopt);
         if (found)
             moving(direction) = 1;
         else
-            rest(end_of(direction));
+            park(end_of(direction));
         return found;
     }
 
-    std::string gap_{}; // for Rest::in_gap: the cursor is just before this key
-    Rest rest_ = Rest::unused;
+    std::string gap_{}; // for Position::in_gap: the cursor is just before this key
+    Position position_ = Position::unused;
     // Exactly one of these is 1 while the cursor is on an entry. With g++ 12, using a single enum would add one
     // instruction to each step, and using two bools would add two.
     unsigned char moving_forward_ = 0;

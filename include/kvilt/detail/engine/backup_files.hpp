@@ -158,7 +158,7 @@ public:
     }
 
     // Adds a file that is already in the backup directory to the list.
-    KVILT_DECL Result<void> add_present(const std::string& path);
+    KVILT_DECL Result<void> add_existing(const std::string& path);
 
 private:
     std::string place_of(const std::string& path) const { return to_.directory + "/" + path; }

@@ -161,7 +161,7 @@ KVILT_DECL std::uint64_t BackupWriter::earlier_bytes(const std::string& path) co
     return file == nullptr ? 0 : file->bytes;
 }
 
-KVILT_DECL Result<void> BackupWriter::add_present(const std::string& path) {
+KVILT_DECL Result<void> BackupWriter::add_existing(const std::string& path) {
     KVILT_TRY_ASSIGN(file, environment_.files->open(place_of(path), OpenMode::read));
     BackupFile added{.path = path, .origin = to_.number};
     ContentHash hash;

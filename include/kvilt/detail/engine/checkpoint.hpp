@@ -34,7 +34,7 @@ Result<void> checkpoint_tables(State<P>& state, const std::string& directory) {
         return failure(
             Errc::read_only, "checkpoint",
             "the log of " + state.disk.directory +
-                " contains records that a read-only store cannot flush to tables; open it without .read_only");
+                " contains records that a read-only store cannot flush to SSTables; open it without .read_only");
     KVILT_TRY(prepare_checkpoint(state.disk.environment, directory));
     KVILT_TRY(state.tables->link(*view.tables, directory));
     const ManifestState& own = state.disk.manifest->state();

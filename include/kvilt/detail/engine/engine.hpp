@@ -625,7 +625,7 @@ private:
 
     [[gnu::cold, gnu::noinline]] static std::unexpected<Error> cannot_sync() {
         return failure(Errc::invalid_option, "write",
-                       "{.sync = true} needs a log that can sync; choose log::Mapped instead of " +
+                       "{.sync = true} requires a durable log; use log::Mapped instead of " +
                            std::string(P::LogKind::name));
     }
 

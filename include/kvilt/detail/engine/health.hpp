@@ -24,9 +24,9 @@ template <ThreadsTag Threads>
 class Health {
 public:
     Result<void> check_writable() const {
-        if (!refusing_.load(std::memory_order_acquire)) [[likely]]
+        if (!read_only_.load(std::memory_order_acquire)) [[likely]]
             return {};
-        return first_refusal();
+        return first_error();
     }
 
     // Each of these checks only one of the two conditions that check_writable() covers.
@@ -41,21 +41,22 @@ public:
 
     // Makes the store read-only because of `error`, and returns the error for the caller to propagate.
     std::unexpected<Error> enter_read_only(Error error) noexcept {
-        refuse_writes_after(error);
+        reject_writes_after(error);
         return std::unexpected(std::move(error));
     }
 
     // Makes the store read-only because of `error`.
-    void refuse_writes_after(const Error& error) noexcept {
-        refuse_writes(refusal("this failed: ", error, "; remove the cause, then call resume() or reopen the store"));
+    void reject_writes_after(const Error& error) noexcept {
+        reject_writes(
+            read_only_error("an operation failed: ", error, "; fix the cause, then call resume() or reopen the store"));
     }
 
-    void refuse_writes(Error refusal) noexcept { refuse(&failure_, std::move(refusal)); }
+    void reject_writes(Error error) noexcept { set_error(&failure_, std::move(error)); }
 
     // Records that maintenance could not read its input.
     void note_damage(const Error& error) noexcept {
-        refuse(&damage_,
-               refusal("damage keeps it from reclaiming space: ", error, error == Errc::corruption ? "" : damage_cure));
+        set_error(&damage_, read_only_error("damaged files prevent it from reclaiming space: ", error,
+                                            error == Errc::corruption ? "" : damage_cure));
     }
 
     // Calls note_damage() if `error` is Errc::corruption. Returns the error for the caller to propagate.
@@ -67,36 +68,36 @@ public:
     void clear_failure() { clear(&failure_); }
     void clear_damage() { clear(&damage_); }
 
-    bool healthy() const noexcept { return !refusing_.load(std::memory_order_acquire); }
+    bool healthy() const noexcept { return !read_only_.load(std::memory_order_acquire); }
 
 private:
-    [[gnu::noinline, gnu::cold]] Result<void> first_refusal() const {
+    [[gnu::noinline, gnu::cold]] Result<void> first_error() const {
         const detail::MutexLock lock(mutex_);
         return failure_.has_value() ? damage_ : failure_;
     }
 
-    static Error refusal(const char* reason, const Error& cause, const char* cure) noexcept {
+    static Error read_only_error(const char* reason, const Error& cause, const char* remedy) noexcept {
         Error made{Errc::read_only, cause.os_code, "write"};
-        KVILT_TRY_BLOCK { made.subject = "the store is read-only because " + (reason + cause.message()) + cure; }
+        KVILT_TRY_BLOCK { made.subject = "the store is read-only because " + (reason + cause.message()) + remedy; }
         KVILT_CATCH(const std::bad_alloc&) { // return the error without a message
         }
         return made;
     }
 
-    void refuse(Result<void>* reason, Error error) noexcept {
+    void set_error(Result<void>* reason, Error error) noexcept {
         const detail::MutexLock lock(mutex_);
         if (*reason) *reason = std::unexpected(std::move(error));
-        refusing_.store(true, std::memory_order_release);
+        read_only_.store(true, std::memory_order_release);
     }
 
     void clear(Result<void>* reason) {
         const detail::MutexLock lock(mutex_);
         *reason = {};
-        refusing_.store(!failure_ || !damage_, std::memory_order_release);
+        read_only_.store(!failure_ || !damage_, std::memory_order_release);
     }
 
     mutable detail::CheckedMutex<typename Threads::Mutex> mutex_;
-    typename Threads::template Atomic<bool> refusing_{false}; // failure_ or damage_ holds an error
+    typename Threads::template Atomic<bool> read_only_{false}; // failure_ or damage_ holds an error
     Result<void> failure_ KVILT_GUARDED_BY(mutex_){};
     Result<void> damage_ KVILT_GUARDED_BY(mutex_){};
 };

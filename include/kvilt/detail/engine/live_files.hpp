@@ -66,7 +66,7 @@ public:
         if constexpr (P::expires)
             if (has_format(manifest_.formats, expiry_format)) {
                 KVILT_TRY(state_->snapshots.clock().copy_to(*to.environment().files, to.directory() + "/" + place));
-                KVILT_TRY(to.add_present(place + "CLOCK"));
+                KVILT_TRY(to.add_existing(place + "CLOCK"));
             }
         return write_manifest(to, place, manifest_);
     }
@@ -79,7 +79,7 @@ public:
         KVILT_TRY_ASSIGN(file, to.environment().files->open(path, OpenMode::write));
         KVILT_TRY(file->resize(made->bytes())); // trim the space reserved for further edits
         KVILT_TRY(file->sync());
-        KVILT_TRY(to.add_present(place + manifest_name(1)));
+        KVILT_TRY(to.add_existing(place + manifest_name(1)));
         return Manifest::mark_backup(to.environment(), directory);
     }
 
@@ -174,9 +174,9 @@ std::vector<std::unique_ptr<LiveFiles<P>>> pin_live_files(const std::vector<Engi
     for (Engine<P>* const engine : engines) maintainers.emplace_back(engine->state().maintainer);
     std::vector<std::unique_lock<typename State<P>::Mutex>> writers;
     for (Engine<P>* const engine : engines) writers.emplace_back(engine->state().writer);
-    std::vector<std::unique_ptr<LiveFiles<P>>> images;
-    for (Engine<P>* const engine : engines) images.push_back(std::make_unique<LiveFiles<P>>(engine->state()));
-    return images;
+    std::vector<std::unique_ptr<LiveFiles<P>>> pinned;
+    for (Engine<P>* const engine : engines) pinned.push_back(std::make_unique<LiveFiles<P>>(engine->state()));
+    return pinned;
 }
 
 } // namespace kvilt::engine

@@ -59,7 +59,8 @@ public:
     // writing.
     KVILT_DECL static Result<void> mark_backup(const Environment& environment, const std::string& directory);
     // Turns the directory into a store by pointing CURRENT at a first manifest that was copied in from elsewhere.
-    KVILT_DECL static Result<void> name_first(const Environment& environment, const std::string& directory);
+    KVILT_DECL static Result<void> point_to_first_manifest(const Environment& environment,
+                                                           const std::string& directory);
 
     const ManifestState& state() const noexcept { return state_; }
     std::uint64_t identity() const noexcept { return state_.identity; }

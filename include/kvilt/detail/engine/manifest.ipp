@@ -37,7 +37,8 @@ KVILT_DECL Result<void> Manifest::mark_backup(const Environment& environment, co
     return Manifest(environment, directory).write_current(std::string(backup));
 }
 
-KVILT_DECL Result<void> Manifest::name_first(const Environment& environment, const std::string& directory) {
+KVILT_DECL Result<void> Manifest::point_to_first_manifest(const Environment& environment,
+                                                          const std::string& directory) {
     return Manifest(environment, directory).write_current(current_text(1));
 }
 
@@ -91,8 +92,8 @@ KVILT_DECL Result<std::uint32_t> Manifest::read_current() {
     KVILT_TRY_ASSIGN(count, (*file)->read_at(0, text, sizeof text));
     if (Bytes(text, count) == unfinished)
         return failure(Errc::corruption, "open store",
-                       current + " says that a copy was begun here and not finished; remove " + directory_ +
-                           ", and make the checkpoint or restore the backup again");
+                       current + " marks an unfinished copy; remove " + directory_ +
+                           " and repeat the checkpoint or restore");
     if (Bytes(text, count) == backup)
         return failure(Errc::incompatible, "open store",
                        directory_ + " is a backup: restore it to a new directory, and open that");
@@ -108,14 +109,14 @@ KVILT_DECL Result<std::uint32_t> Manifest::missing_current() {
         for (const std::string& name : *names)
             if (name.starts_with("log-") || name.starts_with("table-"))
                 return failure(Errc::corruption, "open store",
-                               directory_ + "/CURRENT is missing, but " + name + " is there" + damage_cure);
+                               directory_ + "/CURRENT is missing, but " + name + " exists" + damage_cure);
     return failure(Errc::not_found, "open store",
                    directory_ + " holds no store; one is created only with {.create = true, .read_only = false}");
 }
 
 KVILT_DECL Result<void> Manifest::read_frames() {
     auto file = files_->open(path(), OpenMode::read);
-    if (!file) return damaged(0, "it is named by CURRENT and cannot be opened: " + file.error().message());
+    if (!file) return damaged(0, "CURRENT names this manifest, but it cannot be opened: " + file.error().message());
     KVILT_TRY_ASSIGN(size, (*file)->size());
     std::vector<std::uint64_t> words((static_cast<std::size_t>(size) + 7) / 8);
     char* data = reinterpret_cast<char*>(words.data());
@@ -125,9 +126,9 @@ KVILT_DECL Result<void> Manifest::read_frames() {
     if (!header) return damaged(0, "its header is damaged");
     if (header->version == 0 || header->version > version)
         return failure(Errc::incompatible, "open store",
-                       path() + " has format version " + std::to_string(header->version) + ", this program reads " +
-                           std::to_string(version));
-    if (header->number != number_) return damaged(0, "its header names another file");
+                       path() + " has format version " + std::to_string(header->version) +
+                           ", but this program reads only up to version " + std::to_string(version));
+    if (header->number != number_) return damaged(0, "its header belongs to a different manifest");
     state_.identity = header->identity;
     state_.log.reopened = header->synced;
     has_duplicate_frames_ = header->previous_end == duplicate_frames;

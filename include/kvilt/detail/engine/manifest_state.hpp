@@ -92,7 +92,7 @@ struct ManifestState {
     KVILT_DECL std::size_t most_runs_in_a_level() const;
 
 private:
-    KVILT_DECL void remove_range_tombstone(Sequence its_sequence);
+    KVILT_DECL void remove_range_tombstone(Sequence tombstone_sequence);
 
     // Advances `unlisted_from` as far as possible, because freed segments below it need not be remembered. Segments are
     // freed almost in order, so this keeps the list short.

@@ -163,7 +163,7 @@ KVILT_DECL void ManifestState::apply(ManifestEdit edit) {
     for (const std::uint64_t number : edit.tables.removed)
         erase_where(tables, [&](const TableFile& file) { return file.number == number; });
     for (const TableFile& file : edit.tables.added) tables.push_back(file);
-    for (const Sequence needless : edit.hiding_nothing) remove_range_tombstone(needless);
+    for (const Sequence obsolete : edit.hiding_nothing) remove_range_tombstone(obsolete);
     for (const RangeTombstone& one : edit.range_tombstones) {
         remove_range_tombstone(one.sequence);
         range_tombstones.push_back(one);
@@ -186,8 +186,8 @@ KVILT_DECL void ManifestState::encode(EditEncoder& to) const {
     to.add(log);
 }
 
-KVILT_DECL void ManifestState::remove_range_tombstone(Sequence its_sequence) {
-    erase_where(range_tombstones, [&](const auto& one) { return one.sequence == its_sequence; });
+KVILT_DECL void ManifestState::remove_range_tombstone(Sequence tombstone_sequence) {
+    erase_where(range_tombstones, [&](const auto& one) { return one.sequence == tombstone_sequence; });
 }
 
 KVILT_DECL void ManifestState::forget_oldest_freed() {

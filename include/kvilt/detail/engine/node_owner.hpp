@@ -62,7 +62,7 @@ private:
     // A damaged record is treated as absent, as if the node had been written by an earlier release.
     KVILT_DECL Result<std::optional<Ownership>> read() const;
 
-    KVILT_DECL std::unexpected<Error> refuse_copy(const std::string& owner) const;
+    KVILT_DECL std::unexpected<Error> owned_by_other(const std::string& owner) const;
 
     FileSystem& files_;
     std::string store_;

@@ -15,7 +15,7 @@ KVILT_DECL Result<void> NodeOwner::check() const {
     if (owner_is_elsewhere(*recorded, store)) {
         const auto original = files_.identify(recorded->node);
         const bool copied = original ? *original != node : recorded->node_inode != node.inode;
-        return copied ? Result<void>() : refuse_copy("the store in " + recorded->store);
+        return copied ? Result<void>() : owned_by_other("the store in " + recorded->store);
     }
     if (identity_ == 0 || recorded->store_inode == store.inode || recorded->node_inode != node.inode) return {};
     return failure(Errc::incompatible, "open node",
@@ -68,7 +68,7 @@ KVILT_DECL Result<bool> NodeOwner::is_external() const {
         if (*id == store) return false;
         if (identity_ != 0 && has_manifest(ancestor))
             if (const auto other = Manifest::read({.files = &files_}, ancestor))
-                if (other->identity() == identity_) return refuse_copy("the store in " + ancestor);
+                if (other->identity() == identity_) return owned_by_other("the store in " + ancestor);
         below = std::move(id);
     }
     return true;
@@ -93,7 +93,7 @@ KVILT_DECL Result<std::optional<NodeOwner::Ownership>> NodeOwner::read() const {
     return found.encode() == bytes ? std::optional(std::move(found)) : std::nullopt;
 }
 
-KVILT_DECL std::unexpected<Error> NodeOwner::refuse_copy(const std::string& owner) const {
+KVILT_DECL std::unexpected<Error> NodeOwner::owned_by_other(const std::string& owner) const {
     return failure(Errc::incompatible, "open node",
                    node_ + " belongs to " + owner + ", so " + store_ +
                        " must not use it: open that store instead, and use Backups to make an independent copy");

@@ -105,7 +105,7 @@ using EngineOf = Engine<typename P::Storage>;
 template <class P>
 using OptionsOf = EngineOptions<typename P::Storage>;
 
-inline constexpr std::size_t memory_bytes_least = 1_MiB;
+inline constexpr std::size_t memory_bytes_min = 1_MiB;
 
 // Lowers the limits of the individual components so that together they fit in `memory_bytes_max`.
 //
@@ -120,9 +120,9 @@ template <class P>
 Result<void> apply_budget(EngineOptions<P>& options) {
     const std::size_t budget = options.memory_bytes_max;
     if (budget == 0) return {};
-    if (budget < memory_bytes_least)
+    if (budget < memory_bytes_min)
         return failure(Errc::invalid_option, "open",
-                       "memory_bytes_max is " + std::to_string(budget) + ", at least 1 MiB is needed for each shard");
+                       "memory_bytes_max is " + std::to_string(budget) + ", but each shard needs at least 1 MiB");
     if constexpr (P::tables) {
         options.memtable.bytes_max = std::min(options.memtable.bytes_max, budget / 12);
         options.table.cache_bytes_max = std::min(options.table.cache_bytes_max, budget / 4);

@@ -76,7 +76,7 @@ public:
             if (disk().manifest->has_duplicate_frames())
                 KVILT_TRY(state_->tables->check_leftovers(state_->published.load()));
         if (state_->options.read_only)
-            state_->health.refuse_writes(
+            state_->health.reject_writes(
                 {Errc::read_only, 0, "write", "the store was opened with {.read_only = true}"});
         else
             KVILT_TRY(finish_recovery());

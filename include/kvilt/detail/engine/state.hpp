@@ -215,9 +215,9 @@ struct State {
         if (old != nullptr) live_bytes -= weight(*old);
     }
     // Reverts count_live_bytes(). `previous` is the version that becomes the newest again, or null.
-    void uncount_live_bytes(const LogRecord& record, const LogRecord* former) noexcept {
+    void uncount_live_bytes(const LogRecord& record, const LogRecord* previous) noexcept {
         live_bytes -= weight(record);
-        if (former != nullptr) live_bytes += weight(*former);
+        if (previous != nullptr) live_bytes += weight(*previous);
     }
     // Returns the record's contribution to live_bytes.
     static std::size_t weight(const LogRecord& record) noexcept {

@@ -13,7 +13,7 @@ public:
 
     Result<void> create(File&, std::size_t capacity) {
         KVILT_TRY_BLOCK { pages_ = kvilt::detail::ZeroedPages(capacity); }
-        KVILT_CATCH(const std::bad_alloc&) { return failure(Errc::full, "open segment", "there is no memory for it"); }
+        KVILT_CATCH(const std::bad_alloc&) { return failure(Errc::full, "open segment", "out of memory"); }
         return {};
     }
 

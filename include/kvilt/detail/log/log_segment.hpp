@@ -51,12 +51,12 @@ struct LogSegment {
     Bytes span() const noexcept { return {memory.data(), capacity}; }
 
     // Starts an empty segment by writing its header.
-    Result<void> begin(const FileHeader& its_header) {
-        number = its_header.number;
+    Result<void> begin(const FileHeader& new_header) {
+        number = new_header.number;
         end.store(FileHeader::bytes);
         synced_end = 0;
         listed = false;
-        its_header.write(memory.data(), "log");
+        new_header.write(memory.data(), "log");
         return memory.append(*file, 0, FileHeader::bytes);
     }
 
@@ -127,8 +127,8 @@ struct LogSegment {
         return {};
     }
     Result<void> rewrite_in_steps(std::uint32_t to) {
-        constexpr std::uint32_t often_bytes = 1 << 20;
-        return to < rewritten_end + often_bytes ? Result<void>() : rewrite(to);
+        constexpr std::uint32_t step_bytes = 1 << 20;
+        return to < rewritten_end + step_bytes ? Result<void>() : rewrite(to);
     }
 
     // Replaces the file with a new one that has the same contents. The caller must sync the directory afterwards.

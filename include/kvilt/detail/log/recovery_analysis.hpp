@@ -81,7 +81,7 @@ private:
         if (segment == nullptr)
             return failure(Errc::corruption, "scan log",
                            context_.directory + ": segment " + std::to_string(sealed.number) +
-                               ", which the manifest lists, is in no file: it was removed or its header is damaged" +
+                               ", which the manifest lists, is missing: its file was removed or its header is damaged" +
                                damage_cure);
         const FrameRun run = frames_from_start(segment->span().substr(0, sealed.end), context_.identity, sealed.number);
         if (run.end != sealed.end)
@@ -170,7 +170,7 @@ private:
     }
 
     Result<LogScan> damage() const {
-        std::string where = context_.directory + ": segment " + std::to_string(bad_->number) + " is in no file";
+        std::string where = context_.directory + ": segment " + std::to_string(bad_->number) + " is missing";
         if (const Segment* segment = found_.find(bad_->number))
             where = segment->path + " at offset " + std::to_string(bad_->offset) + ": no valid frame";
         else

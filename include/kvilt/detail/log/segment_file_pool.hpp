@@ -87,8 +87,7 @@ public:
     // caller must call begin() on the result.
     Result<SegmentPtr> take(std::size_t needed, SegmentNumber number) {
         if (auto spare = take_spare(needed, number)) return spare;
-        const kvilt::detail::MutexLock creating(
-            creating_); // only one thread creates the next file, the other waits for it
+        const kvilt::detail::MutexLock creating(creating_); // the worker may be creating the next file
         if (auto spare = take_spare(needed, number)) return spare;
         auto created = create(named(needed));
         if (!created && remove_freed() != 0) created = create(named(needed)); // retry now that space is free
@@ -224,7 +223,7 @@ private:
     Result<void> check(const std::string& path, const FileHeader& header) const {
         if (header.version != segment_format_version)
             return failure(Errc::incompatible, "scan log",
-                           path + " is of format version " + std::to_string(header.version) +
+                           path + " has format version " + std::to_string(header.version) +
                                ", and this program reads version " + std::to_string(segment_format_version));
         if (header.identity != context_.identity)
             return failure(Errc::incompatible, "scan log",
@@ -235,8 +234,8 @@ private:
     // Two files can have the same number if rotate() failed after writing the header and was then retried. The file
     // from the failed attempt has no frames, so this keeps the other.
     void add_newer(SegmentTable<SegmentPtr>& segments, SegmentPtr loaded) {
-        if (const Segment* present = segments.find(loaded->number)) {
-            if (!is_newer(*loaded, *present)) return add_leftover(loaded->path);
+        if (const Segment* existing = segments.find(loaded->number)) {
+            if (!is_newer(*loaded, *existing)) return add_leftover(loaded->path);
             add_leftover(segments.take(loaded->number)->path);
         }
         segments.add(std::move(loaded));

@@ -114,7 +114,7 @@ public:
     [[gnu::noinline]] Result<void> rotate(std::size_t body_bytes) {
         if (context().read_only) return read_only("rotate log");
         if (body_bytes > body_bytes_max)
-            return failure(Errc::invalid_argument, "rotate log", "a batch is at most 2 GiB");
+            return failure(Errc::invalid_argument, "rotate log", "a batch must not exceed 2 GiB");
         KVILT_TRY(flush_active());
         store_.remove_leftovers();
         {
@@ -467,9 +467,9 @@ protected: // for WithHistory
     }
 
     SegmentFilePool<Threads, Memory> store_; // writer only, except where its methods say otherwise
-    kvilt::detail::CheckedMutex<typename Threads::Mutex> syncing_; // held during a sync; taken before the next one
-    mutable kvilt::detail::CheckedMutex<typename Threads::Mutex>
-        mutex_; // guards segments_, their synced_end and the failures of their files
+    kvilt::detail::CheckedMutex<typename Threads::Mutex> syncing_; // held during a sync; acquired before mutex_
+    // Guards segments_, and the `synced_end` and `written` fields of each segment.
+    mutable kvilt::detail::CheckedMutex<typename Threads::Mutex> mutex_;
     SegmentTable<std::shared_ptr<Segment>> segments_; // only the writer modifies it, so it reads without mutex_
     Segment* active_ = nullptr;                       // modified only by the writer, as is ended_
     bool ended_ = false; // the active segment has ended, and store_ has been told how full it was

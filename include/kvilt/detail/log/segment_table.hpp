@@ -13,7 +13,7 @@ namespace kvilt::log::detail {
 
 // The largest frame body: a maximum-size batch plus the engine's overhead. Offsets in its segment still fit in 32 bits.
 inline constexpr std::size_t body_bytes_max = batch_bytes_max + 1_MiB;
-inline constexpr std::size_t segment_bytes_least = 4_KiB;
+inline constexpr std::size_t segment_bytes_floor = 4_KiB;
 
 // Segment sizes double from `least` to `most`, so that an empty store stays small and a busy one rarely rotates.
 class SegmentSizes {
@@ -23,7 +23,7 @@ public:
         limit(cap);
     }
 
-    void limit(std::size_t cap) noexcept { cap_ = std::max(cap, segment_bytes_least); }
+    void limit(std::size_t cap) noexcept { cap_ = std::max(cap, segment_bytes_floor); }
 
     // Returns the size of the next segment, which must hold `needed` bytes. A frame that exceeds the usual size gets a
     // segment just large enough for it.

@@ -11,7 +11,7 @@ KVILT_DECL bool SegmentSizes::too_many(std::size_t count, std::size_t bytes) con
 }
 
 KVILT_DECL Result<void> SegmentSizes::validate(std::size_t least, std::size_t most, const char* policy) {
-    if (least < segment_bytes_least)
+    if (least < segment_bytes_floor)
         return failure(Errc::invalid_option, policy, "segment_bytes_min must be at least 4 KiB");
     if (most < least)
         return failure(Errc::invalid_option, policy, "segment_bytes_max must not be below segment_bytes_min");

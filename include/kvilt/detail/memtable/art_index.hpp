@@ -169,28 +169,28 @@ private:
     }
 
     // Stores `record` in a slot that is empty or holds the record `existing`.
-    LogRecord* put_in_slot(Slot& slot, Node* owner, LogRecord* present, LogRecord* record, std::size_t from) {
+    LogRecord* put_in_slot(Slot& slot, Node* owner, LogRecord* existing, LogRecord* record, std::size_t from) {
         const Bytes key = record->key();
-        if (present != nullptr) {
-            const Bytes other = present->key();
+        if (existing != nullptr) {
+            const Bytes other = existing->key();
             const std::size_t differs = first_difference(key, other, from);
             if (differs < key.size() || differs < other.size()) {
-                split_path(slot, differs, Ref(present), differs < other.size() ? byte_at(other, differs) : -1, record);
+                split_path(slot, differs, Ref(existing), differs < other.size() ? byte_at(other, differs) : -1, record);
                 return nullptr;
             }
         }
-        record->set_older(present);
+        record->set_older(existing);
         slot.store(Ref(record), std::memory_order_release);
-        if (present == nullptr) {
+        if (existing == nullptr) {
             if (owner != nullptr) ++owner->live;
             count_.store(count() + 1, std::memory_order_relaxed);
         }
-        return present;
+        return existing;
     }
 
     // Inserts a node between `slot` and its contents, because the new key diverges from the existing keys at `depth`.
     // `other_byte` is their byte at that position, or -1 if the existing key ends there.
-    void split_path(Slot& slot, std::size_t depth, Ref present, int other_byte, LogRecord* record) {
+    void split_path(Slot& slot, std::size_t depth, Ref existing, int other_byte, LogRecord* record) {
         Node& node = make(ArtKind::four, static_cast<std::uint32_t>(depth), Node::tail(record->key().substr(0, depth)));
         const auto enter = [&node](int byte, Ref entry) {
             if (byte < 0)
@@ -199,7 +199,7 @@ private:
                 static_cast<Art4<Threads>&>(node).add(static_cast<std::uint8_t>(byte), entry);
         };
         const Bytes key = record->key();
-        enter(other_byte, present);
+        enter(other_byte, existing);
         enter(depth < key.size() ? byte_at(key, depth) : -1, Ref(record));
         node.live = 2;
         publish(slot, node, record);

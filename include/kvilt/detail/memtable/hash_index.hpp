@@ -71,10 +71,10 @@ public:
         const std::uint64_t hash = hash_of(key);
         BucketRef bucket = bucket_of(hash);
         if (const auto place = bucket.find(hash, key); place.slot != nullptr) {
-            LogRecord* const former = place.word.record();
-            record->set_older(former);
+            LogRecord* const previous = place.word.record();
+            record->set_older(previous);
             place.slot->store(place.word.with(record), std::memory_order_release);
-            return former;
+            return previous;
         }
         while (bucket.bucket()->used >= bucket.used_max()) bucket = make_room(bucket, hash);
         record->set_older(nullptr);

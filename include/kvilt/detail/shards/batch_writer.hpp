@@ -147,7 +147,7 @@ private:
             for (std::size_t part = 0; part < parts.size(); ++part) {
                 if (part == failed) continue;
                 engine::State<P>& state = shards_[parts[part].shard]->state();
-                state.health.refuse_writes_after(committed.error());
+                state.health.reject_writes_after(committed.error());
                 if constexpr (P::durable)
                     if (part < failed) state.log->roll_back(staged[part].frame.position, committed.error());
                 writer_of(parts[part]).unstage(staged[part]);

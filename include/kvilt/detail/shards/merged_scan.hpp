@@ -37,30 +37,30 @@ private:
             if (gap) scans_[scan].seek(*gap);
             if (kvilt::detail::step(scans_[scan], direction))
                 heap_.push_back(scan);
-            else if (!ended_well(scan))
+            else if (!check_status(scan))
                 return false;
         }
-        for (std::size_t at = heap_.size() / 2; at-- > 0;) sink(at);
+        for (std::size_t at = heap_.size() / 2; at-- > 0;) sift_down(at);
         return !heap_.empty();
     }
 
     bool advance(Direction direction) {
         const std::size_t scan = heap_.front();
         if (!kvilt::detail::step(scans_[scan], direction)) {
-            if (!ended_well(scan)) return false;
+            if (!check_status(scan)) return false;
             heap_.front() = heap_.back();
             heap_.pop_back();
         }
-        sink(0);
+        sift_down(0);
         return !heap_.empty();
     }
 
-    bool ended_well(std::size_t scan) {
+    bool check_status(std::size_t scan) {
         status_ = scans_[scan].status();
         return status_.has_value();
     }
 
-    void sink(std::size_t at) {
+    void sift_down(std::size_t at) {
         for (;;) {
             std::size_t first = at;
             for (std::size_t child = 2 * at + 1; child <= 2 * at + 2 && child < heap_.size(); ++child)

@@ -121,7 +121,8 @@ private:
                 if (readable) shard.parts.push_back({frame.position, before, std::move(*parsed)});
             });
             if (readable) return {};
-            return failure(Errc::corruption, "open store", "a batch names shards that " + disk_.directory + " has not");
+            return failure(Errc::corruption, "open store",
+                           "a batch refers to shards that " + disk_.directory + " does not have");
         });
     }
 

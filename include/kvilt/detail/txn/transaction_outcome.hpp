@@ -63,8 +63,8 @@ struct HasClearOutcome {
 template <class E, class Others>
 struct JoinedError {
     static_assert(std::same_as<Others, Error> || std::same_as<Others, std::variant<E, Error>>,
-                  "kvilt: the function of transact() returns two error types of its own. Return "
-                  "std::expected<T, YourError> with one.");
+                  "kvilt: the function passed to transact() returns two different custom error types. Return "
+                  "std::expected<T, YourError> with a single error type.");
     using type = std::variant<E, Error>;
 };
 template <class Others>
@@ -95,15 +95,15 @@ template <class T>
 concept IsContainer = requires { typename T::const_iterator; };
 
 template <class T>
-inline constexpr bool is_yes_or_no = std::same_as<T, bool>;
+inline constexpr bool is_bool_like = std::same_as<T, bool>;
 template <class T>
-inline constexpr bool is_yes_or_no<std::optional<T>> = true;
+inline constexpr bool is_bool_like<std::optional<T>> = true;
 
 // The return type of transact(). It is an Answer if the value could be mistaken for the success of the call, an
 // OwningResult if the value is a container (so that a range-based for loop over it is safe), and otherwise the plain
 // outcome.
 template <class Returned, class Outcome = typename OutcomeOf<Returned>::type, class T = typename Outcome::value_type>
-using TransactResult = std::conditional_t<is_yes_or_no<T>, Answer<T, typename Outcome::error_type>,
+using TransactResult = std::conditional_t<is_bool_like<T>, Answer<T, typename Outcome::error_type>,
                                           std::conditional_t<std::same_as<Returned, OwningResult<T>> || IsContainer<T>,
                                                              OwningResult<T, typename Outcome::error_type>, Outcome>>;
 

@@ -9,9 +9,9 @@ namespace kvilt::detail {
 
 KVILT_DECL std::unexpected<Error> too_many_conflicts(std::size_t attempts) {
     return failure(Errc::conflict, "transact",
-                   "other writes have changed what the function had read, " + std::to_string(attempts) +
-                       " times: make it shorter, let it read less, or raise .attempts_max; and write only through its "
-                       "argument, as in t.in(map).put(key, value)");
+                   "concurrent writes changed the data that the transaction read in all " + std::to_string(attempts) +
+                       " attempts: make it shorter, read less, or raise .attempts_max; also check that it writes only "
+                       "through its argument, as in t.in(map).put(key, value)");
 }
 
 } // namespace kvilt::detail

@@ -88,7 +88,9 @@ public:
     Result<void> apply(const Batch& batch) {
         KVILT_TRY(batch.check());
         if (batch.erases_ranges())
-            return failure(Errc::invalid_argument, "transact", "a transaction erases the keys of a range one by one");
+            return failure(
+                Errc::invalid_argument, "transact",
+                "a batch that erases a range cannot be applied in a transaction; erase the keys individually");
         ++unfinished_batches_;
         batch.for_each([this](const LogRecord& record) {
             write(record.key(), record.kind() == Kind::put ? std::optional(record.value()) : std::nullopt,
@@ -118,8 +120,8 @@ public:
     Result<Batch> batch() const {
         if (unfinished_batches_ != 0)
             return failure(Errc::invalid_argument, "transact",
-                           "an exception has interrupted the write of a row, and the function has caught it: let it "
-                           "propagate, and run the transaction again");
+                           "the transaction function caught an exception that interrupted a row write: let the "
+                           "exception propagate, then run the transaction again");
         Batch batch;
         for (const auto& [key, versions] : writes_) {
             const Write& write = versions.front();

@@ -324,7 +324,7 @@ TEST_CASE("a ring opens although the overdue compaction of a node meets damage, 
         (void)store.close();
     }
     Careful store = open(world, 3);
-    REQUIRE(problems(store).contains("damage keeps it from reclaiming space"));
+    REQUIRE(problems(store).contains("damaged files prevent it from reclaiming space"));
     for (int n = 0; n < keys; ++n) REQUIRE(store.get(key(n)).value() == value(n));
     store.cluster().crash(NodeId{1}).value();
     store.cluster().start(NodeId{1}).value();

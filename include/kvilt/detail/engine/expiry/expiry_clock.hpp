@@ -40,7 +40,7 @@ public:
             KVILT_TRY_ASSIGN(stored, read(**file, directory));
             exact_ = stored_.time = stored.time;
             boot_id_ = clock_->boot_id();
-            if (stored.boot_id != 0 && stored.boot_id == boot_id_) go_on(stored);
+            if (stored.boot_id != 0 && stored.boot_id == boot_id_) resume_from(stored);
             if (!read_only && (*file)->has_other_links())
                 KVILT_TRY(create_file(files, directory)); // a hard-linked copy of the store needs its own file
             else if (!read_only)
@@ -129,7 +129,7 @@ private:
 
     // Resumes from the state of a killed process. If the monotonic clock turns out to have a different origin, the
     // error is at most `ahead_us`.
-    void go_on(const Stored& stored) noexcept {
+    void resume_from(const Stored& stored) noexcept {
         stored_ = stored;
         ticks_ = to_us(clock_->monotonic_time());
         exact_ = std::clamp(stored.at_boot + ticks_, stored.time - std::min(stored.time, ahead_us), stored.time);
@@ -169,7 +169,7 @@ private:
         }
         if (latest.time != 0) return latest;
         return failure(Errc::corruption, "open store",
-                       directory + file_name + " is damaged; if the clock of the system is right, remove this file");
+                       directory + file_name + " is damaged; if the system clock is correct, remove this file");
     }
 
     static Result<std::unique_ptr<File>> write_new_file(FileSystem& files, const std::string& directory,

@@ -177,19 +177,19 @@ public:
 
     // Handles a write that failed with `error`. Returns false if a retry may succeed, either after release() or, for an
     // erase, after clean_all(). Otherwise returns the error.
-    [[gnu::noinline, gnu::cold]] Result<bool> without_room(Error error, bool grows) {
-        if (P::durable && error == Errc::full && (has_scanned() || (!grows && can_gain()))) return false;
+    [[gnu::noinline, gnu::cold]] Result<bool> handle_no_room(Error error, bool grows) {
+        if (P::durable && error == Errc::full && (has_scanned() || (!grows && can_reclaim()))) return false;
         return std::unexpected(std::move(error));
     }
 
 private:
-    bool can_gain() noexcept { return order_.can_gain(state_.published.load(), *state_.log); }
+    bool can_reclaim() noexcept { return order_.can_reclaim(state_.published.load(), *state_.log); }
 
     [[gnu::noinline]] Result<void> clean_and_make_room(std::size_t body_bytes, bool grows) {
         if (appended_bytes_ >= check_bytes) {
             sweep_ranges(512);
             const std::size_t bytes = std::exchange(appended_bytes_, 0);
-            if (sizes_.over(sizes_.limit()) || (device_full_ && can_gain())) {
+            if (sizes_.over(sizes_.limit()) || (device_full_ && can_reclaim())) {
                 auto cleaned = step(sizes_.bytes_to_scan(bytes));
                 // An erase can proceed without cleaning, provided that there is room for its tombstone.
                 if (!cleaned && (grows || cleaned.error() != Errc::full)) return cleaned;
@@ -211,9 +211,9 @@ private:
     // be in place first.
     bool continue_reopened(std::size_t body_bytes) {
         if (state_.log->room() < body_bytes || body_bytes > sizes_.small_bytes_max()) return false;
-        const std::size_t whole = sizes_.ballast_bytes();
+        const std::size_t whole = sizes_.reserve_bytes();
         if (!state_.reserved_space.reserve(whole, state_.disk, *state_.log)) return false;
-        ballast_bytes_ = whole;
+        reserve_bytes_ = whole;
         frame_bytes_max_ = sizes_.small_bytes_max();
         last_begun_ = state_.log->active();
         return true;
@@ -231,7 +231,7 @@ private:
             std::max(body_bytes, sizes_.segment_bytes()) + FileHeader::bytes + Frame::header_bytes;
         if (wanted > budget)
             return failure(Errc::full, "write",
-                           "a record of " + std::to_string(body_bytes) + " bytes does not fit into a cache of " +
+                           "a record of " + std::to_string(body_bytes) + " bytes does not fit in a cache of " +
                                std::to_string(budget) + " bytes; raise .memtable.bytes_max");
         for (std::size_t left = 2 * state_.log->segments().size(); left > 0 && sizes_.over(budget - wanted); --left)
             KVILT_TRY(step(sizes_.segment_bytes()));
@@ -253,7 +253,7 @@ public:
         const auto used = state_.log->segments();
         reserve_for_free();
         if constexpr (P::durable)
-            KVILT_TRY(begin_beside_ballast(body_bytes, use));
+            KVILT_TRY(begin_segment_with_reserve(body_bytes, use));
         else
             KVILT_TRY(begin_segment(body_bytes, sizes_.segment_bytes()));
         const bool alone = body_bytes > sizes_.small_bytes_max();
@@ -270,11 +270,11 @@ private:
     }
 
     // Starts a segment. Only operations that free space may draw on the reserve.
-    Result<void> begin_beside_ballast(std::size_t body_bytes, ReservedSpaceUse use) {
-        if (use == ReservedSpaceUse::puts || ballast_bytes_ == 0) {
-            const std::size_t whole = sizes_.ballast_bytes();
+    Result<void> begin_segment_with_reserve(std::size_t body_bytes, ReservedSpaceUse use) {
+        if (use == ReservedSpaceUse::puts || reserve_bytes_ == 0) {
+            const std::size_t whole = sizes_.reserve_bytes();
             if (auto kept = state_.reserved_space.reserve(whole, state_.disk, *state_.log))
-                ballast_bytes_ = whole;
+                reserve_bytes_ = whole;
             else if (use == ReservedSpaceUse::puts)
                 return kept;
         }
@@ -283,7 +283,7 @@ private:
             device_full_ = false;
             return {};
         }
-        const std::size_t left = use == ReservedSpaceUse::erases ? ballast_bytes_ / 4 * 3 : 0;
+        const std::size_t left = use == ReservedSpaceUse::erases ? reserve_bytes_ / 4 * 3 : 0;
         KVILT_TRY(state_.reserved_space.reserve(left, state_.disk, *state_.log));
         auto begun = begin_segment(body_bytes, sizes_.segment_bytes());
         if (begun || begun.error() != Errc::full) return begun;
@@ -291,7 +291,7 @@ private:
         state_.reserved_space.shrink(left, state_.disk, *state_.log);
         begun = begin_segment(body_bytes, sizes_.segment_bytes());
         if (begun || begun.error() != Errc::full) return begun;
-        return begin_segment(body_bytes, sizes_.ballast_bytes() / 8);
+        return begin_segment(body_bytes, sizes_.reserve_bytes() / 8);
     }
 
     bool choose_victim() {
@@ -463,7 +463,7 @@ private:
     std::vector<SegmentNumber> scanned_{};
     std::size_t frame_bytes_max_ = 0; // largest frame that the active segment accepts
     bool device_full_ = false;        // set until a put can start a segment again
-    std::size_t ballast_bytes_ = 0;   // reserve that puts must leave; 0 if it has not been allocated since open
+    std::size_t reserve_bytes_ = 0;   // reserve that puts must leave; 0 if it has not been allocated since open
 };
 
 } // namespace kvilt::engine

@@ -40,7 +40,7 @@ public:
     // Returns true if cleaning could reclaim anything. Once every segment has been cleaned, only a new write can create
     // garbage. Without this check, a program that retries a failed put on a full device would copy the log repeatedly.
     template <class Log>
-    bool can_gain(Sequence published, const Log& log) noexcept {
+    bool can_reclaim(Sequence published, const Log& log) noexcept {
         if (std::exchange(published_, published) != published) written_until_ = log.next_number();
         return cleaned_up_to_ + 1 < written_until_;
     }
@@ -64,7 +64,7 @@ private:
 
     std::vector<Requeued> requeued_{};
     SegmentNumber cleaned_up_to_ = 0;
-    Sequence published_ = 0;          // as of the last call to can_gain()
+    Sequence published_ = 0;          // as of the last call to can_reclaim()
     SegmentNumber written_until_ = 0; // all writes up to published_ are in segments below this number
 };
 

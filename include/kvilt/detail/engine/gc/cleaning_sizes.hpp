@@ -23,9 +23,9 @@ public:
     std::size_t large_bytes_min() const noexcept { return 16 * first_segment_bytes(); }
     // The segment size for a small store. It is larger on disk, because freeing a segment costs two device syncs
     // regardless of its size.
-    std::size_t least_segment_bytes() const noexcept { return P::durable ? large_bytes_min() : first_segment_bytes(); }
+    std::size_t base_segment_bytes() const noexcept { return P::durable ? large_bytes_min() : first_segment_bytes(); }
     // The fixed allowance, on top of 1.75 times the live data, that a store may use before cleaning starts.
-    std::size_t slack_bytes() const noexcept { return least_segment_bytes() * (P::durable ? 2 : 4); }
+    std::size_t slack_bytes() const noexcept { return base_segment_bytes() * (P::durable ? 2 : 4); }
 
     // Excludes cleaned segments that are about to be freed. Counting them would only make the cleaner move the same
     // records again.
@@ -71,7 +71,7 @@ public:
         if (budget == 0 || used <= budget) return {};
         return failure(Errc::full, "write",
                        "the memory budget of " + std::to_string(budget) +
-                           " bytes is used up; erase keys, release snapshots, or raise .memory_bytes_max");
+                           " bytes is exhausted; erase keys, release snapshots, or raise .memory_bytes_max");
     }
 
     // Segments are limited to a sixteenth of the live data, because up to one whole segment may be unused space.
@@ -79,14 +79,14 @@ public:
         if constexpr (P::evicting)
             return state_.options.memtable.bytes_max / 16;
         else
-            return std::max(least_segment_bytes(), state_.live_bytes / 16);
+            return std::max(base_segment_bytes(), state_.live_bytes / 16);
     }
 
     std::size_t small_bytes_max() const noexcept { return std::max(large_bytes_min() - 1, state_.live_bytes / 64); }
 
     // The reserve is twice the segment size, which is enough to copy a segment even after erases have used a quarter of
     // it. A young store needs less, because its next segment is at most twice as large as its largest so far.
-    std::size_t ballast_bytes() const {
+    std::size_t reserve_bytes() const {
         if constexpr (P::durable) {
             if (state_.options.log.spare_bytes_max == 0) return 0;
             std::size_t largest = first_segment_bytes() / 2;

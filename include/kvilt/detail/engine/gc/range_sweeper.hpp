@@ -43,7 +43,7 @@ public:
 
     // Examines roughly `records` records. Returns true if more work is ready. Throws std::bad_alloc.
     bool sweep(std::size_t records) {
-        for (; due(); records -= std::min(records, look())) // look() returns at least 1
+        for (; due(); records -= std::min(records, sweep_step())) // sweep_step() returns at least 1
             if (records == 0) return true;
         return false;
     }
@@ -88,7 +88,7 @@ private:
     }
 
     // Sweeps the next group of keys in the oldest tombstone's range. Returns the number of keys plus one.
-    std::size_t look() {
+    std::size_t sweep_step() {
         const RangeTombstone& tombstone = oldest();
         std::array<LogRecord*, 64> heads;
         std::size_t count = 0;

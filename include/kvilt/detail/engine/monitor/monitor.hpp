@@ -183,7 +183,7 @@ struct MonitorOf<P> {
             const bool healthy = state.health.healthy();
             if (read_only_.exchange(!healthy) == !healthy) return;
             add(state, {.kind = healthy ? EventKind::resumed : EventKind::read_only}, [&](Event& event) {
-                if (auto refusal = state.health.check_writable(); !refusal) event.message = refusal.error().subject;
+                if (auto writable = state.health.check_writable(); !writable) event.message = writable.error().subject;
             });
         }
 

@@ -83,7 +83,7 @@ public:
             cut += engine.state().counters.bytes_cut.load();
         });
         if (cut != 0)
-            event.message = "a crash had left " + std::to_string(cut) + " bytes at the end of the log half-written";
+            event.message = "recovery discarded " + std::to_string(cut) + " half-written bytes at the end of the log";
         monitor->add(std::move(event), [](Event&) {});
         monitor->deliver();
         return backend;
@@ -148,7 +148,8 @@ public:
     }
     Result<void> check_may_close() const {
         if (!monitor().in_hook()) return local_->check_may_close();
-        return failure(Errc::invalid_argument, "close store", "its event hook has called this; close it later");
+        return failure(Errc::invalid_argument, "close store",
+                       "a store cannot be closed from its own event hook; close it later");
     }
 
     // ---- calls that are forwarded without timing

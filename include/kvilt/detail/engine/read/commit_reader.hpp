@@ -24,7 +24,7 @@ struct HistoryPosition {
 // Returns the position just after the last commit that `snapshot` sees. `end` must be a log end position that was read
 // before the snapshot was taken.
 template <class P>
-HistoryPosition present_position(Engine<P>& engine, LogPosition end, Sequence snapshot) {
+HistoryPosition current_position(Engine<P>& engine, LogPosition end, Sequence snapshot) {
     return {engine.state().log->history().timeline().id, snapshot, end};
 }
 
@@ -42,7 +42,7 @@ std::vector<Sequence> last_sequences(Local& backend) {
 }
 
 [[gnu::cold]] inline std::unexpected<Error> history_gap(const std::string& why) {
-    return failure(Errc::gap, "read changes", why + "; copy the store anew with kvilt::copy_and_subscribe()");
+    return failure(Errc::gap, "read changes", why + "; take a fresh copy with kvilt::copy_and_subscribe()");
 }
 
 // Not thread-safe. It holds no lock or epoch pin, so it never blocks the store, but it does keep its current segment
@@ -79,7 +79,7 @@ public:
             if (!frame)
                 return history_gap("segment " + std::to_string(position_.log.number) +
                                    " has no valid frame at offset " + std::to_string(position_.log.offset));
-            KVILT_TRY(look_at(*frame));
+            KVILT_TRY(examine(*frame));
         }
         return frame_ ? &*frame_ : nullptr;
     }
@@ -107,7 +107,7 @@ private:
 
     // Stores the frame in frame_ if it contains new commits, and skips it otherwise. The cleaner's copies are never
     // new.
-    Result<void> look_at(const Frame& frame) {
+    Result<void> examine(const Frame& frame) {
         Sequence lowest = 0;
         bool descriptor = frame.kind == FrameKind::part;
         highest_ = 0;
@@ -124,7 +124,7 @@ private:
         case FrameKind::seal:
             break;
         default: // a newer frame kind, which subscribers must not silently skip
-            return history_gap("the log has a change that this program cannot show");
+            return history_gap("the log contains a kind of change that this version does not support");
         }
         if (highest_ <= position_.seen) {
             position_.log.offset = static_cast<std::uint32_t>(frame.end());
@@ -137,7 +137,7 @@ private:
 
     std::unexpected<Error> missing() const {
         return history_gap(
-            "the changes after number " + std::to_string(position_.seen) +
+            "the changes after sequence " + std::to_string(position_.seen) +
             " are not in the history: they were loaded in bulk, or the history is too short for this subscriber");
     }
 

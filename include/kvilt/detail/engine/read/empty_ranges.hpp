@@ -80,30 +80,30 @@ public:
     [[gnu::noinline]] void extend(const std::string& from, const std::string& to, const Moment& now) {
         const detail::MutexLock lock(mutex_);
         const Place first = first_ending_above(from);
-        Place behind = first;
+        Place past_last = first;
         Moment oldest = now;
         Moment newest = now; // another reader may have used a later time
-        for (; behind != ranges_.end() && behind->first < to; ++behind) {
-            oldest = oldest.earliest(behind->second.since);
-            newest = newest.latest(behind->second.since);
+        for (; past_last != ranges_.end() && past_last->first < to; ++past_last) {
+            oldest = oldest.earliest(past_last->second.since);
+            newest = newest.latest(past_last->second.since);
         }
-        if (first == behind || snapshots_.any_between(oldest, newest)) {
+        if (first == past_last || snapshots_.any_between(oldest, newest)) {
             add(from, to, now);
         } else { // merge all overlapping ranges into one
-            const Place last = std::prev(behind);
+            const Place last = std::prev(past_last);
             End end{std::max(last->second.to, to), newest};
             if (first->first > from) {
-                ranges_.erase(first, behind);
+                ranges_.erase(first, past_last);
                 insert(from, std::move(end));
             } else {
-                ranges_.erase(std::next(first), behind);
+                ranges_.erase(std::next(first), past_last);
                 first->second = std::move(end);
             }
         }
         update_any();
     }
 
-    // Drops all ranges. Called when the range tombstone behind one of them is rolled back.
+    // Drops all ranges. Called when a range tombstone that created one of them is rolled back.
     void forget() noexcept {
         const detail::MutexLock lock(mutex_);
         ranges_.clear();

@@ -154,8 +154,8 @@ private:
             const Sequence at = state_.published.load(std::memory_order_acquire);
             if (head->sequence() <= at) [[likely]]
                 return head;
-            const LogRecord* former = head->visible(at);
-            if (state_.published.load(std::memory_order_acquire) < head->sequence()) return former;
+            const LogRecord* previous = head->visible(at);
+            if (state_.published.load(std::memory_order_acquire) < head->sequence()) return previous;
         }
     }
 

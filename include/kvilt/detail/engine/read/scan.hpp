@@ -121,7 +121,7 @@ private:
     using Held = std::conditional_t<stable_records(), Bytes, std::string>;
 
     // Compares the last eight bytes first, because adjacent keys usually share a prefix.
-    [[gnu::always_inline]] static bool same(Bytes a, Bytes b) noexcept {
+    [[gnu::always_inline]] static bool keys_equal(Bytes a, Bytes b) noexcept {
         if (a.size() != b.size()) return false;
         if (a.size() >= 8 && coding::load<std::uint64_t>(a.data() + a.size() - 8) !=
                                  coding::load<std::uint64_t>(b.data() + b.size() - 8))
@@ -250,7 +250,7 @@ private:
         const auto entered = state_->exclusive_use.enter();
         reads_.step();
         if (direction == Direction::backward) return next_backwards();
-        return pass(record_->key) && find_visible() && (shows(record_->cell) || skip_erased_keys());
+        return skip_key(record_->key) && find_visible() && (shows(record_->cell) || skip_erased_keys());
     }
 
     // A queue repeatedly asks for its first entry. To keep that fast, a scan starts after any known empty range and
@@ -322,7 +322,7 @@ private:
         std::size_t erased = 0;
         do {
             if (record_ != &hidden_ || erased != 0 || !skip_erased_range()) {
-                pass(record_->key);
+                skip_key(record_->key);
                 count_erased(erased);
             }
             if (!load()) return false;
@@ -345,12 +345,12 @@ private:
     [[gnu::always_inline]] bool shows(const Cell& cell) const noexcept { return state_->snapshots.shows(cell, at_); }
 
     // Moves past all versions of `key`, and returns the result of fetch().
-    [[gnu::always_inline]] bool pass(Bytes key) {
+    [[gnu::always_inline]] bool skip_key(Bytes key) {
         if constexpr (!stable_records()) key = key_ = key; // advancing may free the key's bytes
         do {
             merge_.next();
             if (!fetch()) return false;
-        } while (P::tables && same(record_->key, key));
+        } while (P::tables && keys_equal(record_->key, key));
         return true;
     }
 
@@ -372,7 +372,7 @@ private:
                     if (live && (P::Conflict::stamp_bytes != 0 || P::expires)) stamp_ = record.cell.stamp;
                 }
                 merge_.previous();
-            } while (merge_.valid() && same(merge_.record().key, key_));
+            } while (merge_.valid() && keys_equal(merge_.record().key, key_));
             if (!merge_.status()) return false;
             if (live) return true;
         }

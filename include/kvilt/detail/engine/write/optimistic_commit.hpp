@@ -100,10 +100,10 @@ public:
             const std::size_t steps_max = catch_ups < catch_ups_max ? steps_under_lock : ~std::size_t{0};
             Changes changes = Changes::none;
             const auto unchanged = [&]() -> Result<bool> {
-                changes = look(shards, [&](auto&... one) { return changes_since(one..., reads, steps_max); });
+                changes = check_shards(shards, [&](auto&... one) { return changes_since(one..., reads, steps_max); });
                 if (changes == Changes::none && conflicts_by_expiry(read_until)) changes = Changes::some;
                 if (changes != Changes::none) return false;
-                forget_snapshots();
+                release_snapshot();
                 admit_writers(); // the writer locks cover the rest, and others need not wait for the sync
                 return true;
             };
@@ -115,14 +115,14 @@ public:
             if (changes == Changes::none) return true;
             if (changes == Changes::more) {
                 ++catch_ups;
-                changes = look(shards, [&](auto&... one) { return changes_so_far(one..., reads); });
+                changes = check_shards(shards, [&](auto&... one) { return changes_so_far(one..., reads); });
             }
             if (changes == Changes::some) return false;
             if (changes != Changes::unknown) continue;
             if (++revalidations > 2) return false;
             if (revalidations == 2) hold_back_writers(revalidation_took);
             const kvilt::detail::WorkTimer timer;
-            KVILT_TRY_ASSIGN(same, move_snapshot(reads));
+            KVILT_TRY_ASSIGN(same, revalidate(reads));
             if (!same) return false;
             revalidation_took = timer.elapsed();
         }
@@ -204,14 +204,14 @@ private:
     }
 
     // Calls check(state, cursor, at) for the engine, or for each of `shards` until one of them reports changes.
-    template <class Look>
-    Changes look(const std::vector<std::size_t>& shards, Look look_at) {
+    template <class Check>
+    Changes check_shards(const std::vector<std::size_t>& shards, Check check) {
         if constexpr (!sharded) {
-            return look_at(state_of(0), start_->cursor, start_->at);
+            return check(state_of(0), start_->cursor, start_->at);
         } else {
             Changes changes = Changes::none;
             for (const std::size_t shard : shards) {
-                changes = look_at(state_of(shard), start_->cursor[shard], start_->at[shard]);
+                changes = check(state_of(shard), start_->cursor[shard], start_->at[shard]);
                 if (changes != Changes::none) break;
             }
             return changes;
@@ -219,7 +219,7 @@ private:
     }
 
     // Releases the snapshot early, so that this commit does not have to preserve the versions that it overwrites.
-    void forget_snapshots() noexcept {
+    void release_snapshot() noexcept {
         if constexpr (!sharded)
             state_of(0).snapshots.release(start_->at);
         else
@@ -230,7 +230,7 @@ private:
 
     // Revalidates a transaction that ran for so long that the log no longer has every commit since its snapshot.
     // Repeats all reads at a new snapshot. If the results match, adopts that snapshot and returns true.
-    Result<bool> move_snapshot(const ReadSet& reads) {
+    Result<bool> revalidate(const ReadSet& reads) {
         OptimisticCommit later(backend_);
         later.snapshot();
         for (const std::string& key : reads.keys()) {
@@ -260,17 +260,17 @@ private:
     Result<bool> same_range(const ReadSet::Place& place, const Range& range, const ReadPoint& later) const {
         if constexpr (sharded)
             if (place.shard)
-                return same_pairs(backend_.shard_cursor(*place.shard, range, {&start_->at}),
-                                  backend_.shard_cursor(*place.shard, range, {&later}));
+                return same_entries(backend_.shard_cursor(*place.shard, range, {&start_->at}),
+                                    backend_.shard_cursor(*place.shard, range, {&later}));
         if constexpr (Provides<Local, Capability::ordered_placement>)
-            return same_pairs(backend_.cursor(range, {&start_->at}, place.rows),
-                              backend_.cursor(range, {&later}, place.rows));
+            return same_entries(backend_.cursor(range, {&start_->at}, place.rows),
+                                backend_.cursor(range, {&later}, place.rows));
         else
             return true; // unreachable: these shards cannot be scanned as a whole
     }
 
     template <class Scan>
-    static Result<bool> same_pairs(Scan before, Scan after) {
+    static Result<bool> same_entries(Scan before, Scan after) {
         bool same = true;
         for (bool more = true; more && same;) {
             more = before.next();

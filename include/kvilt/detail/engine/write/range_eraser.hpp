@@ -51,7 +51,7 @@ private:
     // Every range tombstone slows down later reads and range erases, and causes maintenance to rewrite files. Programs
     // often erase thousands of small ranges in a row, so a range tombstone is used only if it covers more keys than
     // both this limit and the number of live range tombstones.
-    static constexpr std::size_t keys_least = 64;
+    static constexpr std::size_t range_tombstone_keys_min = 64;
 
     static CommitCursor begin(const State<P>& state) {
         CommitCursor now = CommitCursor::at(state.log->end());
@@ -70,7 +70,7 @@ private:
     }
 
     Result<bool> find_few(Engine& engine) {
-        const std::size_t keys_max = std::max(keys_least, live_tombstones(engine.state()));
+        const std::size_t keys_max = std::max(range_tombstone_keys_min, live_tombstones(engine.state()));
         for (const RangeTombstone& one : ranges_) {
             auto scan =
                 engine.cursor({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}, {}, KeySpace::all);

@@ -23,8 +23,8 @@ public:
     //   decide(const Record*, Cell&) -> Decision   gets null for an absent key; the cell may point into the record
     //
     // Both callbacks run under the writer lock, may run more than once, and must not call back into the engine.
-    template <class Look, class Decide>
-    Result<bool> update(Bytes key, const WriteOptions& options, Look&& needs_current, Decide&& decide,
+    template <class NeedsCurrent, class Decide>
+    Result<bool> update(Bytes key, const WriteOptions& options, NeedsCurrent&& needs_current, Decide&& decide,
                         SyncBy sync_by = SyncBy::commit) {
         // The frame size is not known until the lookup, and the new cell may point to bytes that are valid only during
         // it. The prepare step therefore does all the work, and the other two steps just report its outcome.
@@ -59,7 +59,7 @@ private:
         const typename Engine<P>::Pin pin(state_.epochs);
         bool found = false;
         Result<void> appended;
-        const auto append_to = [&](const Record* present) { appended = append(key, present, decide, outcome); };
+        const auto append_to = [&](const Record* current) { appended = append(key, current, decide, outcome); };
         KVILT_TRY(reader_.find_newest(pin, key, [&](const Record& record) {
             found = true;
             append_to(record.cell.kind == Kind::put ? &record : nullptr);
@@ -69,9 +69,9 @@ private:
     }
 
     template <class Decide>
-    [[gnu::always_inline]] Result<void> append(Bytes key, const Record* present, Decide& decide, Outcome& outcome) {
+    [[gnu::always_inline]] Result<void> append(Bytes key, const Record* current, Decide& decide, Outcome& outcome) {
         Record record{.key = key};
-        KVILT_TRY_ASSIGN(wanted, decide(present, record.cell));
+        KVILT_TRY_ASSIGN(wanted, decide(current, record.cell));
         if (!wanted) return {};
         KVILT_TRY(check_sizes(0, record.cell.value.size()));
         const std::size_t bytes = LogRecord::bytes_for(record);

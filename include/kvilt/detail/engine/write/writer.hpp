@@ -30,13 +30,13 @@ public:
 
     // Adds a tombstone to the set for the next publish(), and tells scans to skip its range. Throws std::bad_alloc.
     [[gnu::noinline]] void stage(const LogRecord& record) {
-        const RangeTombstonesPtr present = next_ != nullptr ? *tombstones_of(*next_) : published();
+        const RangeTombstonesPtr current = next_ != nullptr ? *tombstones_of(*next_) : published();
         const RangeTombstone added(record);
         const Sequence first_reader = std::min(state_.snapshots.oldest(), state_.published.load());
-        RangeTombstonesPtr set(present == nullptr ? new RangeTombstones(std::vector{added})
-                                                  : new RangeTombstones(*present, added, first_reader));
+        RangeTombstonesPtr set(current == nullptr ? new RangeTombstones(std::vector{added})
+                                                  : new RangeTombstones(*current, added, first_reader));
         state_.reserve_to_retire(0, 1);
-        if (next_ == nullptr) next_ = copy_of_present(); // the last step that may fail
+        if (next_ == nullptr) next_ = copy_current(); // the last step that may fail
         *tombstones_of(*next_) = std::move(set);
         if constexpr (P::ordered)
             if (!added.to.empty()) {
@@ -69,11 +69,11 @@ private:
 
     RangeTombstonesPtr published() const {
         if constexpr (P::tables) return state_.current_view().range_tombstones;
-        const RangeTombstonesPtr* const present = state_.range_tombstones();
-        return present == nullptr ? nullptr : *present;
+        const RangeTombstonesPtr* const current = state_.range_tombstones();
+        return current == nullptr ? nullptr : *current;
     }
 
-    std::unique_ptr<Next> copy_of_present() const {
+    std::unique_ptr<Next> copy_current() const {
         if constexpr (P::tables)
             return std::make_unique<SuperVersion<P>>(state_.current_view());
         else
@@ -125,7 +125,7 @@ public:
         } else {
             KVILT_TRY(state_.health.check_writable());
             if (auto made = cleaner_.make_room(body_bytes, grows); !made) [[unlikely]]
-                return cleaner_.without_room(std::move(made).error(), grows);
+                return cleaner_.handle_no_room(std::move(made).error(), grows);
             return true;
         }
     }
@@ -180,7 +180,7 @@ public:
         auto end = state_.log->commit(staged.frame.kind, staged.frame.records.size());
         if (!end) [[unlikely]] {
             unstage(staged);
-            state_.health.refuse_writes_after(end.error());
+            state_.health.reject_writes_after(end.error());
         }
         return end; // a second return statement would defeat NRVO on every write
     }
@@ -195,9 +195,9 @@ public:
         state_.published.store(state_.active->highest, std::memory_order_seq_cst);
         if constexpr (!P::tables) {
             if (!state_.snapshots.any() && state_.copies.bytes() == 0) [[likely]]
-                unlink_former(staged.frame);
+                unlink_older_versions(staged.frame);
             else
-                detach_former(staged.frame);
+                detach_older_versions(staged.frame);
         }
     }
 
@@ -220,12 +220,12 @@ public:
             if (record.kind() == Kind::range_tombstone) return record.roll_back();
             LogRecord* const head = index.find(record.key());
             if (head != nullptr && head->sequence() > staged.before) {
-                LogRecord* const former = head->older();
-                if constexpr (!P::tables) state_.uncount_live_bytes(*head, former);
-                if (former == nullptr)
+                LogRecord* const previous = head->older();
+                if constexpr (!P::tables) state_.uncount_live_bytes(*head, previous);
+                if (previous == nullptr)
                     index.erase(head);
                 else
-                    index.replace(head, former);
+                    index.replace(head, previous);
             }
             record.roll_back();
         });
@@ -401,7 +401,7 @@ private:
     // new records. Doing this now is cheap because the records are in cache, whereas waiting for the next put would
     // dirty a page that was written back long ago. A reader that races with the unlink retries; see
     // Reader::newest_in().
-    void unlink_former(const Frame& frame) noexcept {
+    void unlink_older_versions(const Frame& frame) noexcept {
         frame.for_each([this](LogRecord& record) {
             record.set_older(nullptr);
             if (record.kind() == Kind::tombstone) cleaner_.drop_tombstone(record);
@@ -410,7 +410,7 @@ private:
 
     // Like unlink_older_versions(), but for when snapshots exist or have left version copies behind. A tombstone stays
     // in the index while it hides an older version.
-    [[gnu::noinline]] void detach_former(const Frame& frame) noexcept {
+    [[gnu::noinline]] void detach_older_versions(const Frame& frame) noexcept {
         for_each_indexed(frame, [this](LogRecord& record) {
             if (!cleaner_.is_newest(record)) return; // superseded later in this batch
             chains_.detach_older(record);
