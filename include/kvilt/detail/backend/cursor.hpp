@@ -51,7 +51,8 @@ template <class C>
     return cursor.prev();
 }
 
-// Returns the part of `range` that lies in `direction` from the gap just before `gap`, or all of it if `gap` is empty.
+// Returns the part of `range` that a pass in `direction` covers if it starts just before the key `gap`. If `gap` is
+// empty, returns the whole range.
 inline Range remainder(Range range, Direction direction, std::optional<Bytes> gap) {
     if (gap && direction == Direction::forward && *gap > range.from) range.from = *gap;
     if (gap && direction == Direction::backward && range.before_end(*gap)) range.to = *gap;

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 #include <atomic>
-#include <mutex> // has the clocks, and takes less time to compile than <chrono>
+#include <mutex> // provides the clocks, and compiles faster than <chrono>
 
 namespace kvilt::detail {
 

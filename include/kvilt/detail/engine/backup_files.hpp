@@ -73,7 +73,7 @@ KVILT_DECL std::uint64_t take_offset(std::string& path);
 struct BackupFile {
     std::string path{}; // relative to the backup
     std::uint64_t bytes = 0;
-    std::uint64_t hash = 0;   // ContentHash
+    std::uint64_t hash = 0;   // computed by ContentHash
     std::uint64_t origin = 0; // the backup that wrote the file; later backups hard-link to it
 };
 

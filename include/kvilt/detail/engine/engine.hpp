@@ -18,7 +18,7 @@
 
 #include <algorithm>
 #include <concepts>
-#include <condition_variable> // has the durations, and takes less time to compile than <chrono>
+#include <condition_variable> // provides the durations, and compiles faster than <chrono>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -669,7 +669,7 @@ private:
                 KVILT_TRY(maintenance_.maintainer().compact_all());
                 maintenance_.maintainer().release_spare_segments();
             }
-            maintenance_.wake(); // the worker checks the new tables
+            maintenance_.wake(); // the worker verifies the new SSTables
             return {};
         } else {
             const detail::MutexLock lock(state_->maintainer);
@@ -701,8 +701,7 @@ private:
     Result<void> flush_under_lock()
         requires P::tables
     {
-        KVILT_TRY(
-            maintenance_.maintainer().flush_all()); // flush first, because the number of frozen memtables is limited
+        KVILT_TRY(maintenance_.maintainer().flush_all()); // make room to freeze another memtable
         {
             const detail::MutexLock lock(state_->writer);
             KVILT_TRY(writer_.freeze());

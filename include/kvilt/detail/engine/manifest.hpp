@@ -84,7 +84,7 @@ public:
 private:
     static constexpr std::uint64_t spare_bytes = 8 << 10; // lets edits that free space succeed on a full device
     static constexpr std::uint32_t duplicate_frames = 1;  // a flag stored in the header's previous_end field
-    static constexpr std::string_view unfinished = "a checkpoint that is not finished\n"; // in CURRENT
+    static constexpr std::string_view unfinished = "a checkpoint that is not finished\n"; // stored in CURRENT
     static constexpr std::string_view backup = "a backup\n";
 
     // Returns the oldest format version that supports the features in `formats`.

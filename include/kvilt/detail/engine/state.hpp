@@ -155,8 +155,8 @@ struct State {
     State(const State&) = delete;
     State& operator=(const State&) = delete;
     ~State() {
-        const std::unique_ptr<SuperVersion<P>> last(
-            view.load()); // the worker has stopped and all readers have finished
+        // The worker has stopped and all readers have finished.
+        const std::unique_ptr<SuperVersion<P>> last(view.load());
         while (last != nullptr && last->active != nullptr)
             delete std::exchange(last->active, last->older(last->active));
         delete range_tombstones_.load();
@@ -166,8 +166,8 @@ struct State {
     detail::CreatorProcess creator{};
     [[no_unique_address]] StoreDirectoryOf<P> disk{};
     ShardGroup* shard_group = nullptr; // null for a store with one shard
-    std::shared_ptr<void>
-        collections_in_use{}; // see detail/collections/schema/collections_in_use.hpp; created on first use
+    // Created on first use; see detail/collections/schema/collections_in_use.hpp.
+    std::shared_ptr<void> collections_in_use{};
     Health<Threads> health{};
     [[no_unique_address]] mutable typename MonitorOf<P>::type monitor{};
     typename MonitoredSnapshotsOf<P, typename SnapshotsOf<P>::type>::type snapshots{};

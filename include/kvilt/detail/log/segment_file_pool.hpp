@@ -5,7 +5,7 @@
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/log/log_segment.hpp>
 #include <kvilt/detail/log/recovery_analysis.hpp>
-#include <kvilt/env/posix.hpp> // where a store opens by default
+#include <kvilt/env/posix.hpp> // the default environment
 #include <kvilt/log/options.hpp>
 
 namespace kvilt::log::detail {
@@ -74,7 +74,7 @@ public:
         return scan;
     }
 
-    // Marks a file that contains nothing of value for deletion.
+    // Queues an obsolete file for remove_leftovers().
     void add_leftover(std::string path) { leftovers_.push_back(std::move(path)); }
 
     // Call this only after the new manifest is durable. A file that cannot be deleted is retried on the next open.

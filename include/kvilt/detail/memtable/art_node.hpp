@@ -87,8 +87,7 @@ struct ArtSmall : ArtNode<Threads> {
     using typename ArtNode<Threads>::Ref;
     using typename ArtNode<Threads>::Slot;
 
-    std::array<typename Threads::template Atomic<std::uint64_t>, (Capacity + 7) / 8>
-        bytes{}; // key bytes, eight per word
+    std::array<typename Threads::template Atomic<std::uint64_t>, (Capacity + 7) / 8> bytes{}; // eight per word
     std::array<Slot, Capacity> children{};
 
     ArtSmall(std::uint32_t at, std::uint64_t last_shared) noexcept : ArtNode<Threads>(Kind, at, last_shared) {}

@@ -186,8 +186,8 @@ private:
 
     const Clock* clock_;
     typename Threads::template Atomic<Deadline> last_{0};
-    [[no_unique_address]] mutable detail::CheckedMutex<typename Threads::Mutex>
-        mutex_{}; // guards the fields below, once the clock has started
+    // Guards the fields below once the clock has started. open() and start() run before that, without the lock.
+    [[no_unique_address]] mutable detail::CheckedMutex<typename Threads::Mutex> mutex_{};
     Deadline exact_ = 0;
     std::uint64_t ticks_; // the monotonic time that corresponds to exact_
     Stored stored_{};

@@ -4,8 +4,8 @@
 //
 // 1. Segments are cleaned oldest first, so a tombstone is never freed before a version that it hides. CleaningOrder
 //    describes the one exception, and why it is safe.
-// 2. A record is live if the index points to it. Its copy keeps the original sequence number, so copying is invisible
-//    to readers, transactions and change feeds.
+// 2. A key's record is copied only if the index points to it. The copy keeps the original sequence number, so copying
+//    is invisible to readers, transactions and change feeds.
 // 3. In a durable log, each frame is verified before it is scanned. Otherwise a corrupt record could be copied under a
 //    fresh checksum, or a live record with a corrupt key could be mistaken for garbage.
 // 4. A durable segment is freed in three steps: the copies are synced, the manifest records the segment as free, and
@@ -99,8 +99,7 @@ public:
             copied_to = older_stay ? 0 : std::max(copied_to, order_.cleaned_up_to() + 1);
             sealed = unlisted_segments(state_, kept);
         }
-        if constexpr (!P::Threads::many)
-            state_.counters.stalls.fetch_add(1); // the writer itself has to wait for the sync
+        if constexpr (!P::Threads::many) state_.counters.stalls.fetch_add(1); // the writer waits for the sync
         // After the sync, every commit up to this sequence is durable, even if its records have left the log.
         const Sequence settled = state_.published.load();
         KVILT_TRY(state_.sync_log(copied_to));

@@ -62,8 +62,8 @@ public:
     static bool takes(const LogRecord& record) noexcept { return record.kind() == Kind::range_tombstone; }
 
     // Tells the cleaner whether to copy a range tombstone that it found in `segment`. Recovery needs the tombstone for
-    // as long as any record that it covers remains in the log. The cleaner can have copied such records forward only
-    // until they left the index, so the tombstone is obsolete once the cleaner has passed that segment.
+    // as long as any record that it covers remains in the log. The cleaner stops copying such records once they
+    // leave the index, so the tombstone is obsolete when the cleaner has passed SweptTombstone::until.
     bool needs(const LogRecord& tombstone, SegmentNumber segment) noexcept {
         if (!P::durable) return false;
         if (const RangeTombstonesPtr* const erased = state_.range_tombstones())

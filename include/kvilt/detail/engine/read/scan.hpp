@@ -273,8 +273,7 @@ private:
 
     // Records that every key from `from` up to the current key is erased or expired.
     void remember_empty_start(Bytes from) {
-        if (rows_ == KeySpace::user && first_byte(record_->key) >= first_byte(row_marker))
-            return; // hidden rows were skipped
+        if (rows_ == KeySpace::user && first_byte(record_->key) >= first_byte(row_marker)) return; // rows were skipped
         const std::unique_lock lock(state_->writer, std::try_to_lock);
         if (!lock || state_->published.load(std::memory_order_relaxed) != at_) return; // a newer key may exist
         if (state_->view.load(std::memory_order_relaxed) != view_) return; // a key may exist in a newer view

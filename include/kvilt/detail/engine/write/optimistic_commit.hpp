@@ -77,8 +77,7 @@ public:
             turns_.reserve(backend_.engine_count());
             for (std::size_t shard = 0; shard < backend_.engine_count(); ++shard) {
                 turns_.push_back(state_of(shard).gate.close(lease_factor * expected + lease_min));
-                const std::lock_guard passed(
-                    state_of(shard).writer); // wait for any writer that has already passed the gate
+                const std::lock_guard passed(state_of(shard).writer); // wait for writers already admitted
             }
         }
     }

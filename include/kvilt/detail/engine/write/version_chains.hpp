@@ -38,7 +38,7 @@ public:
         for (std::size_t left = mix(++prune_calls_) % (snapshots + 8) < 8 ? ~std::size_t{0} : 8; left > 0; --left) {
             LogRecord* const version = newer->older();
             if (version == nullptr) return;
-            if (oldest >= newer->sequence()) { // no snapshot sees anything older
+            if (oldest >= newer->sequence()) { // no snapshot needs an older version
                 newer->set_older(nullptr);
                 return drop_all(version);
             }

@@ -9,7 +9,7 @@
 
 #include <algorithm>
 #include <atomic>
-#include <condition_variable> // has the clocks, and takes less time to compile than <chrono>
+#include <condition_variable> // provides the clocks, and compiles faster than <chrono>
 #include <cstdint>
 #include <mutex>
 #include <utility>

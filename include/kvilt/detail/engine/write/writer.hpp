@@ -330,8 +330,7 @@ private:
     Result<void> rotate(std::size_t body_bytes) {
         if constexpr (P::durable)
             if (keeps_reserve()) {
-                state_.log->limit_segment_bytes(state_.options.memtable.bytes_max /
-                                                2); // undo the limit set by prepare_in_reserve()
+                state_.log->limit_segment_bytes(state_.options.memtable.bytes_max / 2); // undo prepare_in_reserve()
                 auto begun = fill_reserve();
                 if (begun) begun = add_segment(body_bytes);
                 device_full_.store(!begun && begun.error() == Errc::full);
