@@ -34,7 +34,8 @@ class SchemaHistory;
 //
 // Invariants:
 //   1. An entry changes only by compare-and-set, and every change increases its generation. Entries are never erased,
-//      so generations keep increasing across drops.
+//      so generations keep increasing across drops. (A replica's catalogue is instead overwritten with its source's,
+//      which breaks all fences.)
 //   2. A program records its schema in the entry before it writes a row, and rows are tagged with their schema (strings
 //      and user-encoded values have no tag). A reader that finds an unknown tag reloads the entry.
 //   3. A write carries the fence of the Definition that it was prepared for. If the entry has changed, the write fails

@@ -255,7 +255,7 @@ protected:
         }
     }
 
-    // For the converting constructors of Map and Table.
+    // Implements the converting constructors of Map and Table.
     template <class Other>
     static Rows from_same_store(const Rows<Value, Other>& other) {
         static_assert(std::same_as<S, Other>,

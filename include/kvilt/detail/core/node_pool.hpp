@@ -179,7 +179,7 @@ private:
         }
     }
 
-    // Adds fresh nodes of this size to its free list: one, or several if they are small.
+    // Adds new nodes of this size to the free list: one node, or several if they are small.
     void carve(std::size_t size_class) {
         const std::size_t node_bytes = class_bytes_[size_class];
         const std::size_t wanted = round_up(node_bytes, carve_bytes);

@@ -104,7 +104,7 @@ public:
                            "this version of kvilt does not recognize the store's key layout: use a newer version");
         }
         const Bytes layout = wanted == KeyLayout::terminated ? terminated_layout : plain_layout;
-        // Here the record only announces the store to others, so a user who cannot write it may still open the store.
+        // With a fixed layout, the record only announces the store to others, so failing to write it is not an error.
         if (!prefix.empty())
             if (const auto recorded = read(layout_key); recorded && !*recorded) static_cast<void>(record(layout));
         return result(layout);

@@ -75,7 +75,7 @@ struct CatalogueEntry {
     std::vector<CatalogueDefault> defaults{};
     std::string upgrader{};               // the signature of the program with an unpublished upgrade
     std::uint64_t staging = 0;            // the number of the staging area for migrated rows, or 0
-    std::vector<std::uint64_t> garbage{}; // numbers whose keys are still to be erased
+    std::vector<std::uint64_t> garbage{}; // numbers whose keys still have to be erased
 
     KVILT_DECL Stage stage() const noexcept;
     // Returns the position in `schemas`, or schemas.size() if there is no match.

@@ -20,7 +20,7 @@ struct MemberOf<Type Row::*> {
     using type = Type;
 };
 
-// The type of the member that a pointer such as &Order::user leads to.
+// The type of the field that a member pointer such as &Order::user refers to.
 template <auto member>
 using TypeOf = typename MemberOf<decltype(member)>::type;
 

@@ -46,7 +46,7 @@ Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
     return drop(catalogue, kind, name, {.backend = &erased, .erase = erase_number<>});
 }
 
-// Drops the indexes on exactly these fields that the program does not declare. Returns whether there were any.
+// Drops any index on exactly these fields, unless the program declares it. Returns whether an index was dropped.
 KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<std::string_view>& fields,
                                    const RowWork& work);
 

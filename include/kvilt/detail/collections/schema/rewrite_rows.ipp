@@ -180,7 +180,7 @@ Result<void> move_staged_rows(const RowWork& work, const Definition& table) {
 template <class Backend>
 Result<void> erase_number(const RowWork& work, std::uint64_t number) {
     Backend backend(*work.backend);
-    for (const Bytes marker : {row_marker, table_marker}) // a number belongs to one of them
+    for (const Bytes marker : {row_marker, table_marker}) // we do not know which marker the number uses
         for (std::size_t shard = 0; shard < backend.shard_count(); ++shard)
             KVILT_TRY(erase_rows_of_shard(backend, shard, prefix(row_prefix(number, marker))));
     return {};

@@ -214,7 +214,7 @@ private:
     Reply exchange(Waiter& waiter, const Server& server, Request& request, gpr_timespec until) {
         const Connection& connection = *server.connections[waiter.connection];
         Call call(connection.channel(), waiter.queue, connection.method(request.method), {.until = until});
-        // A server without a leader then refuses at once; else it would let us wait.
+        // Makes a server without a leader fail immediately instead of blocking the request.
         if (request.needs_leader) call.add("hasleader", Slice(grpc_slice_from_static_string("true")));
         if (request.method != Method::authenticate) add_token(call);
         call.start(request.message);
@@ -241,7 +241,7 @@ private:
         Request read = revision_request();
         const Result<Header> after = header_of(send_until(read, end));
         if (after && after->revision == before) return full;
-        if (after) revision_.store(after->revision); // a restore lowers it
+        if (after) revision_.store(after->revision); // restoring a backup can lower the revision
         return failure(Errc::unknown, request.operation,
                        "this write may have been executed, but " + full.error().subject);
     }

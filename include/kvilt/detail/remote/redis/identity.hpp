@@ -16,8 +16,9 @@ namespace kvilt::remote::redis {
 // The facts that identify a Redis deployment. Redis has no ID for a whole cluster or for a data set.
 struct Identity {
     bool is_cluster = false;
-    // Sorted. In a cluster, the IDs of all nodes, which survive restarts. For a single server, the run ID and the
-    // replication IDs, which a promoted replica shares with its previous primary. Empty if the user may not read them.
+    // Sorted. In a cluster, these are the IDs of all nodes, which survive restarts. For a standalone server, they are
+    // the run ID and the replication IDs, which a promoted replica shares with its old primary. Empty if the user lacks
+    // permission to read them.
     std::vector<std::string> ids{};
     // For a standalone server: its data directory or, failing that, the paths of its executable and config file.
     std::string installation{};
@@ -35,7 +36,7 @@ struct Identity {
 // A server's description of itself.
 struct ServerReport {
     Identity identity{};
-    std::vector<SlotRange> slots{}; // Empty for a single server.
+    std::vector<SlotRange> slots{}; // empty for a standalone server
 };
 
 // Obtains the ServerReport for one connection. It only reads, and works without the ACL category `@dangerous`.

@@ -64,8 +64,8 @@ inline bool has_type(const Reply& reply, ReplyType type) noexcept {
     return false;
 }
 
-// Returns the address that a server has announced, or nothing if no server can have it. An empty host stands for the
-// host of the announcing server.
+// Returns the address that a server has announced, or std::nullopt if it is invalid. An empty host means the host of
+// the announcing server.
 inline std::optional<Endpoint> announced_endpoint(Bytes host, std::int64_t port) {
     constexpr std::size_t host_bytes_max = 255; // the DNS limit
     if (port < 1 || port > 65'535 || host.size() > host_bytes_max || host.find('\0') != Bytes::npos)
@@ -86,11 +86,11 @@ inline std::optional<Endpoint> parse_redirection(const Reply& reply) {
 struct SlotRange {
     struct Node {
         Endpoint endpoint{};
-        std::string id{}; // Empty if a proxy omits it.
+        std::string id{}; // empty if a proxy omits it
     };
     std::size_t first = 0;
-    std::size_t last = 0;      // Inclusive, and less than `slot_count`.
-    std::vector<Node> nodes{}; // The primary, then its replicas. Never empty.
+    std::size_t last = 0;      // inclusive, and less than `slot_count`
+    std::vector<Node> nodes{}; // the primary, then its replicas; never empty
 };
 
 // Parses the reply to CLUSTER SLOTS. Returns nothing if it is malformed or assigns a slot twice.
