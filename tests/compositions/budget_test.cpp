@@ -72,7 +72,7 @@ void fill(std::size_t budget, std::uint64_t delay_us) {
 
 } // namespace
 
-TEST_CASE("a store with tables stays within its memory budget through fills, compactions and cached reads") {
+TEST_CASE("an LSM store stays within its memory budget under writes and cached reads") {
     // The first two types are also those of the crash simulations, which are compiled with this file.
     fill<Store<memtable::Art<>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Cached>>>(8_MiB,
                                                                                                                   0);
@@ -84,7 +84,7 @@ TEST_CASE("a store with tables stays within its memory budget through fills, com
     }
 }
 
-TEST_CASE("a store without tables refuses puts beyond its memory budget, and accepts them again after erases") {
+TEST_CASE("a store without SSTables rejects puts over its memory budget until keys are erased") {
     constexpr std::size_t budget = 4_MiB;
     MemoryWorld world;
     auto store =

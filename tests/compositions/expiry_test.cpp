@@ -27,47 +27,47 @@ void check(const typename S::Options& options) {
 
 } // namespace
 
-TEST_CASE("what has expired stays away in an LSM tree") {
+TEST_CASE("expired values never reappear in an LSM tree") {
     check<ExpiringTree>({.memtable = {.entries_max = 40},
                          .log = {.segment_bytes_min = 4_KiB},
                          .table = {.file_bytes_max = 4_KiB, .level_bytes_base = 8_KiB}});
 }
 
-TEST_CASE("what has expired stays away in an LSM tree without a log, with several runs and a worker") {
+TEST_CASE("expired values never reappear in a multi-run LSM tree with a worker and no WAL") {
     check<Expires<memtable::SkipList<threads::Many>, table::Lsm<compaction::Tiered>>>(
         {.memtable = {.entries_max = 40}, .table = {.file_bytes_max = 4_KiB, .level_bytes_base = 8_KiB}});
 }
 
-TEST_CASE("what has expired stays away in a log with a hash table") {
+TEST_CASE("expired values never reappear in a hash-indexed log") {
     check<ExpiringHashLog>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}});
 }
 
-TEST_CASE("what has expired stays away in a log with a worker") {
+TEST_CASE("expired values never reappear in a log with a worker") {
     check<SharedExpiringLog>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}});
 }
 
-TEST_CASE("what has expired stays away in memory") { check<Expires<memtable::Art<threads::Many>>>({}); }
+TEST_CASE("expired values never reappear in an in-memory store") { check<Expires<memtable::Art<threads::Many>>>({}); }
 
-TEST_CASE("what has expired stays away in a cache") { check<Expires<memtable::Cache<>>>({}); }
+TEST_CASE("expired values never reappear in a cache") { check<Expires<memtable::Cache<>>>({}); }
 
-TEST_CASE("what has expired stays away in hashed LSM trees") {
+TEST_CASE("expired values never reappear in hash-sharded LSM trees") {
     check<HashShards<ExpiringTree>>({.memtable = {.entries_max = 20},
                                      .log = {.segment_bytes_min = 4_KiB},
                                      .table = {.file_bytes_max = 4_KiB, .level_bytes_base = 8_KiB},
                                      .partition = {.shards = 3}});
 }
 
-TEST_CASE("what has expired stays away in hashed logs with workers and merged scans") {
+TEST_CASE("expired values never reappear in hash-sharded logs with workers and merged scans") {
     check<MergedShards<SharedExpiringLog>>(
         {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.shards = 3}});
 }
 
-TEST_CASE("what has expired stays away in shards in memory") {
+TEST_CASE("expired values never reappear in in-memory shards") {
     check<Expires<memtable::Art<threads::Many>, partition::Range>>({.partition = {.splits = {"2", "4"}}});
     check<Expires<memtable::Cache<>, partition::HashMod>>({.partition = {.shards = 3}});
 }
 
-TEST_CASE("a store that forgets how late it was is found out") {
+TEST_CASE("the checker catches a store whose expiry clock runs backwards") {
     std::size_t found = 0;
     for (std::uint64_t seed = 1; seed <= 5; ++seed)
         found +=

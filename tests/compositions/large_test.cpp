@@ -42,7 +42,7 @@ std::string long_key(std::size_t n) {
 
 } // namespace
 
-TEST_CASE("a value of 1 GiB can be put, read, flushed and read again after reopening") {
+TEST_CASE("a 1 GiB value survives a flush and a reopen") {
     constexpr std::uint64_t needed_bytes = 8_GiB;
     if (sanitized || available_bytes() < needed_bytes) {
         MESSAGE("skipped: this test needs 8 GiB of free memory and a build without sanitizers");
@@ -75,7 +75,7 @@ TEST_CASE("a value of 1 GiB can be put, read, flushed and read again after reope
     CHECK(store->put("larger", value).error().code == Errc::invalid_argument);
 }
 
-TEST_CASE("keys of 64 KiB that differ only at their ends are distinct in memtable, tables and log") {
+TEST_CASE("64 KiB keys that differ only at the end stay distinct in memory and on disk") {
     constexpr std::size_t count = 300;
     MemoryWorld world;
     auto store =
@@ -105,7 +105,7 @@ TEST_CASE("keys of 64 KiB that differ only at their ends are distinct in memtabl
     check();
 }
 
-TEST_CASE("a batch of ten thousand records is one commit, in the log and after its replay") {
+TEST_CASE("a batch of ten thousand records is one commit in the WAL and after replay") {
     MemoryWorld world;
     Batch batch;
     for (std::size_t n = 0; n < 10'000; ++n)
@@ -125,7 +125,7 @@ TEST_CASE("a batch of ten thousand records is one commit, in the log and after i
     CHECK(all_there(store));
 }
 
-TEST_CASE("keys that are prefixes of each other, up to tens of thousands of bytes, are distinct") {
+TEST_CASE("keys that are prefixes of each other stay distinct up to tens of thousands of bytes") {
     MemoryWorld world;
     auto store = Ledger::open("store", {}, world.environment()).value();
     std::string key;

@@ -40,7 +40,7 @@ std::string numbered(const char* word, std::size_t number) {
 
 // ---- The four tests of the course.
 
-TEST_CASE("get returns what was put, nothing for an erased key, and a scan includes both its ends") {
+TEST_CASE("get reflects puts and erases; a scan includes both bounds") {
     MemoryWorld world;
     SimpleKv store = open_in(world, 1000);
     for (const char* key : {"banana", "apple", "cherry", "date"}) store.put(key, std::string("a ") + key).value();
@@ -57,7 +57,7 @@ TEST_CASE("get returns what was put, nothing for an erased key, and a scan inclu
     CHECK(pairs_of(store.scan(between("x", "z"))).empty());
 }
 
-TEST_CASE("a killed process loses nothing: the log is replayed") {
+TEST_CASE("WAL replay recovers every write of a killed process") {
     MemoryWorld world;
     SimpleKv killed_store = open_in(world, 1000); // never closed
     killed_store.put("kept", "old").value();
@@ -72,7 +72,7 @@ TEST_CASE("a killed process loses nothing: the log is replayed") {
     CHECK(pairs_of(store.scan(all())) == Pairs{{"kept", "new"}});
 }
 
-TEST_CASE("the memtable is flushed at a number of entries, and newer tables hide older ones") {
+TEST_CASE("the memtable is flushed at its entry limit and newer SSTables shadow older ones") {
     MemoryWorld world;
     SimpleKv store = open_in(world);
     const std::uint64_t empty_bytes = store.stats().disk_bytes();
@@ -110,7 +110,7 @@ TEST_CASE("SimpleKv flushes its memtable at a thousand entries") {
     CHECK(store.stats().tables == 1);
 }
 
-TEST_CASE("a log that is flushed while it is small stays small") {
+TEST_CASE("the WAL stays small when flushes come early") {
     MemoryWorld world;
     SimpleKv store = open_in(world);
     for (std::size_t n = 0; n < 60; ++n) store.put(numbered("key", n), "value").value();
@@ -118,7 +118,7 @@ TEST_CASE("a log that is flushed while it is small stays small") {
     CHECK(store.stats().log_disk_bytes <= 512_KiB);
 }
 
-TEST_CASE("compaction merges all tables into one and drops the tombstones") {
+TEST_CASE("compaction merges all SSTables into one and drops the tombstones") {
     MemoryWorld world;
     SimpleKv store = open_in(world);
     for (const char* key : {"a", "b", "c"}) store.put(key, "old").value();
@@ -141,7 +141,7 @@ static_assert(std::same_as<SimpleKv::Composition::Table::Filter, filter::Bloom<1
 
 // ---- Three common bugs of such stores.
 
-TEST_CASE("erased keys do not appear in a scan, wherever key and tombstone are stored") {
+TEST_CASE("a scan omits erased keys wherever the key and its tombstone are stored") {
     MemoryWorld world;
     auto store = std::make_unique<SimpleKv>(open_in(world));
     std::map<std::string, std::string> expected;
@@ -181,7 +181,7 @@ TEST_CASE("erased keys do not appear in a scan, wherever key and tombstone are s
     check("a key that was erased is put again");
 }
 
-TEST_CASE("power loss at any call of a flush loses nothing, because the log stays until its table is durable") {
+TEST_CASE("power loss at any point of a flush loses nothing because the WAL is kept until the SSTable is durable") {
     const Pairs expected{{"a", "1"}, {"b", "2"}, {"c", "3"}};
     std::size_t crashes = 0;
     const auto recovers = [&](const MemoryWorld& before, const CrashChoice& choice) {
@@ -209,7 +209,7 @@ TEST_CASE("power loss at any call of a flush loses nothing, because the log stay
     MESSAGE(crashes << " crashes in one flush");
 }
 
-TEST_CASE("tables that are flushed within one millisecond do not overwrite each other") {
+TEST_CASE("SSTables flushed in the same millisecond do not overwrite each other") {
     MemoryWorld world; // whose clock does not advance
     std::set<std::string> tables;
     std::size_t created = 0;

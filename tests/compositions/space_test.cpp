@@ -183,11 +183,11 @@ TEST_CASE("a working set that is overwritten ten times stays within twice its si
     overwrite<ArtInMemory>("radix tree in memory");
 }
 
-TEST_CASE("a writer that is faster than the device waits before the log exceeds its limit") {
+TEST_CASE("a writer that outpaces the disk stalls before the log exceeds its limit") {
     overwrite<Store<memtable::Hash<threads::Many>, log::Mapped>>("hash table for many threads, slow device", true);
 }
 
-TEST_CASE("a store does not grow when keys are put and erased, a thousand at a time") {
+TEST_CASE("a store does not grow under repeated rounds of a thousand puts and erases") {
     pass_through<HashOnDisk>("hash table, mapped log");
     pass_through<ArtOnDisk>("radix tree, mapped log");
     pass_through<HashInMemory>("hash table in memory");

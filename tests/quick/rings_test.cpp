@@ -32,15 +32,15 @@ void check_siblings() {
 TEST_CASE("presets::Dynamo keeps concurrent writes as siblings") { check_siblings<presets::Dynamo>(); }
 TEST_CASE("presets::Riak keeps concurrent writes as siblings") { check_siblings<presets::Riak>(); }
 
-TEST_CASE("presets::Cassandra answers like a map") {
+TEST_CASE("presets::Cassandra behaves like a map") {
     check_on_disk<presets::Cassandra, Scans::yes>({.partition = {.nodes = 4}});
 }
-TEST_CASE("presets::DynamoDb answers like a map") { check_on_disk<presets::DynamoDb>({.partition = {.nodes = 3}}); }
-TEST_CASE("presets::RedisCluster answers like a map") {
+TEST_CASE("presets::DynamoDb behaves like a map") { check_on_disk<presets::DynamoDb>({.partition = {.nodes = 3}}); }
+TEST_CASE("presets::RedisCluster behaves like a map") {
     check_on_disk<presets::RedisCluster>({.partition = {.nodes = 3}});
 }
 
-TEST_CASE("a ring at two sites answers like a map") {
+TEST_CASE("a two-site ring behaves like a map") {
     using Sites = assemble<partition::Slots<>, replication::MultiLeader<2, 3>, conflict::LastWriteWins<>>;
     const NodeSpec bern{.site = "bern"}, oslo{.site = "oslo"};
     check_in_memory<Sites>({.partition = {.nodes = {bern, bern, bern, oslo, oslo, oslo}}});
@@ -76,7 +76,7 @@ TEST_CASE("conflict::Crdt adds up the increments of different nodes") {
     CHECK(Counters(store, "likes/").get("tea").value() == 5);
 }
 
-TEST_CASE("a simulated ring stays linearizable through crashes, lost disks and network faults") {
+TEST_CASE("a simulated ring stays linearizable under node failures and network faults") {
     using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
     const auto tally =
         ring::expect_no_violation<Ring>({.make = [](std::uint64_t seed) { return ring::with_faults<Ring>(seed); },

@@ -33,34 +33,34 @@ using ZstdIfInstalled = compression::None;
 
 } // namespace
 
-TEST_CASE("presets::Memcached keeps entries that fit") { check_in_memory<presets::Memcached>(); }
+TEST_CASE("presets::Memcached keeps entries that fit its budget") { check_in_memory<presets::Memcached>(); }
 
-TEST_CASE("presets::Bitcask answers like a map") {
+TEST_CASE("presets::Bitcask behaves like a map") {
     check_on_disk<presets::Bitcask>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}});
 }
 
-TEST_CASE("presets::SimpleKv answers like a map") {
+TEST_CASE("presets::SimpleKv behaves like a map") {
     check_on_disk<presets::SimpleKv, Scans::yes>({.memtable = {.entries_max = 20}});
 }
 
-TEST_CASE("presets::LevelDb answers like a map") {
+TEST_CASE("presets::LevelDb behaves like a map") {
     check_on_disk<presets::LevelDb, Scans::yes>({.memtable = {.entries_max = 20}});
 }
 
-TEST_CASE("range shards of skip lists over tiered, cached SSTables answer like a map") {
+TEST_CASE("range-sharded skip lists over cached tiered SSTables behave like a map") {
     using Tables = table::Lsm<compaction::Tiered, filter::None, Lz4IfInstalled, reads::Cached>;
     check_on_disk<Store<memtable::SkipList<>, log::Buffered, Tables, partition::Range>, Scans::yes>(
         {.memtable = {.entries_max = 10}, .partition = {.splits = {"h", "p"}}});
 }
 
-TEST_CASE("hash tables over a WAL with history and compressed SSTables answer like a map") {
+TEST_CASE("hash tables over a WAL with history and compressed SSTables behave like a map") {
     using Tables = table::Lsm<compaction::Lazy, filter::Locator, ZstdIfInstalled, reads::Cached>;
     check_on_disk<
         Store<memtable::Hash<>, log::WithHistory<log::Written>, Tables, partition::Single, replication::None>>(
         {.memtable = {.entries_max = 20}});
 }
 
-TEST_CASE("every hash partitioning answers like a map") {
+TEST_CASE("every hash partitioning behaves like a map") {
     using Sharded = Store<memtable::Reference, log::None, table::None, partition::ScatterGather<partition::HashMod>>;
     check_in_memory<Sharded, Scans::yes>({.partition = {.shards = 3}});
     check_in_memory<assemble<memtable::Reference, partition::Jump<>>>({.partition = {.nodes = 3}});

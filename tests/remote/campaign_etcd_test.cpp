@@ -138,7 +138,7 @@ std::uint64_t found_in(std::uint64_t runs) {
 
 } // namespace
 
-TEST_CASE("a store on etcd is linearizable while members are killed, paused and cut off") {
+TEST_CASE("an etcd store stays linearizable under member failures and partitions") {
     if (!EtcdServers::installed()) return;
     Campaign<OnEtcd> campaign;
     const std::uint64_t first = from_environment("KVILT_SEED", 1);
@@ -157,7 +157,7 @@ TEST_CASE("a store on etcd is linearizable while members are killed, paused and 
     std::printf("etcd: %zu transactions in a third as many runs\n", campaign.transactions());
 }
 
-TEST_CASE("bugs that are planted in the client of etcd are found") {
+TEST_CASE("the checker catches bugs planted in the etcd client") {
     const std::uint64_t runs = from_environment("KVILT_CAMPAIGN", 0) / 5; // they need some luck
     if (!EtcdServers::installed() || runs == 0) return;
     const std::uint64_t time_outs = found_in<faults::Bug::time_outs_are_failures>(runs);

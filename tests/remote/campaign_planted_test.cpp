@@ -82,11 +82,11 @@ bool finds() {
 
 } // namespace
 
-TEST_CASE("a store that does not always answer is linearizable") {
+TEST_CASE("a store that sometimes times out is still linearizable") {
     for (int run = 0; run < 5; ++run) CHECK(judge(Simulated(), run) == "");
 }
 
-TEST_CASE("the checker finds time-outs that are reported as failures, and stale reads") {
+TEST_CASE("the checker catches stale reads and timeouts reported as failures") {
     CHECK(finds<faults::Bug::time_outs_are_failures>());
     CHECK(finds<faults::Bug::stale_reads>());
 }
@@ -112,7 +112,7 @@ sim::Operations history(const std::string& text) {
 
 } // namespace
 
-TEST_CASE("a failover may bring back an older value, and nothing else") {
+TEST_CASE("a failover may restore an older value but cause no other anomaly") {
     // What was written before 39 us is copied. The failover lasts from 49 to 79 us.
     constexpr faults::Failover failover{.copied_us = 39, .begin_us = 49, .end_us = 79};
     faults::FailoverChecker checker;

@@ -94,7 +94,7 @@ std::uint64_t found_in(std::uint64_t runs) {
 
 } // namespace
 
-TEST_CASE("a store on a Redis Cluster loses only its last writes, and only in a failover") {
+TEST_CASE("a Redis Cluster store loses only its latest writes and only on failover") {
     if (!RedisServers::installed()) return;
     std::uint64_t violations = 0;
     const auto run = [&](Campaign<OnRedis>& campaign, std::uint64_t runs) {
@@ -117,7 +117,7 @@ TEST_CASE("a store on a Redis Cluster loses only its last writes, and only in a 
     CHECK(waiting.lost() == 0);
 }
 
-TEST_CASE("bugs that are planted in the client of Redis are found") {
+TEST_CASE("the checker catches bugs planted in the Redis client") {
     const std::uint64_t runs = from_environment("KVILT_CAMPAIGN", 0) / 5; // they need some luck
     if (!RedisServers::installed() || runs == 0) return;
     const std::uint64_t time_outs = found_in<faults::Bug::time_outs_are_failures>(runs);

@@ -116,28 +116,28 @@ const Shards::Options small_shards{.memtable = small_tree.memtable, .log = small
 
 } // namespace
 
-TEST_CASE("what has expired in an LSM tree stays away after crashes and with a clock that was set back") {
+TEST_CASE("expired values in an LSM tree never reappear after crashes or clock rollback") {
     CHECK(Workload<ExpiringTree>(small_tree, false).run() == "");
 }
 
-TEST_CASE("what has expired in a log stays away after crashes and with a clock that was set back") {
+TEST_CASE("expired values in a log never reappear after crashes or clock rollback") {
     CHECK(Workload<ExpiringHashLog>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}}, false).run() ==
           "");
 }
 
-TEST_CASE("what has expired in shards stays away after crashes and with a clock that was set back") {
+TEST_CASE("expired values in shards never reappear after crashes or clock rollback") {
     CHECK(Workload<Shards>(small_shards, false).run() == "");
 }
 
-TEST_CASE("values with deadlines are as safe as others in crashes") {
+TEST_CASE("values with a TTL are as crash-safe as other values") {
     campaign::crash<ExpiringTree>({.store = small_tree, .actions = 100});
     campaign::crash<Shards>({.store = small_shards, .actions = 60});
 }
 
-TEST_CASE("whichever call fails, a log with deadlines loses nothing acknowledged") {
+TEST_CASE("a log with TTLs keeps acknowledged writes under any I/O fault") {
     campaign::fail<ExpiringHashLog>({.store = {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}}});
 }
 
-TEST_CASE("a store that forgets in a crash how late it was is found out") {
+TEST_CASE("the checker catches a store whose expiry clock runs backwards after a crash") {
     CHECK(Workload<ExpiringTree>(small_tree, true).run() != "");
 }

@@ -171,7 +171,7 @@ struct Simulation {
 
 } // namespace
 
-TEST_CASE("after all faults the running nodes agree on who is running, and on the newest version") {
+TEST_CASE("once faults end the live nodes agree on membership and on the latest version") {
     const std::uint64_t chosen = from_environment("KVILT_SEED", 0);
     const std::uint64_t seeds = chosen != 0 ? 1 : from_environment("KVILT_CAMPAIGN", shortened(400));
     std::uint64_t longest_us = 0;
@@ -185,7 +185,7 @@ TEST_CASE("after all faults the running nodes agree on who is running, and on th
     MESSAGE(seeds << " rings; the last one agreed " << longest_us / second << " s after its last fault");
 }
 
-TEST_CASE("planted bugs of the protocol are found") {
+TEST_CASE("the simulation catches bugs planted in the gossip protocol") {
     for (auto bug = Bug::refutes_nothing; bug <= Bug::suspects_for_ever; bug = Bug(static_cast<int>(bug) + 1)) {
         std::uint64_t seed = 0;
         std::string wrong;

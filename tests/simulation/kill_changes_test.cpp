@@ -265,19 +265,19 @@ using Cleaned = assemble<memtable::Art<>, log::WithHistory<log::Written>>;
 
 } // namespace
 
-TEST_CASE("a copy that follows a store is equal to it after crashes of both: shards with tables") {
+TEST_CASE("a change feed replica converges after crashes on both sides: shards with SSTables") {
     crash_both<Shards>({.memtable = {.entries_max = 30}, .log = log_options, .partition = {.shards = 3}}, false);
 }
 
-TEST_CASE("a copy that follows a store is equal to it after crashes of both: a short history") {
+TEST_CASE("a change feed replica converges after crashes on both sides: short history") {
     crash_both<SharedFeedTree>({.memtable = {.entries_max = 100}, .log = short_history}, true);
 }
 
-TEST_CASE("a copy that follows a store is equal to it after crashes of both: a cleaned log") {
+TEST_CASE("a change feed replica converges after crashes on both sides: cleaned log") {
     crash_both<Cleaned>({.log = log_options}, false);
 }
 
-TEST_CASE("a copy that follows a store is equal to it after real processes were killed") {
+TEST_CASE("a change feed replica converges after real processes are killed") {
     const TemporaryDirectory place;
     const std::string& directory = place.path();
     const Shards::Options options{.memtable = {.entries_max = 30}, .log = log_options, .partition = {.shards = 3}};

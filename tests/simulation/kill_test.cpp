@@ -126,18 +126,18 @@ constexpr table::Options small_tables{.file_bytes_max = 64_KiB, .level_bytes_bas
 
 } // namespace
 
-TEST_CASE("a killed process loses nothing acknowledged: mapped log and tables, with a background thread") {
+TEST_CASE("acknowledged writes survive a kill: mapped WAL and SSTables with a background thread") {
     kill_repeatedly<SharedTree>({.memtable = {.entries_max = 40}, .log = small_segments, .table = small_tables}, 3000);
 }
 
-TEST_CASE("a killed process loses nothing acknowledged: written log and levels") {
+TEST_CASE("acknowledged writes survive a kill: written WAL and leveled SSTables") {
     kill_repeatedly<Levels>({.memtable = {.entries_max = 40}, .log = small_segments, .table = small_tables}, 3000);
 }
 
-TEST_CASE("a killed process loses nothing acknowledged: mapped log, cleaned") {
+TEST_CASE("acknowledged writes survive a kill: mapped log with cleaning") {
     kill_repeatedly<presets::Bitcask>({.log = small_segments}, 24'000);
 }
 
-TEST_CASE("a killed process loses nothing acknowledged: written log, cleaned") {
+TEST_CASE("acknowledged writes survive a kill: written log with cleaning") {
     kill_repeatedly<SharedHashLog>({.log = small_segments}, 24'000);
 }

@@ -78,7 +78,7 @@ std::size_t including(const char* header, const char* other) {
 } // namespace
 
 TEST_SUITE("the checks find what they look for") {
-    TEST_CASE("a loop may not go over a part of a temporary") {
+    TEST_CASE("a range-for loop over part of a temporary is flagged") {
         const auto loops = [](const char* code) { return tidy::check_loops("x.cpp", code).size(); };
         CHECK(loops("for (auto& name : files.list(path).value()) use(name);") == 1);
         CHECK(loops("for (auto& name : names.value()) use(name);") == 0);
@@ -98,7 +98,7 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(probes("void sync()\n requires durable\n{\n backend_->sync();\n}") == 0);
     }
 
-    TEST_CASE("only the engine and the shards reach into the state of an engine") {
+    TEST_CASE("only the engine and the shards access engine state") {
         const auto uses = [](const char* header, const char* text) {
             return tidy::check_engine_state(header, text).size();
         };
@@ -124,7 +124,7 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(including("front/snapshot.hpp", "collections/map.hpp") == 1);
     }
 
-    TEST_CASE("a folder and its private half are one layer, and other folders of that layer are off limits") {
+    TEST_CASE("a folder and its detail folder form one layer and may not include sibling folders") {
         CHECK(including("log/mapped.hpp", "detail/log/segment_log.hpp") == 0);
         CHECK(including("detail/log/segment_log.hpp", "log/concept.hpp") == 0);
         CHECK(including("log/mapped.hpp", "table/concept.hpp") == 1);
@@ -132,7 +132,7 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(including("remote/store.hpp", "detail/ring/cluster.hpp") == 1);
     }
 
-    TEST_CASE("generic code includes the concept of a slot, but no policy") {
+    TEST_CASE("generic code includes a slot's concept but no policy") {
         CHECK(including("detail/engine/engine.hpp", "memtable/concept.hpp") == 0);
         CHECK(including("detail/engine/engine.hpp", "memtable/art.hpp") == 1);
         CHECK(including("detail/engine/engine.hpp", "detail/memtable/art_node.hpp") == 1);
@@ -150,7 +150,7 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(including("detail/ring/cluster.hpp", "ring.hpp") == 1);
     }
 
-    TEST_CASE("a private type in the public namespace is found") {
+    TEST_CASE("a private type in the public namespace is flagged") {
         const auto found = [](const std::string& code) {
             return tidy::check_private_types("x", "namespace kvilt {\n" + code + "\n} // namespace kvilt\n").size();
         };
@@ -159,13 +159,13 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(found("namespace detail {\nstruct A {};\n} // namespace detail\nstruct B {};") == 1);
     }
 
-    TEST_CASE("a folder that is in no layer is found") {
+    TEST_CASE("a folder that belongs to no layer is flagged") {
         CHECK(tidy::check_includes("detail/engine/read/a.hpp", "").empty());
         CHECK(tidy::check_includes("detail/gadgets/a.hpp", "").size() == 1);
         CHECK(tidy::check_includes("detail/a.hpp", "").size() == 1);
     }
 
-    TEST_CASE("a folder with more than 25 headers or test files is found") {
+    TEST_CASE("a folder with more than 25 headers or test files is flagged") {
         std::vector<std::string> paths = {"a/0.ipp", "a/b/0.hpp"};
         for (int n = 0; n < 25; ++n) paths.push_back("a/" + std::to_string(n) + ".hpp");
         CHECK(tidy::check_folder_sizes(paths).empty());
@@ -173,7 +173,7 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_folder_sizes(paths) == tidy::Violations{"a/: has 26 files: group some in a subfolder"});
     }
 
-    TEST_CASE("a slow, quoted or misplaced foreign include is found") {
+    TEST_CASE("a slow or wrongly written third-party include is flagged") {
         CHECK(tidy::check_includes("core/a.hpp", "#include <vector>\n").empty());
         CHECK(tidy::check_includes("core/a.hpp", "#include <regex>\n").size() == 1);
         CHECK(tidy::check_includes("core/a.hpp", "#include <iostream>\n#include <filesystem>\n").size() == 2);
@@ -182,7 +182,7 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_includes("codec/a.hpp", "#include <boost/hana.hpp>\n").empty());
     }
 
-    TEST_CASE("lines that are too long, ragged or unfinished are found") {
+    TEST_CASE("overlong lines and whitespace errors are flagged") {
         CHECK(tidy::check_lines("x", std::string(120, 'x') + "\n").empty());
         CHECK(tidy::check_lines("x", std::string(121, 'x') + "\n").size() == 1);
         CHECK(tidy::check_lines("x", repeated("\xc3\xa4", 120) + "\n").empty());
@@ -194,20 +194,20 @@ TEST_SUITE("the checks find what they look for") {
                   .size() == 1);
     }
 
-    TEST_CASE("only the tables of a page may be wide") {
+    TEST_CASE("only table rows may exceed the line limit in a page") {
         const std::string wide = "| " + std::string(120, 'x') + " |\n";
         CHECK(tidy::check_lines("x", tidy::without_tables("text\n" + wide + "text\n")).empty());
         CHECK(tidy::check_lines("x", tidy::without_tables("text " + wide)).size() == 1);
     }
 
-    TEST_CASE("a header without a first comment is found") {
+    TEST_CASE("a header without a leading comment is flagged") {
         CHECK(tidy::check_purpose("x", "// What this header is for.\n#pragma once\n").empty());
         CHECK(tidy::check_purpose("x", "#pragma once\n").size() == 1);
         CHECK(tidy::check_purpose("x", "// x.hpp\n#pragma once\n").size() == 1);
         CHECK(tidy::check_purpose("x", "// What this header is for.\n#ifndef X\n").size() == 1);
     }
 
-    TEST_CASE("an .ipp file that would break one of the two forms of the library is found") {
+    TEST_CASE("an .ipp file that would break the header-only or the compiled build is flagged") {
         const std::string include = "#include <kvilt/a.ipp>\n";
         const std::string header = "#ifndef KVILT_SEPARATE_COMPILATION\n" + include + "#endif\n";
         const auto violations = [](const char* text, const std::string& hpp, const std::string& sources) {
@@ -222,14 +222,14 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(violations("namespace {\n}", header, include) == 1);
     }
 
-    TEST_CASE("a path of one machine is found") {
+    TEST_CASE("a machine-specific path is flagged") {
         CHECK(tidy::check_paths("x", "a/b").empty());
         CHECK(tidy::check_paths("x", "\n see /ro"
                                      "ot/x") == tidy::Violations{"x:2: contains a path of one machine: /ro"
                                                                  "ot/"});
     }
 
-    TEST_CASE("code in a page that is not part of a program is found") {
+    TEST_CASE("a code block that is not an excerpt of a program is flagged") {
         const std::vector<std::string> programs = {"int main() {\n    first();\n    second();\n    third();\n}\n"};
         const auto violations = [&programs](const std::string& code) {
             return tidy::check_snippets("x", "text\n" + code + "```\n", programs).size();
@@ -244,7 +244,7 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_snippets("x", "\n```sh\n```\n```cpp\nfourth();\n```\n", programs)[0].starts_with("x:4: "));
     }
 
-    TEST_CASE("a reference to a missing header or folder is found") {
+    TEST_CASE("a reference to a missing header or folder is flagged") {
         const auto missing = [](const char* text) {
             return tidy::check_headers_named("x", text, {"include/kvilt/detail/engine/state.hpp"}).size();
         };
@@ -255,24 +255,24 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(missing("x.hpp, `*_of.hpp` and `laws/<slot>.hpp`") == 0);
     }
 
-    TEST_CASE("advice to include a private header is found") {
+    TEST_CASE("advice to include a private header is flagged") {
         CHECK(tidy::check_no_private_header("examples/a.cpp", "#include <kvilt/map.hpp>").empty());
         CHECK(tidy::check_no_private_header("examples/a.cpp", "#include <kvilt/detail/a/b.hpp>").size() == 1);
         CHECK(tidy::check_no_private_header("include/a.hpp", "#include <kvilt/detail/a/b.hpp>").empty());
         CHECK(tidy::check_no_private_header("include/a.hpp", "\"Include <kvilt/detail/a/b.hpp>.\"").size() == 1);
     }
 
-    TEST_CASE("the links of a page are found") {
+    TEST_CASE("links are extracted from a page") {
         CHECK(tidy::links_of("[a](b/c.md) and [d](https://e) and [f](g.md#h), [](auto a) {}") ==
               std::vector<std::string>{"b/c.md", "g.md"});
     }
 
-    TEST_CASE("the addresses of this project that a text names are found") {
+    TEST_CASE("project URLs are extracted from a text") {
         CHECK(tidy::addresses_named("(https://a.org/b/kvilt). https://a.org/kvilt/b \"https://c.org/kvilt\"") ==
               std::vector<std::string>{"https://a.org/b/kvilt", "https://c.org/kvilt"});
     }
 
-    TEST_CASE("the pages that a text names are found") {
+    TEST_CASE("page references are extracted from a text") {
         CHECK(tidy::pages_named("// docs/formats/frame.md\n(docs/CONTRIBUTING.md). docs/decisions/") ==
               std::vector<std::string>{"docs/formats/frame.md", "docs/CONTRIBUTING.md"});
     }
@@ -294,7 +294,7 @@ TEST_SUITE("the repository follows the rules") {
         for (const std::string& violation : tidy::check_folder_sizes(paths)) FAIL_CHECK(violation);
     }
 
-    TEST_CASE("headers ask backends for capabilities, and leave the state of an engine alone") {
+    TEST_CASE("headers query backend capabilities and do not access engine state") {
         expect_none([](const File& file, std::size_t& checked) {
             if (!file.is_header()) return tidy::Violations{};
             ++checked;
@@ -313,7 +313,7 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("headers begin with their purpose") {
+    TEST_CASE("every header starts with a comment that states its purpose") {
         expect_none([](const File& file, std::size_t& checked) {
             if (!file.is_header() || !file.is_cpp() || file.path.ends_with(".cpp")) return tidy::Violations{};
             ++checked;
@@ -358,7 +358,7 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("lines of pages are short and clean, except in tables") {
+    TEST_CASE("lines of pages are short and clean except in tables") {
         expect_none([](const File& file, std::size_t& checked) {
             if (!file.path.ends_with(".md")) return tidy::Violations{};
             ++checked;
@@ -379,7 +379,7 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("the headers that pages, comments and diagnostics name exist") {
+    TEST_CASE("every header named in documentation or diagnostics exists") {
         std::vector<std::string> paths;
         for (const File& file : files())
             if (file.is_cpp()) paths.push_back(file.path);
@@ -392,7 +392,7 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("no example, page or diagnostic asks for a private header") {
+    TEST_CASE("documentation and diagnostics never recommend a private header") {
         expect_none([](const File& file, std::size_t& checked) {
             const bool example = file.path.starts_with("examples/") && !file.path.starts_with("examples/tool/");
             const bool page = file.path.ends_with(".md") && file.path != "CHANGELOG.md";
@@ -402,7 +402,7 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("no file contains a path of one machine") {
+    TEST_CASE("no file contains a machine-specific path") {
         expect_none([](const File& file, std::size_t& checked) {
             ++checked;
             return tidy::check_paths(file.path, file.text);
@@ -439,7 +439,7 @@ TEST_SUITE("the repository follows the rules") {
         }
     }
 
-    TEST_CASE("one address is stated") {
+    TEST_CASE("all files state the same project URL") {
         const std::vector<std::string> stated = tidy::addresses_named(read_file(root / "CMakeLists.txt"));
         REQUIRE(stated.size() == 1);
         expect_none([&](const File& file, std::size_t& checked) {
@@ -493,7 +493,7 @@ TEST_SUITE("the repository follows the rules") {
     }
 
     // Skipped until docs/policies/ exists.
-    TEST_CASE("every slot has a page, and every page that a file names exists") {
+    TEST_CASE("every slot has a page and every referenced page exists") {
         if (!fs::exists(root / "docs/policies") || fs::is_empty(root / "docs/policies")) {
             MESSAGE("skipped: docs/policies/ is not written yet");
             return;

@@ -261,20 +261,20 @@ void check(const typename S::Options& options) {
 
 } // namespace
 
-TEST_CASE("maps in a hash table over a log are equal to std::maps, also after crashes") { check<presets::Bitcask>({}); }
+TEST_CASE("maps in a hash-indexed log match std::map across crashes") { check<presets::Bitcask>({}); }
 
-TEST_CASE("maps in an LSM tree are equal to std::maps, also after crashes") {
+TEST_CASE("maps in an LSM tree match std::map across crashes") {
     check<Tree>({.memtable = {.bytes_max = 64_KiB},
                  .log = {.segment_bytes_min = 4_KiB},
                  .table = {.file_bytes_max = 64_KiB, .level_bytes_base = 128_KiB}});
 }
 
-TEST_CASE("maps over hashed shards with merged scans are equal to std::maps, also after crashes") {
+TEST_CASE("maps over hash shards with merged scans match std::map across crashes") {
     check<RingOfTrees>(
         {.memtable = {.bytes_max = 64_KiB}, .log = {.segment_bytes_min = 4_KiB}, .partition = {.nodes = 3}});
 }
 
-TEST_CASE("maps over ranges are equal to std::maps, also after crashes") {
+TEST_CASE("maps over range shards match std::map across crashes") {
     check<RangeShards<Tree>>({.memtable = {.bytes_max = 64_KiB},
                               .log = {.segment_bytes_min = 4_KiB},
                               .partition = {.splits = {"b", std::string("\xffkvilt:m\x01g"), "\xffkvilt:m\x02"}}});

@@ -303,23 +303,21 @@ void check(const typename S::Options& options) {
 
 } // namespace
 
-TEST_CASE("a table in a hash table over a log is equal to a std::map, also after crashes") {
-    check<presets::Bitcask, Items>({});
-}
+TEST_CASE("a table in a hash-indexed log matches std::map across crashes") { check<presets::Bitcask, Items>({}); }
 
-TEST_CASE("a table in an LSM tree is equal to a std::map, also after crashes") {
+TEST_CASE("a table in an LSM tree matches std::map across crashes") {
     check<Tree>({.memtable = {.bytes_max = 64_KiB},
                  .log = {.segment_bytes_min = 4_KiB},
                  .table = {.file_bytes_max = 64_KiB, .level_bytes_base = 128_KiB}});
 }
 
-TEST_CASE("a table without indexes is equal to a std::map") { check<ArtInMemory, Items>({}); }
+TEST_CASE("a table without indexes matches std::map") { check<ArtInMemory, Items>({}); }
 
-TEST_CASE("a table over hashed shards is equal to a std::map, also after crashes") {
+TEST_CASE("a table over hash shards matches std::map across crashes") {
     check<HashedLogs>({.log = {.segment_bytes_min = 4_KiB}, .partition = {.shards = 3}});
 }
 
-TEST_CASE("a table over ranges is equal to a std::map, also after crashes") {
+TEST_CASE("a table over range shards matches std::map across crashes") {
     const std::string first =
         collections::row_prefix(collections::derive_number({.name = "items"}, "rows"), table_marker);
     check<RangeShards<Tree>>({.memtable = {.bytes_max = 64_KiB},

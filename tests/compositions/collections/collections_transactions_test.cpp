@@ -54,14 +54,14 @@ std::string play_faulty(Anomaly planted) {
 
 TEST_CASE("transactions in memory are serializable") { CHECK(play(ArtInMemory()) == ""); }
 
-TEST_CASE("transactions in a log that is cleaned are serializable") {
+TEST_CASE("transactions are serializable during log cleaning") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     CHECK(play(BufferedLog::open("store", {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB}},
                                  world.environment())
                    .value()) == "");
 }
 
-TEST_CASE("transactions in an LSM tree are serializable, although it is flushed all the time") {
+TEST_CASE("transactions in an LSM tree are serializable despite constant flushes") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     CHECK(play(Tree::open(
                    "store",
@@ -70,13 +70,13 @@ TEST_CASE("transactions in an LSM tree are serializable, although it is flushed 
                    .value()) == "");
 }
 
-TEST_CASE("transactions over shards are serializable") {
+TEST_CASE("transactions across shards are serializable") {
     CHECK(play(SlotsInMemory({.partition = {.nodes = 3}})) == "");
     CHECK(play(RangeShards<SharedInMemory>(
               {.partition = {.splits = {key<std::uint64_t>(2), key<std::uint64_t>(4)}}})) == "");
 }
 
-TEST_CASE("transactions with a fault are not serializable") {
+TEST_CASE("the checker catches planted transaction anomalies") {
     CHECK(play_faulty(Anomaly::lost_update).starts_with("lost update: "));
     CHECK(play_faulty(Anomaly::write_skew).starts_with("not serializable: "));
     CHECK(play_faulty(Anomaly::phantom).starts_with("not serializable: "));

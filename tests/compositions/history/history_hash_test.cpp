@@ -8,7 +8,7 @@ using namespace kvilt;
 using namespace kvilt::test_stores;
 
 #if __has_include(<zstd.h>)
-TEST_CASE("three hash tables over buffered logs and Zstandard levels answer a random history as a map does") {
+TEST_CASE("three hash tables with buffered WALs and leveled Zstandard SSTables match std::map") {
     history::check<ZstdShards>({.memtable = {.bytes_max = 64_KiB},
                                 .log = {.segment_bytes_min = 4_KiB},
                                 .table = {.file_bytes_max = 16_KiB, .level_bytes_base = 32_KiB, .merge_after_reads = 8},
@@ -16,7 +16,7 @@ TEST_CASE("three hash tables over buffered logs and Zstandard levels answer a ra
 }
 #endif
 
-TEST_CASE("a hash table without a log over tiers without filters answers a random history as a map does") {
+TEST_CASE("a hash table with unfiltered tiered SSTables and no WAL matches std::map") {
     history::check<Store<memtable::Hash<>, log::None, table::Lsm<compaction::Tiered, filter::None>>>(
         {.memtable = {.bytes_max = 64_KiB, .entries_max = 50},
          .log = {.segment_bytes_min = 4_KiB},

@@ -9,15 +9,15 @@
 using namespace kvilt;
 using namespace kvilt::test_stores;
 
-TEST_CASE("the reference memtable in memory answers a random history as a map does") {
+TEST_CASE("the in-memory reference memtable matches std::map") {
     history::check<Store<memtable::Reference>>({.log = {.segment_bytes_min = 4_KiB}});
 }
 
-TEST_CASE("a radix tree in memory answers a random history as a map does") {
+TEST_CASE("an in-memory radix tree matches std::map") {
     history::check<ArtInMemory>({.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 256_KiB}});
 }
 
-TEST_CASE("skip lists for many threads in memory, sharded by range, answer a random history as a map does") {
+TEST_CASE("range-sharded concurrent skip lists in memory match std::map") {
     history::check<RangeShards<SharedInMemory>>(
         {.log = {.segment_bytes_min = 4_KiB}, .partition = {.splits = {std::string("\0\1", 2), "a", "aaaaa"}}});
 }

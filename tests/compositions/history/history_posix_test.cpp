@@ -8,19 +8,19 @@ using namespace kvilt;
 using namespace kvilt::test_stores;
 using history::World;
 
-TEST_CASE("a radix tree over a mapped log and tables answers a random history on real files") {
+TEST_CASE("a radix tree with a mapped WAL and SSTables matches std::map on real files") {
     history::check<Tree>({.memtable = {.bytes_max = 256_KiB},
                           .log = {.segment_bytes_min = 4_KiB},
                           .table = {.file_bytes_max = 128_KiB, .level_bytes_base = 256_KiB}},
                          World::posix);
 }
 
-TEST_CASE("a hash table over a mapped log answers a random history on real files") {
+TEST_CASE("a hash table over a mapped log matches std::map on real files") {
     history::check<presets::Bitcask>({.log = {.segment_bytes_min = 4_KiB}}, World::posix);
 }
 
 #if __has_include(<zstd.h>)
-TEST_CASE("three hash tables over buffered logs and compressed levels answer a random history on real files") {
+TEST_CASE("three hash tables with buffered WALs and compressed leveled SSTables match std::map on real files") {
     history::check<ZstdShards>({.memtable = {.bytes_max = 256_KiB},
                                 .log = {.segment_bytes_min = 4_KiB},
                                 .table = {.file_bytes_max = 128_KiB, .level_bytes_base = 256_KiB},
@@ -29,7 +29,7 @@ TEST_CASE("three hash tables over buffered logs and compressed levels answer a r
 }
 #endif
 
-TEST_CASE("hash tables over written logs, sharded by range, answer a random history on real files") {
+TEST_CASE("range-sharded hash tables over written logs match std::map on real files") {
     history::check<RangeShards<SharedHashLog>>({.log = {.segment_bytes_min = 4_KiB}, .partition = {.splits = {"aaaa"}}},
                                                World::posix);
 }

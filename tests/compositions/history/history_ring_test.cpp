@@ -7,25 +7,25 @@
 using namespace kvilt;
 using namespace kvilt::test_stores;
 
-TEST_CASE("radix trees sharded by a ring of unequal nodes answer a random history as a map does") {
+TEST_CASE("radix trees on a hash ring of weighted nodes match std::map") {
     history::check<RingOfTrees>({.memtable = {.bytes_max = 64_KiB},
                                  .log = {.segment_bytes_min = 4_KiB},
                                  .table = {.file_bytes_max = 32_KiB, .level_bytes_base = 64_KiB},
                                  .partition = {.nodes = {{}, {.capacity = 2}, {}}}});
 }
 
-TEST_CASE("radix trees sharded by a ring, with merged scans, answer a random history as a map does") {
+TEST_CASE("radix trees on a hash ring with merged scans match std::map") {
     history::check<RingOfTrees>({.memtable = {.bytes_max = 64_KiB},
                                  .log = {.segment_bytes_min = 4_KiB},
                                  .table = {.file_bytes_max = 32_KiB, .level_bytes_base = 64_KiB},
                                  .partition = {.nodes = 4}});
 }
 
-TEST_CASE("skip lists in memory sharded by slots, with merged scans, answer a random history as a map does") {
+TEST_CASE("slot-sharded skip lists in memory with merged scans match std::map") {
     history::check<SlotsInMemory>({.log = {.segment_bytes_min = 4_KiB}, .partition = {.nodes = 5}});
 }
 
-TEST_CASE("radix trees in four ranges on two nodes answer a random history as a map does") {
+TEST_CASE("radix trees in four ranges on two nodes match std::map") {
     history::check<RangeShards<Tree>>({.memtable = {.bytes_max = 64_KiB},
                                        .log = {.segment_bytes_min = 4_KiB},
                                        .table = {.file_bytes_max = 32_KiB, .level_bytes_base = 64_KiB},

@@ -5,7 +5,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("a skip list over tables without filters, read through a cache, answers a random history as a map does") {
+TEST_CASE("a skip list with unfiltered SSTables and a block cache matches std::map") {
     history::check<Store<memtable::SkipList<>, log::Mapped, table::Lsm<filter::None, reads::Cached>>>(
         {.memtable = {.bytes_max = 64_KiB, .entries_max = 40},
          .log = {.segment_bytes_min = 4_KiB},

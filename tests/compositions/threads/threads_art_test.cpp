@@ -7,7 +7,7 @@
 using namespace kvilt;
 using namespace kvilt::test_stores;
 
-TEST_CASE("many threads see complete batches and never an older value over tables") {
+TEST_CASE("concurrent readers see atomic batches and no stale values over SSTables") {
     threads_test::stress<SharedTree>({.memtable = {.bytes_max = 64_KiB},
                                       .log = {.segment_bytes_min = 4_KiB},
                                       .table = {.file_bytes_max = 64_KiB, .level_bytes_base = 128_KiB}});

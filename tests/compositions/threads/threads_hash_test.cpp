@@ -7,11 +7,11 @@
 using namespace kvilt;
 using namespace kvilt::test_stores;
 
-TEST_CASE("many threads see complete batches and never an older value over a log that is cleaned") {
+TEST_CASE("concurrent readers see atomic batches and no stale values during log cleaning") {
     threads_test::stress<SharedHashLog>({.log = {.segment_bytes_min = 4_KiB}});
 }
 
 // Readers use the files' own pages here, and cleaning reuses those files.
-TEST_CASE("many threads see complete batches and never an older value over a mapped log that is cleaned") {
+TEST_CASE("concurrent readers see atomic batches and no stale values while a mapped log is cleaned") {
     threads_test::stress<SharedExpiringLog>({.log = {.segment_bytes_min = 4_KiB}}, 500);
 }

@@ -7,7 +7,7 @@
 using namespace kvilt;
 using namespace kvilt::test_stores;
 
-TEST_CASE("many threads see complete batches and never an older value in memory") {
+TEST_CASE("concurrent readers see atomic batches and no stale values in memory") {
     threads_test::stress<SharedInMemory>({.log = {.segment_bytes_min = 4_KiB}});
 }
 

@@ -7,7 +7,7 @@
 using namespace kvilt;
 using namespace kvilt::test_stores;
 
-TEST_CASE("many threads see complete batches over shards and never an older value") {
+TEST_CASE("concurrent readers see atomic batches and no stale values across shards") {
     threads_test::stress<HashShards<SharedTree>>(
         {.memtable = {.bytes_max = 64_KiB},
          .log = {.segment_bytes_min = 4_KiB},

@@ -11,7 +11,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("eight writers with synced puts need far fewer syncs than puts, and power loss loses none of them") {
+TEST_CASE("group commit shares syncs among eight writers and loses no synced put on power loss") {
     using Ledger = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
     constexpr std::size_t writers = 8;
     constexpr std::size_t writes = 50;

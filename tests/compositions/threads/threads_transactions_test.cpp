@@ -10,13 +10,13 @@
 using namespace kvilt::test_stores;
 using namespace transactions;
 
-TEST_CASE("transactions of threads in memory are serializable") { CHECK(play(SharedInMemory()) == ""); }
+TEST_CASE("concurrent transactions in memory are serializable") { CHECK(play(SharedInMemory()) == ""); }
 
-TEST_CASE("transactions of threads over shards are serializable") {
+TEST_CASE("concurrent transactions across shards are serializable") {
     CHECK(play(SlotsInMemory({.partition = {.nodes = 3}})) == "");
 }
 
-TEST_CASE("long transactions succeed beside a thread that writes other keys") {
+TEST_CASE("long transactions succeed while another thread writes other keys") {
     const auto check = [](auto store) {
         for (int n = 0; n < 50; ++n) store.put(kvilt::key<int>(n), n).value();
         std::atomic<std::uint64_t> written = 0;
@@ -53,7 +53,7 @@ TEST_CASE("long transactions succeed beside a thread that writes other keys") {
               .value());
 }
 
-TEST_CASE("transactions of threads with a fault are not serializable") {
+TEST_CASE("the checker catches planted anomalies in concurrent transactions") {
     SharedInMemory store;
     CHECK(play(store, faulty(store, Anomaly::lost_update), 1'000) != "");
     CHECK(play(store, faulty(store, Anomaly::write_skew), 1'000) != "");

@@ -11,7 +11,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("a follower of a store on etcd") {
+TEST_CASE("a change feed subscriber on etcd") {
     if (!EtcdServers::installed()) return;
     using namespace std::chrono_literals;
     using Config = assemble<remote::Etcd>;
@@ -24,7 +24,7 @@ TEST_CASE("a follower of a store on etcd") {
     Config other = open("other/");
     auto feed = subscribe(config).value();
 
-    SUBCASE("sees each commit once, and knows when there are no more") {
+    SUBCASE("sees each commit once and knows when it has caught up") {
         CHECK(!feed.next().value());
         config.put("a", "1").value();
         Batch batch;
@@ -53,7 +53,7 @@ TEST_CASE("a follower of a store on etcd") {
         CHECK(resumed.position() >= feed.position());
     }
 
-    SUBCASE("keeps a copy of maps and deadlines, and begins with a copy of what is there") {
+    SUBCASE("replicates maps and TTLs starting from a copy of the existing data") {
         Config copy = open("copy/");
         auto counts = Map<std::string, int>::open(config, "counts").value();
         for (int n = 0; n < 100; ++n) counts.put(std::to_string(n), n).value();
@@ -80,7 +80,7 @@ TEST_CASE("a follower of a store on etcd") {
         CHECK(subscribe(config, position).error() == Errc::gap);
     }
 
-    SUBCASE("is told of a gap when etcd has compacted the next changes") {
+    SUBCASE("gets a gap error when etcd has compacted the next changes") {
         const std::string position = feed.position();
         for (const char* value : {"1", "2", "3"}) config.put("a", value).value();
         const auto old = config.snapshot();

@@ -13,7 +13,7 @@ using namespace kvilt;
 using namespace std::chrono_literals;
 using Config = assemble<remote::Etcd>;
 
-TEST_CASE("a store on three members of etcd") {
+TEST_CASE("a store on a three-member etcd cluster") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers;
     const auto open = [&](std::chrono::milliseconds call_time_max) {
@@ -26,7 +26,7 @@ TEST_CASE("a store on three members of etcd") {
         return static_cast<std::size_t>(std::ranges::find(endpoints, one.stats().endpoint) - endpoints.begin());
     };
 
-    SUBCASE("goes on at another member when the one that it asks is killed") {
+    SUBCASE("fails over when the member it is connected to is killed") {
         const std::size_t killed = member_of(config);
         servers.kill(killed);
         const auto written = config.put("a", "2");
@@ -37,7 +37,7 @@ TEST_CASE("a store on three members of etcd") {
         CHECK(member_of(config) != killed);
     }
 
-    SUBCASE("discovers the other members, and goes on when the only endpoint is killed") {
+    SUBCASE("discovers the other members and continues when its only endpoint is killed") {
         remote::etcd::Options options{
             .endpoints = {servers.address(0).text()}, .prefix = "a/", .call_time_max = patience};
         Config discovering = Config::open(options).value();
@@ -50,7 +50,7 @@ TEST_CASE("a store on three members of etcd") {
         CHECK(pinned.get("a").error() == Errc::unavailable);
     }
 
-    SUBCASE("goes on when the leader is killed, and says if a write is unknown") {
+    SUBCASE("continues when the leader is killed and reports unknown outcomes") {
         servers.kill(servers.wait_for_leader());
         const auto written = config.put("a", "2");
         CHECK((written || written.error() == Errc::unknown)); // until they notice, the others send writes to it
@@ -58,7 +58,7 @@ TEST_CASE("a store on three members of etcd") {
         CHECK(config.get("a").value() == "3");
     }
 
-    SUBCASE("shows a follower every change once, in order, while members are killed") {
+    SUBCASE("delivers every change once and in order while members are killed") {
         auto feed = subscribe(config).value();
         int next = 0;
         for (int written = 0; written < 30; ++written) {
@@ -83,7 +83,7 @@ TEST_CASE("a store on three members of etcd") {
         CHECK(next == 28);
     }
 
-    SUBCASE("answers reads while the member that it asks hangs, and says that a write is unknown") {
+    SUBCASE("serves reads while its member hangs and reports the outcome of a write as unknown") {
         const std::size_t paused = member_of(config);
         servers.pause(paused);
         CHECK(config.get("a").value() == "1");
@@ -98,7 +98,7 @@ TEST_CASE("a store on three members of etcd") {
         CHECK((value == "2" || value == "3"));
     }
 
-    SUBCASE("says that nothing was written if most members are down, and reads what one of them has") {
+    SUBCASE("reports a write as not applied without a quorum and can still read from one member") {
         Config hurried = open(2s);
         until_answered([&] { return hurried.get("a"); });
         const std::size_t left = member_of(hurried);
@@ -117,7 +117,7 @@ TEST_CASE("a store on three members of etcd") {
     }
 }
 
-TEST_CASE("etcd refuses a wrong password and an unencrypted connection, and no error tells a secret") {
+TEST_CASE("etcd rejects a wrong password and an unencrypted connection; no error leaks a secret") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1, .tls = true, .client_certificates = true, .root_password = "sesame"});
     const std::string& file = servers.certificate().certificate_file;
@@ -149,7 +149,7 @@ TEST_CASE("etcd refuses a wrong password and an unencrypted connection, and no e
     until_answered([&] { return config.put("a", "2"); });
 }
 
-TEST_CASE("a store may have a password before etcd asks for one") {
+TEST_CASE("a store may be given a password before etcd requires one") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1});
     Config config =
@@ -163,7 +163,7 @@ TEST_CASE("a store may have a password before etcd asks for one") {
     CHECK(config.put("a", "2"));
 }
 
-TEST_CASE("a full etcd returns Errc::full only for writes that it has not executed, and still answers reads") {
+TEST_CASE("a full etcd returns Errc::full only for writes it did not apply and still serves reads") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1, .quota_bytes = 4 << 20});
     Config config = Config::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();

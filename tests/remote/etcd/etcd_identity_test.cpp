@@ -29,7 +29,7 @@ std::optional<Errc> fate_of(remote::etcd::ChangeFeed& feed) {
 
 } // namespace
 
-TEST_CASE("after a restore with the same cluster ID, exactly the subscribers that saw lost commits get a gap") {
+TEST_CASE("after a restore with the same cluster ID only subscribers that saw lost commits get a gap") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1});
     // Each store loses other writes. The restored cluster then reaches the same revisions with the same last writes.
@@ -69,7 +69,7 @@ TEST_CASE("after a restore with the same cluster ID, exactly the subscribers tha
     CHECK(subscribe(stores[3], remote::etcd::ChangeFeed::encode(of_0_6)).value().position() == positions[3]);
 }
 
-TEST_CASE("the position behind every kind of commit matches the content of the store") {
+TEST_CASE("the feed position after each kind of commit matches the store's contents") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1});
     Config store = Config::open(options_for(servers.endpoints())).value();
@@ -134,7 +134,7 @@ TEST_CASE("a member list yields only addresses that can lead to other voting mem
     CHECK(are_twins(list, {.header = {.member = 1}, .members = {{1, {"http://elsewhere:1"}}}}));
 }
 
-TEST_CASE("a forked child gets an error at once, leaves its parent alone, and can follow the error's advice") {
+TEST_CASE("a forked child fails immediately without affecting its parent and can follow the error's advice") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});
     const Config::Options options = options_for(servers.endpoints());
@@ -158,7 +158,7 @@ TEST_CASE("a forked child gets an error at once, leaves its parent alone, and ca
     CHECK(Config::open(options).value().get("a").value() == "child");
 }
 
-TEST_CASE("stores on etcd whose prefixes start alike do not see or erase each other's keys") {
+TEST_CASE("etcd stores with similar prefixes do not see or erase each other's keys") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});
     const PrefixChecks<Config> checks(servers.endpoints());

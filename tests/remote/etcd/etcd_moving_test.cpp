@@ -62,7 +62,7 @@ void move_busy_store(From& from, To& to) {
 
 } // namespace
 
-TEST_CASE("a store that a thread writes to moves to etcd and back, and is equal at the end") {
+TEST_CASE("a store migrates to etcd and back intact under concurrent writes") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});
     const TemporaryDirectory directory;
@@ -90,7 +90,7 @@ TEST_CASE("a copy to etcd names the key whose value is too large") {
     CHECK(copy(local, remote).value().entries == 3);
 }
 
-TEST_CASE("a copy to a Database on etcd keeps within the size of a transaction") {
+TEST_CASE("a copy to a Database on etcd respects the transaction size limit") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});
     const TemporaryDirectory directory;

@@ -30,7 +30,7 @@ using Orders = Table<Order, PrimaryKey<&Order::id>, Index<&Order::user>, UniqueI
 
 } // namespace
 
-TEST_CASE("an address without a port, or one that is a URL, is refused at once") {
+TEST_CASE("an address that lacks a port or is a URL is rejected immediately") {
     for (const char* address : {"", "10.0.0.1", "http://10.0.0.1:2379"})
         CHECK(Config::open({.endpoints = {address}}).error() == Errc::invalid_option);
 }
@@ -45,7 +45,7 @@ TEST_CASE("a store on etcd") {
     };
     Config config = open("shop/");
 
-    SUBCASE("keeps the last write of a key that is twice in a batch") {
+    SUBCASE("keeps the last write when a batch contains a key twice") {
         Batch batch;
         batch.put("a", "1");
         batch.put("b", "1");
@@ -56,7 +56,7 @@ TEST_CASE("a store on etcd") {
         CHECK(config.get("b").value() == "2");
     }
 
-    SUBCASE("takes batches with thousands of writes, and says so if they are too large") {
+    SUBCASE("accepts batches of thousands of writes and reports those that are too large") {
         for (const int count : {129, 10'000}) {
             Batch batch;
             for (int n = 0; n < count; ++n) batch.put(kvilt::key<int>(n), count);
@@ -74,7 +74,7 @@ TEST_CASE("a store on etcd") {
         CHECK(config.get("large").value().value().size() == 1'500'000);
     }
 
-    SUBCASE("has nothing below the least key, if it has no prefix") {
+    SUBCASE("returns nothing below the smallest key when it has no prefix") {
         Config everything = open("");
         everything.put("a", "1").value();
         const std::string zero(1, '\0');
@@ -83,7 +83,7 @@ TEST_CASE("a store on etcd") {
         CHECK(everything.get("a").value() == "1");
     }
 
-    SUBCASE("writes nothing of a batch with hundreds of writes if a key has another value") {
+    SUBCASE("applies none of a batch of hundreds of writes when a condition fails") {
         auto& node = detail::BackendAccess::backend(config);
         Batch batch;
         for (int n = 0; n < 200; ++n) batch.put(kvilt::key<int>(n), n);
@@ -99,7 +99,7 @@ TEST_CASE("a store on etcd") {
         CHECK(config.get<int>(kvilt::key<int>(7)).value() == 7);
     }
 
-    SUBCASE("grants another lease if one ends before the value is written") {
+    SUBCASE("gets a new lease if one expires before the value is written") {
         struct Hooked : Clock {
             std::chrono::microseconds monotonic_time() const override { return {}; }
             WallTime wall_time() const override {
@@ -127,7 +127,7 @@ TEST_CASE("a store on etcd") {
         CHECK(leased.get("a").value() == "2");
     }
 
-    SUBCASE("erases a range of keys, but not the rows of maps nor the keys of other stores") {
+    SUBCASE("erases a key range without touching map rows or other stores") {
         Config other = open("shop2/");
         other.put("b", "other").value();
         auto map = Map<std::string, int>::open(config, "counts").value();
@@ -142,7 +142,7 @@ TEST_CASE("a store on etcd") {
         CHECK(other.get("b").value() == "other");
     }
 
-    SUBCASE("scans pages in both directions, as of the moment when the scan began") {
+    SUBCASE("scans pages in both directions from a consistent snapshot") {
         constexpr int pairs = 7'000; // from 4000 on, a scan backwards divides the range
         Batch batch;
         for (int n = 0; n < pairs; ++n) batch.put(kvilt::key<int>(n), std::to_string(n));
@@ -160,7 +160,7 @@ TEST_CASE("a store on etcd") {
         CHECK(config.scan(all()).begin() == std::default_sentinel);
     }
 
-    SUBCASE("has cursors that follow the laws") { CHECK(laws::check_scans(config, {.cursors = 8}) == ""); }
+    SUBCASE("has cursors that satisfy the laws") { CHECK(laws::check_scans(config, {.cursors = 8}) == ""); }
 
     SUBCASE("has maps and tables with indexes") {
         auto links = Map<std::string, int>::open(config, "links").value();
@@ -188,7 +188,7 @@ TEST_CASE("a store on etcd") {
         CHECK(Orders::open(other, "orders")); // another client has the same table
     }
 
-    SUBCASE("hides values that have expired, whatever etcd still has") {
+    SUBCASE("hides expired values that etcd still holds") {
         ManualClock clock; // hours, because the servers have clocks of their own
         Config timed =
             Config::open(

@@ -23,7 +23,7 @@ TEST_CASE("a transaction on etcd") {
             .value();
     auto accounts = Map<int, int>::open(bank, "accounts").value();
 
-    SUBCASE("moves money without losing any, beside other threads") {
+    SUBCASE("conserves money under concurrent transfers") {
         constexpr int count = 6;
         for (int n = 0; n < count; ++n) accounts.put(n, 100).value();
         std::vector<std::jthread> threads;
@@ -58,7 +58,7 @@ TEST_CASE("a transaction on etcd") {
         for (const auto& [key, value] : t.scan(range("a", "m"))) (void)key;
     };
 
-    SUBCASE("runs again if another write has changed what it has read") {
+    SUBCASE("retries when another write changes its read set") {
         CHECK(runs_with(get_a, [] {}) == 1);
         CHECK(runs_with(get_a, [&] { bank.put("a", "1").value(); }) == 2);
         CHECK(runs_with(get_a, [&] { bank.put("a", "1").value(); }) == 2);
@@ -66,7 +66,7 @@ TEST_CASE("a transaction on etcd") {
         CHECK(runs_with(get_a, [&] { bank.put("b", "1").value(); }) == 1);
     }
 
-    SUBCASE("runs again if a pair was added to a range that it has read, or erased, or changed") {
+    SUBCASE("retries when another write affects a range it scanned") {
         for (const char* key : {"b", "d", "z"}) bank.put(key, "1").value();
         CHECK(runs_with(scan_all, [&] { bank.put("c", "1").value(); }) == 2);
         CHECK(runs_with(scan_all, [&] { bank.put("d", "2").value(); }) == 2);
@@ -75,7 +75,7 @@ TEST_CASE("a transaction on etcd") {
         CHECK(runs_with(scan_all, [&] { accounts.put(1, 1).value(); }) == 1);
     }
 
-    SUBCASE("may read and write thousands of pairs") {
+    SUBCASE("can read and write thousands of entries") {
         Batch batch;
         for (int n = 0; n < 10'000; ++n) batch.put("b" + std::to_string(10'000 + n), "1");
         bank.apply(batch).value();
@@ -88,14 +88,14 @@ TEST_CASE("a transaction on etcd") {
         CHECK(bank.get("b19999").value() == "2");
     }
 
-    SUBCASE("runs again if a value that it has read expires") {
+    SUBCASE("retries when a value it read expires") {
         using namespace std::chrono_literals;
         bank.put("a", "1", {.expires_in = 1h}).value();
         CHECK(runs_with(get_a, [&] { clock.advance(1h); }) == 2);
     }
 }
 
-TEST_CASE("transactions of threads on etcd are serializable") {
+TEST_CASE("concurrent transactions on etcd are serializable") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1});
     auto store = assemble<remote::Etcd>::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();

@@ -79,7 +79,7 @@ void older_writes_maintain_new_indexes(TwoProcesses world) {
 
 } // namespace
 
-TEST_CASE("two versions of a program on one etcd lose no field and leave no index wrong") {
+TEST_CASE("two program versions sharing one etcd lose no field and corrupt no index") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});
     older_writes_keep_new_fields({servers, "fields"});

@@ -120,7 +120,7 @@ void move_slot(const RedisServers& servers, std::size_t from, std::size_t to, co
 
 } // namespace
 
-TEST_CASE("while a slot moves, no call fails, no write is lost and none happens twice") {
+TEST_CASE("no call fails and no write is lost or duplicated while a slot migrates") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.replicas = 0});
     auto sessions = Sessions::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
@@ -139,7 +139,7 @@ TEST_CASE("while a slot moves, no call fails, no write is lost and none happens 
     CHECK(sessions.stats().redirections > 0);
 }
 
-TEST_CASE("when a primary is killed its replica takes over, and no write is lost that the replica had confirmed") {
+TEST_CASE("a replica takes over from a killed primary with every write it acknowledged") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.node_timeout_ms = 1'000});
     auto sessions =
@@ -173,7 +173,7 @@ TEST_CASE("when a primary is killed its replica takes over, and no write is lost
     CHECK(surprises == 0);
 }
 
-TEST_CASE("a write that gets no answer has an unknown outcome, and one that was not sent is unavailable") {
+TEST_CASE("an unanswered write has an unknown outcome and an unsent write is unavailable") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
     auto sessions = open_hurried({.endpoints = servers.endpoints(), .call_time_max = 300ms});
@@ -191,7 +191,7 @@ TEST_CASE("a write that gets no answer has an unknown outcome, and one that was 
     until_answered([&] { return sessions.put("a", "4"); });
 }
 
-TEST_CASE("with level::one a replica answers while its primary does not") {
+TEST_CASE("with level::one a replica serves reads while its primary is unresponsive") {
     if (!RedisServers::installed()) return;
     RedisServers servers; // no replica takes over
     auto sessions = open_hurried({.endpoints = servers.endpoints(), .call_time_max = 1s, .replicas_min = 1});
@@ -205,7 +205,7 @@ TEST_CASE("with level::one a replica answers while its primary does not") {
     servers.resume(2);
 }
 
-TEST_CASE("servers that want a password and TLS get them, and no error repeats the password") {
+TEST_CASE("the client supports passwords and TLS and no error leaks the password") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 3, .replicas = 0, .tls = true, .password = "hush"});
     remote::Redis::Options options{.endpoints = servers.tls_endpoints(),
@@ -249,7 +249,7 @@ TEST_CASE("servers that want a password and TLS get them, and no error repeats t
     CHECK(Sessions::open(options).error() == Errc::invalid_option);
 }
 
-TEST_CASE("a server with too many clients is unavailable, which is no refusal of the password") {
+TEST_CASE("a server with too many clients is reported as unavailable rather than as a wrong password") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false, .password = "hush"});
     remote::Redis::Options options{
@@ -263,7 +263,7 @@ TEST_CASE("a server with too many clients is unavailable, which is no refusal of
     CHECK(Sessions::open(options));
 }
 
-TEST_CASE("an error that others have left in OpenSSL's list does not end a connection") {
+TEST_CASE("a stale error in OpenSSL's error queue does not close a connection") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false, .tls = true});
     auto sessions = open_hurried({.endpoints = servers.tls_endpoints(),
@@ -275,7 +275,7 @@ TEST_CASE("an error that others have left in OpenSSL's list does not end a conne
     servers.resume(0);
 }
 
-TEST_CASE("what the servers refuse has the errors of a store on this machine") {
+TEST_CASE("server errors map to the error codes of a local store") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1,
                           .replicas = 0,

@@ -59,7 +59,7 @@ TEST_CASE("writes reach the cluster when an unrelated server takes over the addr
     }
 }
 
-TEST_CASE("a store on a single server accepts its restart, but not an unrelated server") {
+TEST_CASE("a single-server store reconnects after a restart but rejects an unrelated server") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
     Sessions standard = open_hurried(servers.endpoints());
@@ -103,7 +103,7 @@ TEST_CASE("an idle client learns of a failover") {
     CHECK(sessions.put("key", "new"));
 }
 
-TEST_CASE("a user needs no dangerous commands, and learns which other right is missing") {
+TEST_CASE("a Redis user needs no dangerous commands and is told which permission is missing") {
     if (!RedisServers::installed()) return;
     for (const bool cluster : {false, true}) {
         CAPTURE(cluster);
@@ -128,7 +128,7 @@ TEST_CASE("a user needs no dangerous commands, and learns which other right is m
     }
 }
 
-TEST_CASE("stores on Redis whose prefixes start alike do not see each other's keys") {
+TEST_CASE("Redis stores with similar prefixes do not see each other's keys") {
     if (!RedisServers::installed()) return;
     const RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
     PrefixChecks<Sessions>(servers.endpoints()).run();

@@ -87,7 +87,7 @@ std::size_t count_differences(A& a, B& b, std::uint64_t pairs) {
 
 } // namespace
 
-TEST_CASE("a store that two threads write to moves to a Redis Cluster and back, and is equal at the end") {
+TEST_CASE("a store migrates to a Redis Cluster and back intact under two concurrent writers") {
     if (!RedisServers::installed()) return;
     const std::uint64_t pairs = from_environment("KVILT_MOVED_PAIRS", 3'000);
     const RedisServers servers({.replicas = 0});

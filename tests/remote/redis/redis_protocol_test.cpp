@@ -92,7 +92,7 @@ private:
 
 } // namespace
 
-TEST_CASE("a write that is on the disk of the primary, but on no replica, is not confirmed") {
+TEST_CASE("a write that is on the primary's disk but on no replica is not acknowledged") {
     PretendedServer server([](const std::string& command) {
         return command == "WAITAOF" ? "*2\r\n:1\r\n:0\r\n" : command == "WAIT" ? ":0\r\n" : "+OK\r\n";
     });
@@ -102,7 +102,7 @@ TEST_CASE("a write that is on the disk of the primary, but on no replica, is not
     CHECK(written.error() == Errc::unknown);
 }
 
-TEST_CASE("a value is not copied without its deadline because the server was not ready when it was asked for that") {
+TEST_CASE("a copy does not drop a TTL because the server was not ready to report it") {
     std::atomic<bool> ready = false;
     PretendedServer server([&](const std::string& command) {
         if (command == "GET") return "$1\r\n1\r\n";
@@ -116,7 +116,7 @@ TEST_CASE("a value is not copied without its deadline because the server was not
     CHECK(deadline != no_deadline);
 }
 
-TEST_CASE("a reply of the wrong type is an error for every command, and an unknown outcome for every write") {
+TEST_CASE("a reply of the wrong type is an error for every command and an unknown outcome for every write") {
     std::mutex mutex;
     std::string next;
     PretendedServer server([&](const std::string&) {
@@ -170,7 +170,7 @@ TEST_CASE("a reply of the wrong type is an error for every command, and an unkno
     CHECK(store.get("a").value() == "a");
 }
 
-TEST_CASE("a reply that never ends does not keep a call from returning") {
+TEST_CASE("an endless reply does not block a call forever") {
     PretendedServer server([&](const std::string&) {
         server.trickles = true;
         return "$100000000\r\n";
@@ -181,7 +181,7 @@ TEST_CASE("a reply that never ends does not keep a call from returning") {
     CHECK(store.get("a").error() == Errc::unavailable);
 }
 
-TEST_CASE("a reply is refused as soon as it declares too much, and takes memory only for what has arrived") {
+TEST_CASE("an oversized reply is rejected early and uses memory only for the bytes received") {
     const std::string refused[] = {"*1000000\r\n*1000000\r\n", "*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n", "$1001\r\n",
                                    "*2\r\n$600\r\n" + std::string(600, 'x') + "\r\n$600\r\n",
                                    "+" + std::string(ReplyReader::line_bytes_max, 'x')};
@@ -215,7 +215,7 @@ TEST_CASE("malformed slot maps and redirections are rejected") {
     for (const char* wrong : {"MOVED", "MOVED 1 host", "ASK 1 host:0", "ASK 1 host:12x"}) CHECK(!target(wrong));
 }
 
-TEST_CASE("a reply is the same however the network has cut it") {
+TEST_CASE("a reply parses the same however the network fragments it") {
     const std::string text = "*3\r\n:-7\r\n$5\r\na\r\nbc\r\n*2\r\n$-1\r\n+fine\r\n";
     for (std::size_t cut = 1; cut < text.size(); ++cut) {
         ReplyReader reader;
@@ -233,7 +233,7 @@ TEST_CASE("a reply is the same however the network has cut it") {
     }
 }
 
-TEST_CASE("a reply has nothing of the one before it") {
+TEST_CASE("a reply inherits no state from the previous reply") {
     ReplyReader reader; // WAITAOF says that the write is on the primary's disk, and then WAIT that no replica has it
     REQUIRE(reader.feed("*2\r\n:1\r\n:0\r\n:0\r\n"));
     REQUIRE(reader.next() == true);
@@ -243,7 +243,7 @@ TEST_CASE("a reply has nothing of the one before it") {
     CHECK(reader.reply().elements.empty());
 }
 
-TEST_CASE("what no Redis server sends is refused, and takes no memory") {
+TEST_CASE("replies that no Redis server would send are rejected without using memory") {
     for (const char* text : {"*2000000000\r\n", "*2000000\r\n", "HTTP/1.1 400 Bad Request\r\n", "$x\r\n"}) {
         ReplyReader reader;
         REQUIRE(reader.feed(text));
@@ -264,7 +264,7 @@ TEST_CASE("what no Redis server sends is refused, and takes no memory") {
     }
 }
 
-TEST_CASE("rows are in one slot if they have the same partition key, and no two keys have one name") {
+TEST_CASE("rows with the same partition key share a slot and distinct keys get distinct names") {
     const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device()());
     CAPTURE(seed);
     std::mt19937_64 random(seed);
@@ -292,7 +292,7 @@ TEST_CASE("an endpoint has a host and a port") {
         CHECK(Endpoint::parse(text).error() == Errc::invalid_option);
 }
 
-TEST_CASE("no error repeats the arguments of a command") {
+TEST_CASE("no error message contains the arguments of a command") {
     const Reply reply{.type = Reply::Type::error,
                       .text = "ERR unknown command 'AUTH', with args beginning with: 'ann' 'hush' "};
     CHECK(server_failure("put", reply).error().message() == "put: input/output error: ERR unknown command 'AUTH'");

@@ -116,7 +116,7 @@ void check_list_of_keys(Sessions& sessions, Sessions& other) {
 
 } // namespace
 
-TEST_CASE("a store on Redis answers as one on this machine does, with a cluster and with a single server") {
+TEST_CASE("a Redis store behaves like a local store on a cluster and on a single server") {
     if (!RedisServers::installed()) return;
     for (const bool cluster : {true, false}) {
         CAPTURE(cluster);
@@ -138,7 +138,7 @@ TEST_CASE("a store on Redis answers as one on this machine does, with a cluster 
     }
 }
 
-TEST_CASE("maps on Redis stay apart after the catalogue is evicted, and older programs keep unknown fields") {
+TEST_CASE("maps on Redis stay separate after the catalogue is evicted; older programs keep unknown fields") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
     const Sessions::Options options{.endpoints = {servers.address(0).text()}, .call_time_max = patience};
@@ -171,7 +171,7 @@ TEST_CASE("maps on Redis stay apart after the catalogue is evicted, and older pr
     CHECK(newer.ttl(1).value() == forever);
 }
 
-TEST_CASE("a BasicDatabase holds a store on Redis, with its maps and TTLs") {
+TEST_CASE("a BasicDatabase wraps a Redis store with its maps and TTLs") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
     BasicDatabase<Capability::conditional_writes, Capability::expires, Capability::threads_many> db =

@@ -105,13 +105,13 @@ private:
 
 } // namespace
 
-TEST_CASE("maps in an LSM tree survive crashes whole, and take all their pairs with them") {
+TEST_CASE("maps in an LSM tree stay intact across crashes and dropped maps leave no entries") {
     CHECK(Workload<Tree>(
               {.memtable = {.entries_max = 12}, .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}})
               .run() == "");
 }
 
-TEST_CASE("maps over shards survive crashes whole, and take all their pairs with them") {
+TEST_CASE("maps across shards stay intact across crashes and dropped maps leave no entries") {
     CHECK(Workload<RingOfTrees>(
               {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.nodes = 3}})
               .run() == "");

@@ -84,13 +84,13 @@ private:
 
 } // namespace
 
-TEST_CASE("in an LSM tree, a crash never separates a row from its entries") {
+TEST_CASE("a crash never separates a row from its index entries in an LSM tree") {
     CHECK(Workload<Tree>(
               {.memtable = {.entries_max = 40}, .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}})
               .run() == "");
 }
 
-TEST_CASE("over hashed shards, a crash never separates a row from its entries") {
+TEST_CASE("a crash never separates a row from its index entries across hash shards") {
     CHECK(Workload<HashedLogs>(
               {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.shards = 3}})
               .run() == "");

@@ -107,13 +107,13 @@ private:
 
 } // namespace
 
-TEST_CASE("a crash leaves whole transactions in an LSM tree") {
+TEST_CASE("transactions in an LSM tree are atomic across crashes") {
     CHECK(Workload<Tree>(
               {.memtable = {.entries_max = 24}, .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}})
               .run() == "");
 }
 
-TEST_CASE("a crash leaves whole transactions over shards, with those that they depend on") {
+TEST_CASE("cross-shard transactions are recovered atomically with the transactions they depend on") {
     CHECK(Workload<HashedLogs>(
               {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.shards = 8}})
               .run() == "");

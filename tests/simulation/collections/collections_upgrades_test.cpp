@@ -52,7 +52,7 @@ private:
 
 } // namespace
 
-TEST_CASE("no upgrade story loses a field or leaves an index wrong") {
+TEST_CASE("no upgrade scenario loses a field or corrupts an index") {
     const std::uint64_t first = from_environment("KVILT_SEED", 0);
     const std::uint64_t count = from_environment("KVILT_STORIES", 30);
     stories::Totals totals;
@@ -63,7 +63,7 @@ TEST_CASE("no upgrade story loses a field or leaves an index wrong") {
     MESSAGE(totals.text());
 }
 
-TEST_CASE("upgrade stories find planted bugs") {
+TEST_CASE("upgrade scenarios catch planted bugs") {
     using stories::Bug;
     for (const Bug bug :
          {Bug::forgets_indexes, Bug::forgets_schemas, Bug::forgets_migrations, Bug::publishes_unbuilt_indexes}) {

@@ -49,21 +49,21 @@ void expect_bug_found(std::uint64_t seeds, Change change) {
 
 } // namespace
 
-TEST_CASE("without a planted bug a ring with leaders keeps its promises while a new node loses a neighbour") {
+TEST_CASE("without a planted bug a leader-based ring keeps its guarantees while a new node loses a neighbour") {
     ring::expect_no_violation<Ring>({.make = busy, .promise = ring::linearizable, .seeds = 300});
 }
 
-TEST_CASE("a receiver that counts before its move has ended is found") {
+TEST_CASE("planted bug: a new replica counts toward the quorum before its move commits") {
     planted::bug = planted::Bug::counts_at_once;
     expect_bug_found(500, [](Options&) {});
 }
 
-TEST_CASE("a receiver that does without a replica that has writes is found") {
+TEST_CASE("planted bug: a new replica treats a live replica as lost and skips its writes") {
     planted::taken_for_lost = NodeId{1};
     expect_bug_found(500, [](Options&) {});
 }
 
-TEST_CASE("a move that ends before its receiver has the data is found") {
+TEST_CASE("planted bug: a move commits before the new replica has the data") {
     expect_bug_found(500, [](Options& options) {
         options.before_member_step = [](State& state) {
             churn::for_each_serving(state, [&](auto& node) {
@@ -75,7 +75,7 @@ TEST_CASE("a move that ends before its receiver has the data is found") {
     });
 }
 
-TEST_CASE("a source that drops a group before its move has ended is found") {
+TEST_CASE("planted bug: the source drops a group before its move commits") {
     expect_bug_found(500, [](Options& options) {
         options.tamper = churn::changed_tables([](MemberTable& table, NodeId receiver) {
             std::erase_if(table.moves, [&](const cluster::ShardMove& move) { return move.from == receiver; });
@@ -83,7 +83,7 @@ TEST_CASE("a source that drops a group before its move has ended is found") {
     });
 }
 
-TEST_CASE("parts of a group that do not take over its order of writes are found") {
+TEST_CASE("planted bug: the parts of a split group do not inherit its write order") {
     expect_bug_found(500, [](Options& options) {
         options.before_member_step = [known = std::set<NodeId>()](State& state) mutable {
             churn::for_each_serving(state, [&](auto& node) {

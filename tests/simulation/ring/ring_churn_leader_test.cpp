@@ -39,10 +39,14 @@ void expect_no_violation(std::uint64_t seeds) {
 
 } // namespace
 
-TEST_CASE("with leaders single keys are linearizable while the members change") {
+TEST_CASE("a leader-based ring is linearizable per key during membership changes") {
     expect_no_violation<Led<partition::Slots<12>>>(200);
 }
 
-TEST_CASE("so they are if several shards share a leader") { expect_no_violation<Led<Grouped>>(200); }
+TEST_CASE("shards that share a leader are linearizable per key during membership changes") {
+    expect_no_violation<Led<Grouped>>(200);
+}
 
-TEST_CASE("so they are with five replicas") { expect_no_violation<LedFive>(100); }
+TEST_CASE("a leader-based ring with five replicas is linearizable per key during membership changes") {
+    expect_no_violation<LedFive>(100);
+}

@@ -54,7 +54,7 @@ void shards_come_and_go(Options& options) {
 
 } // namespace
 
-TEST_CASE("without a planted bug the ring keeps its promises while shards come and go") {
+TEST_CASE("without a planted bug the ring keeps its guarantees while shards move") {
     ring::expect_no_violation<Ring>({.make =
                                          [](std::uint64_t seed) {
                                              Options options = churn::with_faults<Ring>(seed);
@@ -65,11 +65,11 @@ TEST_CASE("without a planted bug the ring keeps its promises while shards come a
                                      .seeds = 100});
 }
 
-TEST_CASE("nodes that serve requests of other tables, so that two owners disagree, are found") {
+TEST_CASE("planted bug: nodes serve requests routed by another member table") {
     expect_bug_found(500, [](Options& options) { options.tamper = churn::MatchingVersions<Ring>(churn::first_nodes); });
 }
 
-TEST_CASE("a node that acknowledges tables without recording them is found") {
+TEST_CASE("planted bug: a node acknowledges a member table without persisting it") {
     expect_bug_found(
         100,
         [](Options& options) {
@@ -83,13 +83,13 @@ TEST_CASE("a node that acknowledges tables without recording them is found") {
         ring::linearizable);
 }
 
-TEST_CASE("a receiver that serves a shard without having fetched it is found") {
+TEST_CASE("planted bug: a new replica serves a shard it has not fetched") {
     planted::change_fetched = [](planted::Legs& legs) { legs.clear(); };
     expect_bug_found(500, [](Options&) {});
     planted::change_fetched = nullptr;
 }
 
-TEST_CASE("a receiver that asks one replica only, although the source is dead, is found") {
+TEST_CASE("planted bug: a new replica fetches from only one replica when the source is dead") {
     const auto make = [](std::uint64_t seed) {
         Options options = churn::with_faults<Ring>(seed);
         const NodeId dead{static_cast<std::uint32_t>(seed % churn::first_nodes)};
@@ -110,7 +110,7 @@ TEST_CASE("a receiver that asks one replica only, although the source is dead, i
     planted::change_fetched = nullptr;
 }
 
-TEST_CASE("a source that drops a moving shard at once is found") {
+TEST_CASE("planted bug: the source drops a moving shard immediately") {
     expect_bug_found(500, [](Options& options) {
         options.tamper = changed_tables([](MemberTable& table, NodeId receiver) {
             std::erase_if(table.moves, [&](const cluster::ShardMove& move) { return move.from == receiver; });
@@ -118,7 +118,7 @@ TEST_CASE("a source that drops a moving shard at once is found") {
     });
 }
 
-TEST_CASE("a batch of moves that begins before the former one has ended is found") {
+TEST_CASE("planted bug: a batch of moves starts before the previous batch ends") {
     expect_bug_found(500, [](Options& options) {
         // Each node reports that it has received everything.
         options.tamper = [moves_version = std::uint64_t{0}, asked = std::uint64_t{0}](sim::OwnedMessage& sent) mutable {
@@ -133,7 +133,7 @@ TEST_CASE("a batch of moves that begins before the former one has ended is found
     });
 }
 
-TEST_CASE("a move that is recorded as complete before the data are there is found after a crash") {
+TEST_CASE("planted bug: a move is recorded as complete before its data arrives") {
     expect_bug_found(500, [](Options& options) {
         options.before_member_step = [](State& state) {
             for_each_serving(state, [&](auto& node) {
@@ -146,7 +146,7 @@ TEST_CASE("a move that is recorded as complete before the data are there is foun
     });
 }
 
-TEST_CASE("a table that a node forgets when it restarts is found") {
+TEST_CASE("planted bug: a node forgets its member table on restart") {
     expect_bug_found(
         200,
         [](Options& options) {
@@ -161,7 +161,7 @@ TEST_CASE("a table that a node forgets when it restarts is found") {
         ring::linearizable);
 }
 
-TEST_CASE("leftovers of a shard that has left a node and returns are found") {
+TEST_CASE("planted bug: stale data survives when a shard leaves a node and returns") {
     expect_bug_found(1'000, [](Options& options) {
         shards_come_and_go(options);
         using Cells = std::vector<std::pair<std::string, std::pair<std::string, std::string>>>;
@@ -185,7 +185,7 @@ TEST_CASE("leftovers of a shard that has left a node and returns are found") {
     });
 }
 
-TEST_CASE("a purge that overlooks a move is found") {
+TEST_CASE("planted bug: a tombstone purge overlooks a move") {
     expect_bug_found(1'000, [](Options& options) {
         shards_come_and_go(options);
         options.link.loss_ppm = 50'000;
@@ -211,7 +211,7 @@ TEST_CASE("a purge that overlooks a move is found") {
     });
 }
 
-TEST_CASE("a dead node that was removed, comes back and is taken for a member is found") {
+TEST_CASE("planted bug: a removed node returns and is treated as a member") {
     expect_bug_found(500, [](Options& options) {
         options.tamper = churn::MatchingVersions<Ring>(churn::first_nodes);
         options.before_member_step = [](State& state) {
@@ -225,7 +225,7 @@ TEST_CASE("a dead node that was removed, comes back and is taken for a member is
 }
 
 // Two of three replicas are down, and the third one often misses a write: then hints are the only copies.
-TEST_CASE("hints that are dropped when the members change are found") {
+TEST_CASE("planted bug: hints are dropped on a membership change") {
     using Sloppy = churn::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2, Mode::sloppy>>;
     const auto make = [](bool drops) {
         return [drops](std::uint64_t seed) {

@@ -24,22 +24,22 @@ void expect_no_violation(std::uint64_t seeds, std::string (*promise)(const sim::
 
 } // namespace
 
-TEST_CASE("single keys are linearizable while the members change") {
+TEST_CASE("single keys are linearizable during membership changes") {
     using Ring = churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
     expect_no_violation<Ring>(200, ring::linearizable);
 }
 
-TEST_CASE("strict quorums are regular while the members change") {
+TEST_CASE("strict quorums are regular during membership changes") {
     using Ring = churn::Of<conflict::LastWriteWins<clocks::ProcessWide>, replication::Quorum<3, 2, 2>>;
     expect_no_violation<Ring>(200, ring::regular);
 }
 
-TEST_CASE("no sibling is lost while the members change") {
+TEST_CASE("no sibling is lost during membership changes") {
     using Ring = churn::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>;
     expect_no_violation<Ring>(200, ring::keeps_siblings);
 }
 
-TEST_CASE("sloppy quorums converge while the members change") {
+TEST_CASE("sloppy quorums converge during membership changes") {
     using Ring = churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::sloppy>>;
     expect_no_violation<Ring>(200, ring::converges);
 }

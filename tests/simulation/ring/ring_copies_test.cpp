@@ -32,19 +32,19 @@ void expect_no_violation(std::string (*promise)(const sim::RingVerdict&)) {
 
 } // namespace
 
-TEST_CASE("single keys are linearizable while three replicas become five") {
+TEST_CASE("single keys are linearizable while the replication factor grows from three to five") {
     expect_no_violation<Copies<5>, 3>(ring::linearizable);
 }
 
-TEST_CASE("single keys are linearizable while one replica becomes three") {
+TEST_CASE("single keys are linearizable while the replication factor grows from one to three") {
     expect_no_violation<Copies<3>, 1>(ring::linearizable);
 }
 
-TEST_CASE("single keys are linearizable after five replicas have become three") {
+TEST_CASE("single keys are linearizable after the replication factor drops from five to three") {
     expect_no_violation<Copies<3>, 5>(ring::linearizable);
 }
 
-TEST_CASE("nodes that serve new replicas without having fetched them are found") {
+TEST_CASE("planted bug: nodes serve added replicas they have not fetched") {
     using Ring = Copies<3>;
     planted::change_fetched = [](planted::Legs& legs) {
         for (cluster::RepairLeg& leg : legs) leg.shards.clear();
@@ -53,6 +53,6 @@ TEST_CASE("nodes that serve new replicas without having fetched them are found")
     planted::change_fetched = nullptr;
 }
 
-TEST_CASE("no sibling is lost while one replica becomes three") {
+TEST_CASE("no sibling is lost while the replication factor grows from one to three") {
     expect_no_violation<Copies<3, conflict::VectorClock<>, Mode::strict>, 1>(ring::keeps_siblings);
 }

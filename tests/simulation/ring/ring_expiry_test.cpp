@@ -44,27 +44,27 @@ void expect_bug_found(std::uint64_t seeds, Fate (*tamper)(const Message&)) {
 
 } // namespace
 
-TEST_CASE("values that expire leave single keys linearizable, whatever happens and whatever the clocks show") {
+TEST_CASE("keys with TTLs are linearizable under all faults and any clock skew") {
     const auto tally =
         ring::expect_no_violation<Linear>({.make = with_expiry<Linear>, .promise = ring::linearizable, .seeds = 200});
     if (tally.runs >= 100) CHECK(tally.purged_keys > tally.runs / 10);
 }
 
-TEST_CASE("an expired value never returns from strict quorums") {
+TEST_CASE("an expired value never reappears with strict quorums") {
     ring::expect_no_violation<Strict>({.make = with_expiry<Strict>, .promise = ring::regular, .seeds = 200});
     const auto tally =
         ring::expect_no_violation<Strict>({.make = with_many_purges, .promise = ring::regular, .seeds = 200});
     CHECK(tally.purged_keys > tally.runs);
 }
 
-TEST_CASE("a read that hides an expired value and tells no replica is found") {
+TEST_CASE("planted bug: a read hides an expired value without telling the replicas") {
     expect_bug_found(50, [](const Message& message) {
         const bool by_read = message.kind == MessageKind::write && message.operation % cluster::Operation::phases == 1;
         return by_read ? Fate::acknowledge : Fate::send;
     });
 }
 
-TEST_CASE("a replica that gets a purged value back by repair, and serves it, is found") {
+TEST_CASE("planted bug: a replica serves a purged value that repair restored") {
     expect_bug_found(1'000, [](const Message& message) {
         const bool unasked = message.kind == MessageKind::confirm_tombstones && message.to.number % 2 == 1;
         return unasked ? Fate::acknowledge : Fate::send;

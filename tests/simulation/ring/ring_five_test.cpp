@@ -20,7 +20,7 @@ TEST_CASE("reads from two of five replicas are linearizable if each read writes 
                                      .seeds = 400});
 }
 
-TEST_CASE("reads from two of five replicas are not linearizable if two equal answers are enough") {
+TEST_CASE("reads from two of five replicas are not linearizable if two matching replies suffice") {
     planted::bug = planted::Bug::agreement_is_enough;
     // Coordinators with wrong failure detectors ask different replicas each time.
     ring::expect_violation<Ring>({.make =

@@ -49,13 +49,12 @@ std::string all_kept(const sim::RingVerdict& verdict) {
 
 } // namespace
 
-TEST_CASE("with Ack::majority single keys are linearizable whatever happens, and all replicas are equal in the end") {
+TEST_CASE("with Ack::majority single keys are linearizable under all faults and replicas converge") {
     expect_no_violation<Majority>(1'000, 3, all_kept);
     expect_no_violation<Majority>(600, 4, all_kept); // one of the four nodes has no replica of the key
 }
 
-TEST_CASE(
-    "without faults every write has a known result, also if many clients need the first leader at the same time") {
+TEST_CASE("without faults every write has a known outcome even when many clients race for the first leader") {
     const auto make = [](std::uint64_t seed) {
         auto options = ring::without_faults<Majority>(seed);
         options.link.tail_ppm = 0;
@@ -72,16 +71,16 @@ TEST_CASE("two replicas are linearizable if both must acknowledge and all nodes 
     expect_no_violation<Pair>(600, 3, all_kept);
 }
 
-TEST_CASE("with versions no acknowledged value is lost, and no version is replaced twice") {
+TEST_CASE("with versioned writes no acknowledged value is lost and no version is replaced twice") {
     expect_no_violation<Versioned>(600, 4, all_kept);
 }
 
-TEST_CASE("with Ack::async all replicas are equal in the end, but what was acknowledged may be lost") {
+TEST_CASE("with Ack::async replicas converge but acknowledged writes may be lost") {
     expect_no_violation<Async>(400, 4, ring::converges);
     ring::expect_violation(campaign<Async>(100, 4, ring::only_linearizable), 5);
 }
 
-TEST_CASE("a majority that acknowledges before it syncs loses writes in a power loss") {
+TEST_CASE("a majority that acknowledges before syncing loses writes on power loss") {
     ring::expect_violation<Majority>({.make =
                                           [](std::uint64_t seed) {
                                               auto options = with_faults<Majority>(seed, 4);
@@ -92,13 +91,13 @@ TEST_CASE("a majority that acknowledges before it syncs loses writes in a power 
                                       .seeds = 500});
 }
 
-TEST_CASE("a read that does not check the leader's term is found") {
+TEST_CASE("planted bug: a read does not check the leader's term") {
     planted::bug = planted::Bug::believes_leader;
     ring::expect_violation(campaign<Majority>(300, 4, ring::only_linearizable));
     planted::bug = planted::Bug::none;
 }
 
-TEST_CASE("votes for candidates that lack writes are found") {
+TEST_CASE("planted bug: nodes vote for a candidate that lacks writes") {
     const auto careless = [](sim::OwnedMessage& sent) {
         const Message& message = sent.message();
         if (message.kind != MessageKind::request_vote || message.to == message.hinted_for) return Fate::send;
@@ -117,7 +116,7 @@ TEST_CASE("votes for candidates that lack writes are found") {
                                       .seeds = 500});
 }
 
-TEST_CASE("a seed determines everything that happens in a ring with leaders") {
+TEST_CASE("a leader-based ring simulation is deterministic for a given seed") {
     const auto hash_of = [](std::uint64_t seed) {
         ring::Simulation<Majority> simulation(with_faults<Majority>(seed, 3));
         CHECK(simulation.run() == "");

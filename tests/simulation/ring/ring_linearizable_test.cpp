@@ -6,7 +6,7 @@
 using namespace kvilt;
 using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
 
-TEST_CASE("single keys are linearizable whatever happens to nodes, disks, clocks and messages") {
+TEST_CASE("single keys are linearizable under all faults") {
     const auto tally =
         ring::expect_no_violation<Ring>({.make = [](std::uint64_t seed) { return ring::with_faults<Ring>(seed); },
                                          .promise = ring::linearizable,
@@ -21,7 +21,7 @@ TEST_CASE("single keys are linearizable whatever happens to nodes, disks, clocks
     CHECK(tally.purged_keys > tally.runs / 50);
 }
 
-TEST_CASE("single keys are linearizable whichever nodes a heartbeat detector suspects, even half of the live ones") {
+TEST_CASE("single keys are linearizable even if the failure detector suspects half of the live nodes") {
     const auto tally = ring::expect_no_violation<Ring>(
         {.make =
              [](std::uint64_t seed) {
@@ -41,7 +41,7 @@ TEST_CASE("single keys are linearizable whichever nodes a heartbeat detector sus
     CHECK(tally.failed * told.runs > 2 * told.failed * tally.runs);
 }
 
-TEST_CASE("single keys are linearizable while the nodes learn from one another which of them are down") {
+TEST_CASE("single keys are linearizable with gossip-based failure detection") {
     const auto tally = ring::expect_no_violation<Ring>({.make =
                                                             [](std::uint64_t seed) {
                                                                 auto options = ring::with_faults<Ring>(seed);
@@ -53,7 +53,7 @@ TEST_CASE("single keys are linearizable while the nodes learn from one another w
     CHECK(tally.answered > tally.runs);
 }
 
-TEST_CASE("the nodes of a ring tell one another that one is down, and that it is back") {
+TEST_CASE("gossip spreads that a node is down and that it is back") {
     ring::Options<Ring> options = ring::without_faults<Ring>(1, 3);
     options.gossip = cluster::SwimOptions::every(2ms);
     options.faults = {{.kind = sim::Fault::Kind::crash, .start_us = 20'000, .end_us = 200'000, .node = {1}},
@@ -76,7 +76,7 @@ TEST_CASE("the nodes of a ring tell one another that one is down, and that it is
     CHECK(checks == 6);
 }
 
-TEST_CASE("a log that acknowledges before it syncs loses writes in a crash") {
+TEST_CASE("a WAL that acknowledges before syncing loses writes in a crash") {
     ring::expect_violation<Ring>({.make =
                                       [](std::uint64_t seed) {
                                           auto options = ring::with_faults<Ring>(seed);
@@ -87,7 +87,7 @@ TEST_CASE("a log that acknowledges before it syncs loses writes in a crash") {
                                   .seeds = 1'500});
 }
 
-TEST_CASE("a seed determines everything that happens in a ring") {
+TEST_CASE("a ring simulation is deterministic for a given seed") {
     const auto hash_of = [](std::uint64_t seed) {
         ring::Simulation<Ring> simulation(ring::with_faults<Ring>(seed));
         CHECK(simulation.run() == "");

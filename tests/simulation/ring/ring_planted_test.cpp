@@ -47,7 +47,7 @@ void lose_two_disks(Options& options) {
 
 } // namespace
 
-TEST_CASE("without a planted bug the ring keeps its promises") {
+TEST_CASE("without a planted bug the ring keeps its guarantees") {
     planted::bug = Bug::none;
     ring::expect_no_violation<Ring>({.make = [](std::uint64_t seed) { return ring::with_faults<Ring>(seed); },
                                      .promise = ring::linearizable,
@@ -70,31 +70,29 @@ TEST_CASE("without a planted bug the ring keeps its promises") {
                                      .seeds = 300});
 }
 
-TEST_CASE("a read that does not write back is found") { expect_bug_found(Bug::skips_write_back, 500); }
+TEST_CASE("planted bug: a read does not write back") { expect_bug_found(Bug::skips_write_back, 500); }
 
-TEST_CASE("a write that does not ask for the newest version is found") {
+TEST_CASE("planted bug: a write does not read the latest version first") {
     expect_bug_found(Bug::skips_version_read, 100);
 }
 
-TEST_CASE("hints that count for strict quorums are found") { expect_bug_found(Bug::counts_hints, 500); }
+TEST_CASE("planted bug: hints count toward a strict quorum") { expect_bug_found(Bug::counts_hints, 500); }
 
-TEST_CASE("a read from one replica is found") { expect_bug_found(Bug::reads_from_one, 300); }
+TEST_CASE("planted bug: a read asks only one replica") { expect_bug_found(Bug::reads_from_one, 300); }
 
-TEST_CASE("a clock that does not observe the times of other nodes is found") {
-    expect_bug_found(Bug::observes_no_time, 100);
-}
+TEST_CASE("planted bug: a clock ignores timestamps from other nodes") { expect_bug_found(Bug::observes_no_time, 100); }
 
-TEST_CASE("a join in which the last arrival wins is found") { expect_bug_found(Bug::last_arrival_wins, 100); }
+TEST_CASE("planted bug: the last cell to arrive wins a join") { expect_bug_found(Bug::last_arrival_wins, 100); }
 
-TEST_CASE("a tie that the order of arrival decides is found") { expect_bug_found(Bug::tie_by_arrival, 200); }
+TEST_CASE("planted bug: arrival order breaks ties") { expect_bug_found(Bug::tie_by_arrival, 200); }
 
-TEST_CASE("a join in which values beat tombstones is found") { expect_bug_found(Bug::value_beats_tombstone, 100); }
+TEST_CASE("planted bug: values beat tombstones in a join") { expect_bug_found(Bug::value_beats_tombstone, 100); }
 
-TEST_CASE("a log that acknowledges before it syncs is found") {
+TEST_CASE("planted bug: the WAL acknowledges before syncing") {
     expect_bug_found(Bug::none, 500, [](Options& options) { options.setting.engine.log.sync = Sync::never; });
 }
 
-TEST_CASE("a replica that acknowledges without writing is found") {
+TEST_CASE("planted bug: a replica acknowledges without writing") {
     expect_bug_found(Bug::none, 200, [](Options& options) {
         options.tamper = [](sim::OwnedMessage& sent) {
             const Message& message = sent.message();
@@ -104,7 +102,7 @@ TEST_CASE("a replica that acknowledges without writing is found") {
     });
 }
 
-TEST_CASE("a hint that gets a new stamp is found") {
+TEST_CASE("planted bug: a hint gets a new stamp") {
     expect_bug_found(Bug::none, 300, [](Options& options) {
         options.tamper = [](sim::OwnedMessage& sent) {
             const Message& message = sent.message();
@@ -119,7 +117,7 @@ TEST_CASE("a hint that gets a new stamp is found") {
     });
 }
 
-TEST_CASE("a node that has lost its disk and serves requests at once is found") {
+TEST_CASE("planted bug: a node serves requests right after losing its disk") {
     expect_bug_found(Bug::none, 300, [](Options& options) {
         options.rebuild = sim::Rebuild::none;
         lose_two_disks(options);
@@ -132,7 +130,7 @@ TEST_CASE("a node that has lost its disk and serves requests at once is found") 
     });
 }
 
-TEST_CASE("a purge without a fence is found") {
+TEST_CASE("planted bug: a tombstone purge does not fence") {
     expect_bug_found(Bug::none, 400, [](Options& options) {
         many_tombstones(options);
         options.tamper = [](sim::OwnedMessage& sent) {
@@ -142,7 +140,7 @@ TEST_CASE("a purge without a fence is found") {
     });
 }
 
-TEST_CASE("a purge that does not ask all replicas is found") {
+TEST_CASE("planted bug: a tombstone purge does not ask all replicas") {
     expect_bug_found(Bug::none, 1'000, [](Options& options) {
         many_tombstones(options);
         options.tamper = [](sim::OwnedMessage& sent) {
@@ -153,7 +151,7 @@ TEST_CASE("a purge that does not ask all replicas is found") {
     });
 }
 
-TEST_CASE("nodes that accept requests from before a fence are found") {
+TEST_CASE("planted bug: nodes accept requests sent before a fence") {
     expect_bug_found(Bug::none, 400, [](Options& options) {
         many_tombstones(options);
         options.tamper = [](sim::OwnedMessage& sent) {

@@ -18,23 +18,23 @@ ring::Options<Ring> with_faults(std::uint64_t seed) {
 } // namespace
 
 // Also checks that no value is shown together with one that replaced it: siblings are always concurrent writes.
-TEST_CASE("no acknowledged value vanishes unless it was seen and replaced, whatever happens") {
+TEST_CASE("under all faults an acknowledged value disappears only if a client read and replaced it") {
     ring::expect_no_violation<Ring>({.make = with_faults, .promise = ring::keeps_siblings, .seeds = 1'500});
 }
 
-TEST_CASE("a join that drops a sibling is found") {
+TEST_CASE("planted bug: a join drops a sibling") {
     planted::bug = Bug::drops_a_sibling;
     ring::expect_violation<Ring>({.make = with_faults, .promise = ring::safe, .seeds = 300});
     planted::bug = Bug::none;
 }
 
-TEST_CASE("a vector that is pruned before all replicas agree is found") {
+TEST_CASE("planted bug: a version vector is pruned before all replicas agree") {
     planted::bug = Bug::prunes_at_once;
     ring::expect_violation<Ring>({.make = with_faults, .promise = ring::keeps_siblings, .seeds = 300});
     planted::bug = Bug::none;
 }
 
-TEST_CASE("a network that duplicates updates is found") {
+TEST_CASE("planted bug: the network duplicates updates") {
     ring::expect_violation<Ring>({.make =
                                       [](std::uint64_t seed) {
                                           auto options = with_faults(seed);

@@ -49,23 +49,23 @@ Options lost(std::uint64_t seed) {
 
 } // namespace
 
-TEST_CASE("each site keeps its promises while it is cut off, and afterwards all replicas are equal") {
+TEST_CASE("each site keeps its guarantees while partitioned and replicas converge afterwards") {
     const auto tally = ring::expect_no_violation<Ring>({.make = cut_off, .promise = ring::regular, .seeds = 200});
     CHECK(tally.answered > 30 * tally.runs);
 }
 
-TEST_CASE("if a site loses all its disks, the other one keeps its promises, and the lost one is filled again") {
+TEST_CASE("a site that loses all its disks is rebuilt while the other site keeps its guarantees") {
     const auto tally = ring::expect_no_violation<Ring>({.make = lost, .promise = ring::regular, .seeds = 100});
     CHECK(tally.rebuilds >= 3 * tally.runs);
 }
 
-TEST_CASE("the campaign notices if one site answers for all") {
+TEST_CASE("planted bug: one site answers for all sites") {
     one_site_answers_for_all = true;
     ring::expect_violation<Ring>({.make = cut_off, .promise = ring::regular, .seeds = 100}, 20);
     one_site_answers_for_all = false;
 }
 
-TEST_CASE("the campaign notices if a write counts acknowledgements of the other site") {
+TEST_CASE("planted bug: a write counts acknowledgements from the other site") {
     const auto make = [](std::uint64_t seed) {
         Options options = cut_off(seed);
         options.faults.clear();

@@ -6,7 +6,7 @@
 using namespace kvilt;
 using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2>>;
 
-TEST_CASE("with different clocks, a repair before each read returns does not make quorums linearizable") {
+TEST_CASE("blocking read repair does not make quorums linearizable under clock skew") {
     ring::expect_violation<Ring>({.make =
                                       [](std::uint64_t seed) {
                                           auto options = ring::without_faults<Ring>(seed);
@@ -19,7 +19,7 @@ TEST_CASE("with different clocks, a repair before each read returns does not mak
                                  30);
 }
 
-TEST_CASE("with different clocks, quorums are regular by stamps and converge, whatever happens") {
+TEST_CASE("under clock skew and all faults quorums are regular in stamp order and converge") {
     ring::expect_no_violation<Ring>({.make = [](std::uint64_t seed) { return ring::with_faults<Ring>(seed); },
                                      .promise = ring::regular,
                                      .seeds = 1'000});

@@ -57,27 +57,27 @@ void expect_bug_found(Change change) {
 
 } // namespace
 
-TEST_CASE("single keys are linearizable while shards are split and the members change") {
+TEST_CASE("single keys are linearizable during splits and membership changes") {
     expect_no_violation<Linearizable>(ring::linearizable);
 }
 
-TEST_CASE("with leaders single keys are linearizable while shards are split and the members change") {
+TEST_CASE("a leader-based ring is linearizable per key during splits and membership changes") {
     expect_no_violation<Led>(ring::linearizable);
 }
 
-TEST_CASE("strict quorums are regular while shards are split and the members change") {
+TEST_CASE("strict quorums are regular during splits and membership changes") {
     expect_no_violation<Of<conflict::LastWriteWins<clocks::ProcessWide>, replication::Quorum<3, 2, 2>>>(ring::regular);
 }
 
-TEST_CASE("no sibling is lost while shards are split and the members change") {
+TEST_CASE("no sibling is lost during splits and membership changes") {
     expect_no_violation<Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>>(ring::keeps_siblings);
 }
 
-TEST_CASE("sloppy quorums converge while shards are split and the members change") {
+TEST_CASE("sloppy quorums converge during splits and membership changes") {
     expect_no_violation<Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::sloppy>>>(ring::converges);
 }
 
-TEST_CASE("a node that splits a shard at another key is found") {
+TEST_CASE("planted bug: a node splits a shard at a different key") {
     expect_bug_found([](Options& options) {
         options.tamper = [](sim::OwnedMessage& sent) {
             if (sent.message().kind != MessageKind::adopt_members || sent.message().to != NodeId{2}) return Fate::send;
@@ -89,7 +89,7 @@ TEST_CASE("a node that splits a shard at another key is found") {
     });
 }
 
-TEST_CASE("a node that serves the new half of a shard without having fetched it is found") {
+TEST_CASE("planted bug: a node serves the new half of a shard without fetching it") {
     planted::change_fetched = [](planted::Legs& legs) {
         for (cluster::RepairLeg& leg : legs) std::erase_if(leg.shards, [](ShardId shard) { return shard != 0; });
     };
@@ -103,7 +103,7 @@ TEST_CASE("a node that serves the new half of a shard without having fetched it 
 }
 
 // The members do not change, but the new halves move.
-TEST_CASE("nodes that serve requests with the number that a shard had before a split are found") {
+TEST_CASE("planted bug: nodes serve requests that use a shard number from before a split") {
     expect_bug_found([](Options& options) {
         std::erase_if(options.faults, [](const sim::Fault& fault) {
             return fault.changes_members() && fault.kind != sim::Fault::Kind::split_shard;
@@ -116,7 +116,7 @@ TEST_CASE("nodes that serve requests with the number that a shard had before a s
     });
 }
 
-TEST_CASE("a new shard that does not take over the order of writes from its leader is found") {
+TEST_CASE("planted bug: a new shard does not inherit the write order from its leader") {
     expect_bug_found<Led>([](auto& options) {
         options.before_member_step = [known = std::map<NodeId, cluster::GroupId>()](ring::State<Led>& state) mutable {
             churn::for_each_serving(state, [&](auto& node) {

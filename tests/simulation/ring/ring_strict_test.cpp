@@ -39,17 +39,17 @@ TEST_CASE("quorums that intersect are not linearizable even if one clock stamps 
         {.make = without_faults(ReadRepair::none), .promise = ring::only_linearizable, .seeds = 3'000});
 }
 
-TEST_CASE("a repair after each read does not make them linearizable") {
+TEST_CASE("asynchronous read repair does not make quorums linearizable") {
     ring::expect_violation<Ring>(
         {.make = without_faults(ReadRepair::after), .promise = ring::only_linearizable, .seeds = 6'000});
 }
 
-TEST_CASE("a repair before each read returns makes them linearizable under one clock, whatever happens") {
+TEST_CASE("blocking read repair makes quorums linearizable under all faults given a single clock") {
     ring::expect_no_violation<Ring>(
         {.make = with_faults(ReadRepair::before), .promise = ring::linearizable, .seeds = 1'000});
 }
 
-TEST_CASE("quorums that intersect are regular whatever happens") {
+TEST_CASE("intersecting quorums are regular under all faults") {
     ring::expect_no_violation<Ring>({.make = with_faults(ReadRepair::none), .promise = ring::regular, .seeds = 700});
     ring::expect_no_violation<Ring>({.make = with_faults(ReadRepair::after), .promise = ring::regular, .seeds = 700});
 }

@@ -22,7 +22,7 @@ ring::Options<Ring> with_faults(std::uint64_t seed) {
 
 } // namespace
 
-TEST_CASE("single keys are linearizable over tables, whatever happens") {
+TEST_CASE("single keys are linearizable over SSTables under all faults") {
     const auto tally =
         ring::expect_no_violation<Ring>({.make = with_faults, .promise = ring::linearizable, .seeds = 400});
     if (tally.runs >= 100) CHECK(tally.damages > tally.runs / 10);

@@ -32,13 +32,13 @@ auto with_faults(std::uint64_t seed) {
 
 } // namespace
 
-TEST_CASE("a value that a read has returned is never lost, even if power is lost while it is being written") {
+TEST_CASE("a value that a read returned survives power loss during its write") {
     ring::expect_no_violation<Ring>({.make = on_two_replicas(false), .promise = ring::linearizable, .seeds = 400});
     const auto tally =
         ring::expect_no_violation<Ring>({.make = with_faults, .promise = ring::linearizable, .seeds = 400});
     CHECK(tally.crashes > 2 * tally.runs);
 }
 
-TEST_CASE("a replica that returns what is not durable yet is found") {
+TEST_CASE("planted bug: a replica returns a value that is not yet durable") {
     ring::expect_violation<Ring>({.make = on_two_replicas(true), .promise = ring::only_linearizable, .seeds = 400}, 3);
 }

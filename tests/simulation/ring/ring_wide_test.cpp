@@ -41,7 +41,7 @@ void expect_no_violation(std::uint64_t seeds, std::string (*promise)(const sim::
 
 } // namespace
 
-TEST_CASE_TEMPLATE("single keys are linearizable with other numbers of replicas and nodes", Ring, OverTables,
+TEST_CASE_TEMPLATE("single keys are linearizable with other replication factors and ring sizes", Ring, OverTables,
                    Linear<5, 3, 3>, Linear<4, 2, 3>, Linear<2, 1, 2>) {
     expect_no_violation<Ring>(100, ring::linearizable);
 }

@@ -5,19 +5,19 @@
 
 using namespace kvilt;
 
-TEST_CASE("a hash index over a mapped log that is cleaned loses nothing that it promised") {
+TEST_CASE("a hash index over a mapped log with cleaning is crash-safe") {
     using Bitcask = Store<memtable::Hash<>, log::Mapped>;
     campaign::crash<Bitcask>(
         {.store = {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB}}, .value_bytes_max = 24'000});
 }
 
-TEST_CASE("an ordered index over a written log that is cleaned loses nothing that it promised") {
+TEST_CASE("an ordered index over a written log with cleaning is crash-safe") {
     using Config = Store<memtable::Art<>, log::Written>;
     campaign::crash<Config>(
         {.store = {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB}}, .value_bytes_max = 24'000});
 }
 
-TEST_CASE("large values that stay in their segments while others are cleaned are safe too") {
+TEST_CASE("large values that log cleaning leaves in place are crash-safe") {
     using Bitcask = Store<memtable::Hash<>, log::Mapped>; // a value is large from 64 KiB on
     campaign::crash<Bitcask>(
         {.store = {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB}}, .value_bytes_max = 90'000});

@@ -5,7 +5,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("shards by range keep whole batches and everything synced") {
+TEST_CASE("range shards keep atomic batches and synced writes") {
     using Ranges = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Range>;
     campaign::crash<Ranges>({.store = {.memtable = {.entries_max = 12},
                                        .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB},
@@ -14,7 +14,7 @@ TEST_CASE("shards by range keep whole batches and everything synced") {
                              .actions = 100});
 }
 
-TEST_CASE("shards by hash without tables keep whole batches and everything synced") {
+TEST_CASE("hash shards without SSTables keep atomic batches and synced writes") {
     using Hashed = Store<memtable::Art<>, log::Written, table::None, partition::HashMod>;
     campaign::crash<Hashed>(
         {.store = {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB}, .partition = {.shards = 3}},
@@ -22,7 +22,7 @@ TEST_CASE("shards by hash without tables keep whole batches and everything synce
          .value_bytes_max = 24'000});
 }
 
-TEST_CASE("ranges that share nodes, and nodes of a ring, keep whole batches and everything synced") {
+TEST_CASE("ranges that share nodes and hash ring shards keep atomic batches and synced writes") {
     using Ranges = Store<memtable::Art<>, log::Mapped, table::None, partition::Range>;
     campaign::crash<Ranges>({.store = {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB},
                                        .partition = {.splits = {"c", "h", "p"}, .nodes = 2}},

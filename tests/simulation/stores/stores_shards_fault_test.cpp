@@ -5,7 +5,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("whichever call fails, shards by range keep whole batches and everything acknowledged") {
+TEST_CASE("range shards keep atomic batches and acknowledged writes under any I/O fault") {
     using Ranges = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Range>;
     campaign::fail<Ranges>({.store = {.memtable = {.entries_max = 8},
                                       .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB},
@@ -14,7 +14,7 @@ TEST_CASE("whichever call fails, shards by range keep whole batches and everythi
                             .actions = 40});
 }
 
-TEST_CASE("whichever call fails, shards by hash without tables keep whole batches and everything acknowledged") {
+TEST_CASE("hash shards without SSTables keep atomic batches and acknowledged writes under any I/O fault") {
     using Hashed = Store<memtable::Art<>, log::Written, table::None, partition::HashMod>;
     campaign::fail<Hashed>(
         {.store = {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB}, .partition = {.shards = 3}},

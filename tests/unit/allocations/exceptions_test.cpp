@@ -36,7 +36,7 @@ void check_all(Lsm& store) {
 
 } // namespace
 
-TEST_CASE("a flush that runs out of memory loses no record and is repeated") {
+TEST_CASE("a flush that runs out of memory loses no record and is retried") {
     for (int at = 1; at <= 6; ++at) {
         CAPTURE(at);
         MemoryWorld world;
@@ -57,7 +57,7 @@ TEST_CASE("a flush that runs out of memory loses no record and is repeated") {
     }
 }
 
-TEST_CASE("a compaction that runs out of memory loses no record and is repeated") {
+TEST_CASE("a compaction that runs out of memory loses no record and is retried") {
     for (int at = 1; at <= 6; ++at) { // creates, writes and syncs of the files
         CAPTURE(at);
         MemoryWorld world;
@@ -80,7 +80,7 @@ TEST_CASE("a compaction that runs out of memory loses no record and is repeated"
 }
 
 // No failed allocation may cost a record, whether the store goes on afterwards or refuses writes.
-TEST_CASE("after any failed allocation in a flush or compaction all records exist, also after reopening") {
+TEST_CASE("no failed allocation in a flush or compaction loses a record even after reopening") {
     constexpr int key_count = 300;
     constexpr Lsm::Options tiny{.log = {.segment_bytes_min = 4096}, .table = {.file_bytes_max = 32_KiB}};
     std::size_t failed = 0;

@@ -23,7 +23,7 @@ TEST_CASE("a sharded store survives any failed allocation without lost or partia
     run_with_failing_allocations<HashShards<Tree>>();
 }
 
-TEST_CASE("a store for many threads survives any failed allocation without lost or partial writes") {
+TEST_CASE("a multi-threaded store survives any failed allocation without lost or partial writes") {
     run_with_failing_allocations<SharedHashLog>();
     run_with_failing_allocations<HashShards<SharedWrittenTree>>();
 }

@@ -8,12 +8,12 @@
 using namespace kvilt;
 using hot_path::Key;
 
-TEST_CASE("a put and a view of 16/100 bytes do not allocate, a get only what it returns") {
-    SUBCASE("in a hash table in memory") {
+TEST_CASE("put and view of 16/100 bytes do not allocate; get allocates only its result") {
+    SUBCASE("in an in-memory hash table") {
         Store<memtable::Hash<>> store;
         hot_path::count(store);
     }
-    SUBCASE("in a durable store with tables") {
+    SUBCASE("in a durable store with SSTables") {
         const TemporaryDirectory directory;
         auto store = test_stores::Tree::open(directory / "store", {.log = {.segment_bytes_min = 1_MiB}}).value();
         hot_path::count(store);
@@ -22,7 +22,7 @@ TEST_CASE("a put and a view of 16/100 bytes do not allocate, a get only what it 
         for (unsigned i = 0; i < 1000; ++i) CHECK(store.view(Key(i), [](Bytes) {}).value());
         CHECK(allocations_of_thread - before == 0);
     }
-    SUBCASE("in a durable store for many threads") {
+    SUBCASE("in a durable multi-threaded store") {
         const TemporaryDirectory directory;
         auto store =
             test_stores::SharedHashLog::open(directory / "store", {.log = {.segment_bytes_min = 1_MiB}}).value();
@@ -30,7 +30,7 @@ TEST_CASE("a put and a view of 16/100 bytes do not allocate, a get only what it 
     }
 }
 
-TEST_CASE("an empty store takes less than a mebibyte") {
+TEST_CASE("an empty store takes less than 1 MiB") {
     const TemporaryDirectory directory;
     auto store = test_stores::Tree::open(directory / "store").value();
     store.put("a", "b").value();

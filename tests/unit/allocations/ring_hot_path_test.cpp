@@ -7,7 +7,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("on three nodes in one process, a put and a view do not allocate, a get only what it returns") {
+TEST_CASE("put and view on an in-process ring do not allocate; get allocates only its result") {
     const TemporaryDirectory directory;
     auto store =
         ring::Strict::open(directory / "ring", {.log = {.segment_bytes_min = 1_MiB}, .partition = {.nodes = 3}})

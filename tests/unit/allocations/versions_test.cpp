@@ -10,7 +10,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("after any failed allocation in a write, an open snapshot still sees the old value") {
+TEST_CASE("an open snapshot still sees the old value after any failed allocation in a write") {
     constexpr int keys = 20;
     const auto name = [](int key) { return "key" + std::to_string(key); };
     std::size_t failed = 0;

@@ -27,7 +27,7 @@ constexpr bool each_is_refused = (!kvilt::Backend<Minimal<each>> && ...);
 
 } // namespace
 
-TEST_CASE("a type that declares a capability without its members is no backend") {
+TEST_CASE("a type that declares a capability without implementing it is not a backend") {
     using enum Capability;
     CHECK(kvilt::Backend<Minimal<>>);
     CHECK(each_is_refused<conditional_writes, fences, batches, conditional_batches, range_erase, multi_get, snapshots,
@@ -37,7 +37,7 @@ TEST_CASE("a type that declares a capability without its members is no backend")
     CHECK(!kvilt::Backend<Minimal<ordered_keys, sharded>>);
 }
 
-TEST_CASE("an engine refuses every form of write once its fence is broken") {
+TEST_CASE("an engine rejects every form of write once its fence is broken") {
     Store<> store;
     auto& engine = kvilt::detail::BackendAccess::backend(store);
     std::atomic<std::uint64_t> newest{0};

@@ -77,9 +77,9 @@ std::string check_with(Bug bug) {
 
 } // namespace
 
-TEST_CASE("a cursor that makes one-way passes follows the laws") { CHECK(check_with(Bug::none) == ""); }
+TEST_CASE("a cursor built from one-way passes satisfies the laws") { CHECK(check_with(Bug::none) == ""); }
 
-TEST_CASE("the cursor laws find planted bugs") {
+TEST_CASE("the cursor laws catch planted bugs") {
     for (const Bug bug : {Bug::seek_skips_its_key, Bug::seek_leaves_the_range, Bug::turn_repeats_the_entry,
                           Bug::seek_rereads, Bug::wraps_around}) {
         CAPTURE(static_cast<int>(bug));
@@ -87,7 +87,7 @@ TEST_CASE("the cursor laws find planted bugs") {
     }
 }
 
-TEST_CASE("the error of a cursor outlasts a seek and a change of direction") {
+TEST_CASE("a cursor's error persists across seeks and direction changes") {
     const laws::Entries entries{{"a", ""}, {"b", ""}, {"c", ""}};
     MapCursor cursor(entries, all());
     REQUIRE(cursor.next());

@@ -78,8 +78,8 @@ std::vector<std::string> paths_in(MemoryWorld& world, const std::string& directo
 
 } // namespace
 
-TEST_CASE_TEMPLATE("each of the last ten backups restores what the store had then", S, Tree, TreeWithoutLog,
-                   BufferedLog, Shards) {
+TEST_CASE_TEMPLATE("each of the last ten backups restores the state it captured", S, Tree, TreeWithoutLog, BufferedLog,
+                   Shards) {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     S store = S::open("store", {}, world.environment()).value();
     Backups backups("backups", world.environment());
@@ -102,7 +102,7 @@ TEST_CASE_TEMPLATE("each of the last ten backups restores what the store had the
     check_refused(backups.restore("later", 2), Errc::not_found, "has no backup 2");
 }
 
-TEST_CASE("a backup writes only what has changed since the last one, and that is all it takes on the disk") {
+TEST_CASE("an incremental backup writes and stores only the changes since the previous backup") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Tree store = Tree::open("store", {}, world.environment()).value();
     Backups backups("backups", world.environment());
@@ -116,7 +116,7 @@ TEST_CASE("a backup writes only what has changed since the last one, and that is
     CHECK(second.written_bytes < first.bytes / 2);
 }
 
-TEST_CASE("without tables, a backup writes only the log segments that have changed") {
+TEST_CASE("without SSTables a backup writes only the log segments that changed") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     const BufferedLog::Options small{.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB}};
     BufferedLog store = BufferedLog::open("store", small, world.environment()).value();
@@ -132,7 +132,7 @@ TEST_CASE("without tables, a backup writes only the log segments that have chang
     CHECK(backups.add(store).value().written_bytes < first.bytes / 8);
 }
 
-TEST_CASE_TEMPLATE("a backup has one moment of the store, whatever is written while it is made", S, Tree, BufferedLog) {
+TEST_CASE_TEMPLATE("a backup is a consistent snapshot despite concurrent writes", S, Tree, BufferedLog) {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     const typename S::Options options{.memtable = {.bytes_max = 64_KiB}, .log = {.segment_bytes_min = 4_KiB}};
     S store = S::open("store", options, world.environment()).value();
@@ -159,7 +159,7 @@ TEST_CASE_TEMPLATE("a backup has one moment of the store, whatever is written wh
     CHECK(content_of(store) == content);
 }
 
-TEST_CASE_TEMPLATE("a backup that a crash interrupts harms no other, and the next one removes what is left", S, Tree,
+TEST_CASE_TEMPLATE("a backup interrupted by a crash harms no other backup and the next one cleans up", S, Tree,
                    Shards) {
     MemoryWorld world({.file_bytes_max = 1_MiB});
     typename S::Options options{.log = {.segment_bytes_min = 4_KiB}};
@@ -204,7 +204,7 @@ TEST_CASE_TEMPLATE("a backup that a crash interrupts harms no other, and the nex
     CHECK(complete > 0);
 }
 
-TEST_CASE("damage in a shared file is reported with all backups that have it, and the next backup is good") {
+TEST_CASE("a corrupt shared file is reported for every backup that uses it and the next backup is intact") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Tree store = Tree::open("store", {}, world.environment()).value();
     Backups backups("backups", world.environment());
@@ -234,11 +234,11 @@ TEST_CASE("damage in a shared file is reported with all backups that have it, an
     CHECK(restored<Tree>(backups, world, 5) == content);
 }
 
-TEST_CASE("a store that was set back shares no file that has the same name and size, but other values") {
+TEST_CASE("a rolled-back store does not share a file that has the same name and size but different contents") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Backups backups("backups", world.environment());
     bool flushes = true;
-    SUBCASE("in tables") {}
+    SUBCASE("in SSTables") {}
     SUBCASE("in the log") { flushes = false; }
     const auto write = [&](const std::string& directory, const std::string& value) {
         Tree store = Tree::open(directory, {}, world.environment()).value();
@@ -261,7 +261,7 @@ TEST_CASE("a store that was set back shares no file that has the same name and s
     CHECK(restored<Tree>(backups, world, 3).at(7) == "six");
 }
 
-TEST_CASE("a store on a full device can be backed up to another one") {
+TEST_CASE("a store on a full disk can be backed up to another disk") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     MemoryWorld other;
     Tree store = Tree::open("store", {}, world.environment()).value();
@@ -276,7 +276,7 @@ TEST_CASE("a store on a full device can be backed up to another one") {
     CHECK(restored<Tree>(backups, other, 1) == content);
 }
 
-TEST_CASE("a backup is no store, and a directory with other files is no place for backups") {
+TEST_CASE("a backup cannot be opened as a store or written to a directory with unrelated files") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Tree store = Tree::open("store", {}, world.environment()).value();
     store.put("a", "1").value();
@@ -294,7 +294,7 @@ TEST_CASE("a backup is no store, and a directory with other files is no place fo
     backups.verify().value();
 }
 
-TEST_CASE("a file that is missing in one backup is found in another one that shares it") {
+TEST_CASE("a file missing from one backup is taken from another backup that shares it") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Tree store = Tree::open("store", {}, world.environment()).value();
     Backups backups("backups", world.environment());
@@ -311,7 +311,7 @@ TEST_CASE("a file that is missing in one backup is found in another one that sha
     }
 }
 
-TEST_CASE("a backup that fails leaves nothing on a full device") {
+TEST_CASE("a failed backup leaves no files on a full disk") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Tree store = Tree::open("store", {}, world.environment()).value();
     Content content;
@@ -321,7 +321,7 @@ TEST_CASE("a backup that fails leaves nothing on a full device") {
     CHECK(world.files().list("backups").value() == std::vector<std::string>{"LOCK"});
 }
 
-TEST_CASE("a directory of other files stays as it is, whatever their names") {
+TEST_CASE("a directory of unrelated files is left untouched regardless of their names") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Tree store = Tree::open("store", {}, world.environment()).value();
     world.files().create_directory("downloads/film.incomplete").value();
@@ -329,7 +329,7 @@ TEST_CASE("a directory of other files stays as it is, whatever their names") {
     CHECK(world.files().list("downloads").value() == std::vector<std::string>{"film.incomplete"});
 }
 
-TEST_CASE_TEMPLATE("a new store in the place of a lost one does not drive out the backups of that", S, Tree, Shards) {
+TEST_CASE_TEMPLATE("a new store at the path of a lost store does not evict the lost store's backups", S, Tree, Shards) {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Backups backups("backups", world.environment());
     S lost = S::open("lost", {}, world.environment()).value();
@@ -340,7 +340,7 @@ TEST_CASE_TEMPLATE("a new store in the place of a lost one does not drive out th
     CHECK(backups.list().value().size() == 2);
 }
 
-TEST_CASE("a damaged SSTable is not backed up, so the last good backup stays") {
+TEST_CASE("a corrupt SSTable is not backed up and the last good backup is kept") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Tree store = Tree::open("store", {}, world.environment()).value();
     Backups backups("backups", world.environment());
@@ -354,7 +354,7 @@ TEST_CASE("a damaged SSTable is not backed up, so the last good backup stays") {
     CHECK(restored<Tree>(backups, world, 0) == content);
 }
 
-TEST_CASE("a backup does not share a file that has gone bad in the last one") {
+TEST_CASE("a backup does not share a file that is corrupt in the previous backup") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Tree store = Tree::open("store", {}, world.environment()).value();
     Backups backups("backups", world.environment());
@@ -369,7 +369,7 @@ TEST_CASE("a backup does not share a file that has gone bad in the last one") {
     CHECK(restored<Tree>(backups, world, 2) == content);
 }
 
-TEST_CASE("keep_last() removes nothing if all backups that would stay are damaged") {
+TEST_CASE("keep_last() removes nothing if all remaining backups would be corrupt") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Tree store = Tree::open("store", {}, world.environment()).value();
     Backups backups("backups", world.environment());
@@ -381,8 +381,8 @@ TEST_CASE("keep_last() removes nothing if all backups that would stay are damage
     }
     const std::string newest = paths_in(world, "backups/000003", "table-").back();
     world.flip(newest, 500, 1).value();
-    SUBCASE("since they were made") {}
-    SUBCASE("from the start, as version 0.6.0 allowed") {
+    SUBCASE("corrupted after they were made") {}
+    SUBCASE("corrupt from the start as version 0.6.0 allowed") {
         auto list = engine::BackupList::read(world.environment(), "backups/000003");
         for (engine::BackupFile& file : list.files)
             if (newest.ends_with(file.path)) file.hash = hash_key(world.contents(newest).value());
@@ -423,7 +423,7 @@ TEST_CASE_TEMPLATE("a clone never displaces the backups of its original", S, Tre
     CHECK(left[1].number == 4);
 }
 
-TEST_CASE("a store that was renamed continues its backups, also if a copy has taken its place") {
+TEST_CASE("a renamed store continues its backup series even if a copy takes its old path") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     Backups backups("backups", world.environment());
     const auto back_up = [&](const std::string& directory) {

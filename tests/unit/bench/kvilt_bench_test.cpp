@@ -25,7 +25,7 @@ std::vector<double> shares(const Zipfian& zipfian) {
 
 } // namespace
 
-TEST_CASE("quantiles of a histogram are exact to half a percent") {
+TEST_CASE("histogram quantiles are accurate to half a percent") {
     Random random(7);
     Histogram histogram;
     std::vector<std::uint64_t> values;
@@ -43,7 +43,7 @@ TEST_CASE("quantiles of a histogram are exact to half a percent") {
     CHECK(histogram.count() == values.size());
 }
 
-TEST_CASE("small values are counted exactly, and histograms add up") {
+TEST_CASE("small values are counted exactly and histograms can be merged") {
     Histogram one;
     Histogram other;
     for (std::uint64_t value = 0; value < 200; ++value) (value % 2 == 0 ? one : other).add(value);
@@ -54,7 +54,7 @@ TEST_CASE("small values are counted exactly, and histograms add up") {
     CHECK(Histogram().quantile(0.5) == 0);
 }
 
-TEST_CASE("every operation is called once, in order, and one in `every` is timed alone") {
+TEST_CASE("every operation runs once in order and one in `every` is timed individually") {
     for (const std::uint64_t count : {0u, 1u, 7u, 8u, 9u, 100u}) {
         Histogram latencies;
         std::vector<std::uint64_t> called;
@@ -65,7 +65,7 @@ TEST_CASE("every operation is called once, in order, and one in `every` is timed
     }
 }
 
-TEST_CASE("a permutation yields each number once, in an order that depends on the seed") {
+TEST_CASE("a permutation yields each number once in a seed-dependent order") {
     for (const std::uint64_t count : {1u, 2u, 3u, 1000u, 1024u, 1025u, 100'000u}) {
         std::vector<bool> met(count);
         std::size_t in_place = 0;
@@ -102,13 +102,13 @@ TEST_CASE("our zeta for ten billion ranks equals the constant in YCSB") {
     CHECK(std::abs(Zipfian::zeta(0, 1'000'000) + rest - 26.46902820178302) < 1e-6);
 }
 
-TEST_CASE("a zipfian distribution can grow step by step") {
+TEST_CASE("a zipfian distribution can grow incrementally") {
     Zipfian grown(1000);
     for (int n = 0; n < 1000; ++n) grown.grow();
     CHECK(shares(grown) == shares(Zipfian(2000)));
 }
 
-TEST_CASE("ScrambledZipfian spreads popular keys, and Latest prefers new ones") {
+TEST_CASE("ScrambledZipfian spreads popular keys and Latest prefers new ones") {
     constexpr std::uint64_t count = 10'000;
     Random random(3);
     const ScrambledZipfian popular(count);
@@ -130,7 +130,7 @@ TEST_CASE("ScrambledZipfian spreads popular keys, and Latest prefers new ones") 
     CHECK(std::abs(static_cast<double>(newest) / 100'000 * Zipfian::zeta(0, count + 1) - 1) < 0.05);
 }
 
-TEST_CASE("keys are digits in the order of their numbers, and missing keys sort between them") {
+TEST_CASE("keys sort numerically and missing keys sort between existing ones") {
     CHECK(Key(0).bytes() == "0000000000000000");
     CHECK(Key(9'876'543'210'123'456).bytes() == "9876543210123456");
     Key missing;

@@ -90,7 +90,7 @@ struct Entry {
 
 } // namespace
 
-TEST_CASE("alternatives keep their names, however they are reordered, inserted, removed or changed") {
+TEST_CASE("alternatives keep their names through any edit of the variant") {
     const auto lists = lists_of({{"Deposit", "{cents:i64,}"},
                                  {"Deposit", "{cents:i64,sender:string,}"},
                                  {"Withdrawal", "{cents:i64,}"},
@@ -109,7 +109,7 @@ TEST_CASE("alternatives keep their names, however they are reordered, inserted, 
     CHECK(wrong == 0);
 }
 
-TEST_CASE("an alternative without a recorded name must have one candidate") {
+TEST_CASE("an alternative without a recorded name must have exactly one candidate") {
     const Alternative cents{{}, "{cents:i64,}"};
     const Alternative text{{}, "{text:string,}"};
     const Alternative deposit{"Deposit", cents.shape};
@@ -135,7 +135,7 @@ TEST_CASE("an alternative without a recorded name must have one candidate") {
     CHECK(match({deposit}, {{"OldDeposit", cents.shape}}) == Places{0});
 }
 
-TEST_CASE("the shape of a variant has the unqualified names of structs and enums") {
+TEST_CASE("the schema of a variant uses the unqualified names of structs and enums") {
     CHECK(typed::shape_of<std::variant<std::monostate, int, Coin, Tagged<Tagged<Coin>>, Tagged<int>::Inner>>() ==
           "variant(()|i32|Coin=enum i32|Tagged={}|Inner={}|)");
 }
@@ -186,7 +186,7 @@ TEST_CASE("a deposit in a nested variant is never read as a withdrawal") {
     CHECK(index_as(Entry<Withdrawal, Remark, second::Deposit>()).value() == 2);
 }
 
-TEST_CASE("a variant that kvilt 0.6 has stored without names is still read and compared") {
+TEST_CASE("a variant stored without names by kvilt 0.6 can still be read and compared") {
     using Change = std::variant<first::Deposit, first::Withdrawal>;
     const std::string shape = "variant({cents:i64,}|{cents:i64,}|)";
     typed::SchemaHash hash;

@@ -258,7 +258,7 @@ void compare(Random& random, const Type& old, const Type& now, const std::vector
 
 } // namespace
 
-TEST_CASE("random values of random types are read after any steps of evolution as the rules say") {
+TEST_CASE("random values of random types follow the schema evolution rules across any number of steps") {
     const std::size_t wanted = from_environment("KVILT_EVOLUTIONS", 20'000);
     Random random(samples::seed());
     Counts counts;
@@ -317,7 +317,7 @@ struct Moved {
 
 } // namespace
 
-TEST_CASE("the rules of the page hold for C++ types") {
+TEST_CASE("the documented evolution rules hold for C++ types") {
     using Points = std::map<Point, std::string>;
     CHECK(read_as<Point3>(Point{1, 2}).value() == Point3{9, 2, 1});
     CHECK(read_as<OnlyX>(Point{1, 2}).value() == OnlyX{1});
@@ -352,7 +352,7 @@ TEST_CASE("the rules of the page hold for C++ types") {
           "the value was a struct, but none of its fields remain, so it appears to be a different type");
 }
 
-TEST_CASE("damaged shapes and values are refused, or read without harm") {
+TEST_CASE("corrupt schemas and values are rejected or read safely") {
     Random random(samples::seed());
     std::size_t read = 0;
     for (std::size_t n = from_environment("KVILT_EVOLUTIONS", 20'000) / 10; n > 0; --n) {

@@ -34,7 +34,7 @@ std::string bytes_of(const T& key) {
 
 } // namespace
 
-TEST_CASE("an integer of another type is the key with the same value, if there is one") {
+TEST_CASE("an integer of another type converts to the key with the same value if one exists") {
     CHECK(bytes_as<std::uint64_t>(7) == bytes_of(std::uint64_t{7}));
     CHECK(bytes_as<std::int8_t>(std::uint64_t{127}) == bytes_of(std::int8_t{127}));
     CHECK(bytes_as<std::int64_t>(-1) == bytes_of(std::int64_t{-1}));
@@ -46,7 +46,7 @@ TEST_CASE("an integer of another type is the key with the same value, if there i
     CHECK(!bytes_as<bool>(2));
 }
 
-TEST_CASE("all kinds of text are the same key, as a whole and as a member") {
+TEST_CASE("all string types encode to the same key both alone and as a field") {
     const std::string zero("a\0b", 3);
     CHECK(bytes_as<std::string>("ann") == "ann");
     CHECK(bytes_as<std::string>(std::string_view(zero)) == zero);
@@ -56,17 +56,17 @@ TEST_CASE("all kinds of text are the same key, as a whole and as a member") {
     CHECK(!bytes_as<Key>(std::tuple(1 << 16, "ann")));
 }
 
-TEST_CASE("a tuple is the struct with the same members") {
+TEST_CASE("a tuple encodes like a struct with the same fields") {
     CHECK(bytes_as<Entry>(std::tuple(Kind::user, "ann")) == bytes_of(Entry{Kind::user, "ann"}));
 }
 
-TEST_CASE("a type with a codec of the user is encoded by it") {
+TEST_CASE("a type with a user-defined codec is encoded by that codec") {
     CHECK(bytes_as<Descending>(Descending{1}) == "\xfe");
     using Key = std::tuple<Descending, std::string>;
     CHECK(bytes_as<Key>(std::tuple(Descending{1}, "a")) == bytes_of(Key(Descending{1}, "a")));
 }
 
-TEST_CASE("the shape of a key names the types of its parts") {
+TEST_CASE("the schema of a key names the types of its parts") {
     CHECK(typed::key_shape_of<std::string>() == "string");
     CHECK(typed::key_shape_of<Entry>() == "{kind:enum u8,text:string,}");
     CHECK(typed::key_shape_of<std::tuple<Descending, std::optional<std::int32_t>>>() ==
@@ -76,7 +76,7 @@ TEST_CASE("the shape of a key names the types of its parts") {
     CHECK(typed::value_shape_of<Entry>() == typed::shape_of<Entry>());
 }
 
-TEST_CASE("a codec of the user comes before a conversion to string_view") {
+TEST_CASE("a user-defined codec takes precedence over conversion to string_view") {
     CHECK(key<Shouted>(Shouted{"a"}) == "a!");
     CHECK(Bytes(ValueBytes<Shouted>(Shouted{"a"})) == "a!");
     CHECK(bytes_as<Shouted>(Shouted{"a"}) == "a!");

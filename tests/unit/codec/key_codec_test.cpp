@@ -25,7 +25,7 @@ void check(std::size_t count = 60) {
 
 } // namespace
 
-TEST_CASE("numbers sort as numbers") {
+TEST_CASE("numeric keys sort numerically") {
     MESSAGE("KVILT_SEED=", samples::seed());
     check<bool>(10);
     check<std::int8_t>(120);
@@ -40,7 +40,7 @@ TEST_CASE("numbers sort as numbers") {
     check<double>(120);
 }
 
-TEST_CASE("composite keys sort by their members") {
+TEST_CASE("composite keys sort by their fields") {
     check<std::string>();
     check<std::tuple<std::string, std::string>>(100);
     check<std::tuple<std::optional<std::string>, std::int16_t, bool>>(100);
@@ -52,7 +52,7 @@ TEST_CASE("composite keys sort by their members") {
     CHECK(laws::check_key_codec(std::vector{Currency::euro, Currency::franc, Currency::yen}) == "");
 }
 
-TEST_CASE("doubles sort correctly with infinities and limits; both zeros are one key; all NaNs are one key, the last") {
+TEST_CASE("doubles sort correctly; both zeros are one key; all NaNs are one key that sorts last") {
     using Limits = std::numeric_limits<double>;
     const std::vector<double> ascending{
         -Limits::infinity(),  Limits::lowest(), -1,  -Limits::min(), -Limits::denorm_min(), 0,
@@ -64,7 +64,7 @@ TEST_CASE("doubles sort correctly with infinities and limits; both zeros are one
     CHECK(std::isnan(KeyCodec<double>::decode(key_of(std::nan(""))).value()));
 }
 
-TEST_CASE("a prefix of the first members selects exactly the keys that begin with them") {
+TEST_CASE("a prefix of leading fields selects exactly the keys that start with them") {
     using Key = std::tuple<std::string, std::int8_t, std::string>;
     const auto keys = samples::of<Key>(150);
     std::size_t inside = 0;
@@ -85,7 +85,7 @@ TEST_CASE("a prefix of the first members selects exactly the keys that begin wit
     CHECK(prefix(key_of(bank::Day{2024, 2})).contains(key_of(std::tuple(bank::Day{2024, 2}, 1))));
 }
 
-TEST_CASE("encoded keys are as documented in the format") {
+TEST_CASE("encoded keys match the documented format") {
     CHECK(key_of(std::uint16_t{0x1234}) == "\x12\x34");
     CHECK(key_of(std::int32_t{-1}) == "\x7f\xff\xff\xff");
     CHECK(key_of(1.0) == std::string("\xbf\xf0\0\0\0\0\0\0", 8));
@@ -108,7 +108,7 @@ TEST_CASE("a user-defined key codec works alone and inside composite keys") {
     CHECK(laws::check_key_codec(pairs) == "");
 }
 
-TEST_CASE("the laws detect a codec that breaks the order") {
+TEST_CASE("the laws catch a codec that breaks the order") {
     CHECK(laws::check_key_codec(std::vector<Backward>{{1}, {256}})
               .starts_with("the bytes of keys are not in the order of the keys"));
 }

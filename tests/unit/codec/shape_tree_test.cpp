@@ -53,7 +53,7 @@ bool is_shape(const std::string& text) {
 
 } // namespace
 
-TEST_CASE("the shapes of all types are read") {
+TEST_CASE("the schema of every type can be parsed") {
     check_read<std::string>();
     check_read<std::int64_t>();
     check_read<Json>();
@@ -63,7 +63,7 @@ TEST_CASE("the shapes of all types are read") {
     CHECK(is_shape("{a:duration(1/1000:i64),b:time(1/1:f64),}"));
 }
 
-TEST_CASE("texts that describe no type are refused") {
+TEST_CASE("malformed schema strings are rejected") {
     for (const char* text : {"",
                              " ",
                              "i",
@@ -116,7 +116,7 @@ TEST_CASE("texts that describe no type are refused") {
     CHECK(!is_shape(members + "}"));
 }
 
-TEST_CASE("hostile shapes and values end in errors, not in endless work or a stack overflow") {
+TEST_CASE("hostile schemas and values cause errors rather than endless loops or stack overflows") {
     const auto run = [](const std::string& shape, const std::string& value) {
         const SchemaTree tree = SchemaTree::parse(shape).value();
         std::string to;

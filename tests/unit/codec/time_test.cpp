@@ -40,7 +40,7 @@ struct CoarserCall {
 
 } // namespace
 
-TEST_CASE("times sort as their counts, and have the same bytes") {
+TEST_CASE("chrono keys sort and encode like their tick counts") {
     constexpr auto least = std::chrono::nanoseconds::min();
     CHECK(key_of(least) < key_of(-1ns));
     CHECK(key_of(-1ns) < key_of(0ns));
@@ -50,7 +50,7 @@ TEST_CASE("times sort as their counts, and have the same bytes") {
     CHECK(!KeyCodec<std::chrono::seconds>::decode("1234567"));
 }
 
-TEST_CASE("the schema of a time says what it is and which unit it has") {
+TEST_CASE("the schema of a chrono type records its kind and unit") {
     CHECK(typed::shape_of<std::chrono::milliseconds>() == "duration(1/1000:i64)");
     CHECK(typed::shape_of<std::chrono::duration<double>>() == "duration(1/1:f64)");
     CHECK(typed::shape_of<std::chrono::duration<std::uint16_t, std::ratio<604'800>>>() == "duration(604800/1:u16)");
@@ -60,7 +60,7 @@ TEST_CASE("the schema of a time says what it is and which unit it has") {
     CHECK(!typed::PartOfKey<std::chrono::steady_clock::time_point>);
 }
 
-TEST_CASE("tables have times in their keys, rows and indexes") {
+TEST_CASE("chrono types work in table keys and in indexed rows") {
     Store<> store;
     auto calls = Calls::open(store, "calls").value();
     const sys_seconds noon = std::chrono::sys_days(std::chrono::year(2026) / 12 / 23) + 12h;
@@ -73,7 +73,7 @@ TEST_CASE("tables have times in their keys, rows and indexes") {
     CHECK(calls.by<&Call::length>(2s).first().value()->at == noon + 1h);
 }
 
-TEST_CASE("a duration may get a wider count, but no other unit") {
+TEST_CASE("a duration may widen its representation but not change its unit") {
     Store<> store;
     {
         auto map = Map<int, OlderCall>::open(store, "calls").value();

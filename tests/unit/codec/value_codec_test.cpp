@@ -36,7 +36,7 @@ std::string body_of(const T& value) {
 
 } // namespace
 
-TEST_CASE("scalars are decoded to the same value") {
+TEST_CASE("scalars round-trip") {
     MESSAGE("KVILT_SEED=", samples::seed());
     check<bool>();
     check<char>();
@@ -51,7 +51,7 @@ TEST_CASE("scalars are decoded to the same value") {
     CHECK(std::signbit(ValueCodec<double>::decode(value_of(-0.0)).value()));
 }
 
-TEST_CASE("composite values are decoded to the same value, and damaged ones are never read beyond their bytes") {
+TEST_CASE("composite values round-trip and corrupt ones are never read out of bounds") {
     check<std::vector<std::string>>();
     check<std::map<std::string, std::vector<std::uint32_t>>>();
     check<std::set<std::int16_t>>();
@@ -71,7 +71,7 @@ TEST_CASE("strings are stored without an encoding") {
     CHECK(ValueCodec<std::string>::decode("abc").value() == "abc");
 }
 
-TEST_CASE("a value with another schema is refused, and the error names the requested type") {
+TEST_CASE("a value with another schema is rejected and the error names the requested type") {
     const auto refused = ValueCodec<shop::Item>::decode(value_of(shop::OldItem{"tea"}));
     REQUIRE_FALSE(refused);
 
@@ -85,7 +85,7 @@ TEST_CASE("a value with another schema is refused, and the error names the reque
     CHECK(code_of(ValueCodec<std::int32_t>::decode("120")) == Errc::incompatible);
 }
 
-TEST_CASE("a struct can be renamed, but not its members") {
+TEST_CASE("a struct can be renamed but its fields cannot") {
     CHECK(ValueCodec<shop::Item>::schema == ValueCodec<shop::Thing>::schema);
     CHECK(ValueCodec<shop::Thing>::decode(value_of(shop::Item{"tea", 250})).value().cents == 250);
 }
@@ -103,7 +103,7 @@ TEST_CASE("a plain struct needs no macro") {
     CHECK(typed::shape_of<Local>() == "{number_in_a_function:i32,}");
 }
 
-TEST_CASE("encoded values and schemas are as documented in the format") {
+TEST_CASE("encoded values and schemas match the documented format") {
     CHECK(typed::shape_of<shop::Order>() ==
           "{id:u64,items:sequence({name:string,cents:i64,}),tags:map(string set(i32)),"
           "extra:variant(()|f64|Item={name:string,cents:i64,}|),discount:optional((f32,bool,)),counts:array(u16 3),"
@@ -150,7 +150,7 @@ TEST_CASE("a user-defined value codec works alone and inside other values") {
           "decode point: corruption: a point is x/y, not \"3/x\"");
 }
 
-TEST_CASE("a struct may contain itself") {
+TEST_CASE("a struct may be recursive") {
     CHECK(typed::shape_of<shop::Tree>() == "{name:string,children:sequence(^1),}");
     CHECK(typed::shape_of<shop::Town>() == "{roads:map(string {to:sequence(^2),length:f64,}),}");
     CHECK(typed::shape_of<shop::Edge>() == "{to:sequence({roads:map(string ^2),}),length:f64,}");
@@ -160,7 +160,7 @@ TEST_CASE("a struct may contain itself") {
     CHECK(laws::check_value_codec(std::vector{tree, shop::Tree{}, tree.children[0]}) == "");
 }
 
-TEST_CASE("a value that contains itself on too many levels is neither encoded nor decoded") {
+TEST_CASE("a recursive value that is nested too deeply is neither encoded nor decoded") {
     shop::Tree tree;
     for (std::size_t level = 1; level < typed::value_levels_max; ++level) {
         shop::Tree outer;

@@ -43,7 +43,7 @@ struct Event {
 
 } // namespace
 
-TEST_CASE("a bound outside the range of the key's type is less or greater than all keys") {
+TEST_CASE("a bound outside the range of the key type sorts before or after all keys") {
     Store<> store;
     auto map = Map<std::uint8_t, int>::open(store, "map").value();
     Map<std::uint8_t, int>::open(store, "next").value().put(1, 1).value();
@@ -63,7 +63,7 @@ TEST_CASE("a bound outside the range of the key's type is less or greater than a
     CHECK(count_of(map.query().from(-1)) == 4);
 }
 
-TEST_CASE("members of pairs, tuples and optionals, and times, do not wrap around") {
+TEST_CASE("integers nested in composite or chrono types do not wrap around") {
     using namespace std::chrono;
     Store<> store;
     auto pairs = Map<std::pair<std::uint8_t, std::uint8_t>, int>::open(store, "pairs").value();
@@ -90,7 +90,7 @@ TEST_CASE("members of pairs, tuples and optionals, and times, do not wrap around
     CHECK(events.query().count().value() == 2);
 }
 
-TEST_CASE("a value that converts to a string_view is stored by its codec, if it has one") {
+TEST_CASE("a value convertible to string_view is stored by its own codec if it has one") {
     Store<> store;
     auto texts = Map<int, Text>::open(store, "texts").value();
     texts.put(1, {"hello", 3}).value();

@@ -33,7 +33,7 @@ void put_or_erase(Store<>& store, Bytes key, std::optional<Bytes> value) {
 
 } // namespace
 
-TEST_CASE("the cursor of a map follows the laws") {
+TEST_CASE("the cursor of a map satisfies the laws") {
     Store<> store;
     const Engine& engine = detail::BackendAccess::backend(store);
     const std::string map = "m";
@@ -48,7 +48,7 @@ TEST_CASE("the cursor of a map follows the laws") {
     CHECK(laws::check_cursor(open, write_row, {.seed = seed(), .cursors = 10}) == "");
 }
 
-TEST_CASE_TEMPLATE("the cursor of an index follows the laws, and stops for good at a dangling entry", Cursor, Plain,
+TEST_CASE_TEMPLATE("an index cursor satisfies the laws and fails permanently at a dangling entry", Cursor, Plain,
                    ReadAhead) {
     Store<> store;
     const auto open = [&](const Range& range) {

@@ -28,7 +28,7 @@ using Bills = Table<Paid, PrimaryKey<&Paid::user, &Paid::id>, kvilt::Index<&Paid
 
 } // namespace
 
-TEST_CASE("a table gets no other indexes while something could write that does not know them") {
+TEST_CASE("a table's indexes cannot change while a writer unaware of them exists") {
     Store<> store;
     auto plain = std::optional(Plain::open(store, "orders").value());
     plain->put({"ann", 1, "open"}).value();
@@ -52,7 +52,7 @@ TEST_CASE("a table gets no other indexes while something could write that does n
     CHECK(Plain::open(store, "orders").value().contains("ann", 4).value());
 }
 
-TEST_CASE("a map is not dropped while it has an object or a batch") {
+TEST_CASE("a map cannot be dropped while a handle or a batch refers to it") {
     Store<> store;
     auto map = std::optional(Map<int, int>::open(store, "map").value());
     auto copy = map;
@@ -68,7 +68,7 @@ TEST_CASE("a map is not dropped while it has an object or a batch") {
     CHECK(!drop_map(store, "map").value());
 }
 
-TEST_CASE("no older type is forgotten while an object could write rows of it") {
+TEST_CASE("an old schema is not retired while a handle could still write it") {
     Store<> store;
     struct Old {
         std::string url{};
@@ -93,7 +93,7 @@ TEST_CASE("no older type is forgotten while an object could write rows of it") {
     CHECK(Map<int, New>::open(store, "links").value().get(1).value()->target == "a");
 }
 
-TEST_CASE("two threads may open a table at the same time whose rows a function converts") {
+TEST_CASE("two threads may concurrently open a table that has a conversion function") {
     Store<> store;
     Orders::open(store, "orders").value().put({"ann", 1, "open"}).value();
     std::optional<Bills> second;

@@ -66,7 +66,7 @@ struct InterruptedNode {
 
 } // namespace
 
-TEST_CASE("an index finds the rows with a value, in the order of their keys, and follows every change") {
+TEST_CASE("an index returns matching rows in key order and tracks every change") {
     InMemory store;
     auto orders = Orders::open(store, "orders").value();
     for (int id = 1; id <= 4; ++id)
@@ -92,7 +92,7 @@ TEST_CASE("an index finds the rows with a value, in the order of their keys, and
     CHECK(orders.by<&Order::status>("open").after(page.next).page().error() == Errc::invalid_argument);
 }
 
-TEST_CASE("a unique index refuses a second row with the same members, and says which has them") {
+TEST_CASE("a unique index rejects a duplicate and names the existing row") {
     InMemory store;
     auto orders = MoreOrders::open(store, "orders").value();
     orders.put({"ann", 1, "open", 5}).value();
@@ -115,7 +115,7 @@ TEST_CASE("a unique index refuses a second row with the same members, and says w
           "table orders: another row has the same cents, which has a unique index");
 }
 
-TEST_CASE("a row gets its unique entry although another thread writes and erases the same row meanwhile") {
+TEST_CASE("a row gets its unique index entry while another thread writes and erases the same row") {
     using Unique = UniqueIndex<&Order::cents>;
     InMemory store;
     auto orders = OrdersWith<Unique>::open(store, "orders").value();
@@ -141,7 +141,7 @@ TEST_CASE("a row gets its unique entry although another thread writes and erases
     CHECK(orders.verify().value() == 1);
 }
 
-TEST_CASE("a query by an index that names no value has all rows in its order, or a range of them") {
+TEST_CASE("an index query without a value returns rows in index order and accepts a range") {
     const auto check = [](auto store) {
         auto orders = MoreOrders::open(store, "orders").value();
         int cents = 0;
@@ -200,8 +200,7 @@ TEST_CASE("a unique index allows many rows without a value") {
     CHECK(users.verify().value() == 3);
 }
 
-TEST_CASE_TEMPLATE("an index is built for the rows that are there, and stays until it is dropped", S, SharedTree,
-                   HashedTrees) {
+TEST_CASE_TEMPLATE("an index is built for existing rows and persists until it is dropped", S, SharedTree, HashedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     {
@@ -239,8 +238,8 @@ TEST_CASE_TEMPLATE("an index is built for the rows that are there, and stays unt
     CHECK(pairs_in(store) == 0);
 }
 
-TEST_CASE_TEMPLATE("threads that open a table with a new index and change its rows leave all entries right", S,
-                   SharedTree, HashedTrees) {
+TEST_CASE_TEMPLATE("an index stays consistent when threads create it and change rows concurrently", S, SharedTree,
+                   HashedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     constexpr int rows = 400;
@@ -265,7 +264,8 @@ TEST_CASE_TEMPLATE("threads that open a table with a new index and change its ro
     for (int n = 0; n < rows; ++n) CHECK(orders.get(std::to_string(n % 7), n).value()->status.size() == 6);
 }
 
-TEST_CASE_TEMPLATE("the rows of a query are erased by one record, whatever their number", S, SharedTree, HashedTrees) {
+TEST_CASE_TEMPLATE("erasing the rows of a query writes one record regardless of their number", S, SharedTree,
+                   HashedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     auto plain = Plain::open(store, "plain").value();
@@ -302,7 +302,7 @@ TEST_CASE_TEMPLATE("the rows of a query are erased by one record, whatever their
     CHECK(orders.verify().value() == 1);
 }
 
-TEST_CASE_TEMPLATE("a row that another thread changes is erased only if the query still finds it", S, SharedTree,
+TEST_CASE_TEMPLATE("a concurrently changed row is erased only if it still matches the query", S, SharedTree,
                    HashedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
@@ -318,7 +318,7 @@ TEST_CASE_TEMPLATE("a row that another thread changes is erased only if the quer
     CHECK(orders.verify().value() == paid);
 }
 
-TEST_CASE("in a transaction, indexes show its own writes, and a loop the state at its beginning") {
+TEST_CASE("in a transaction indexes show its own writes and a loop sees the state at its start") {
     const auto check = [](auto store) {
         auto orders = MoreOrders::open(store, "orders").value();
         for (int id = 1; id <= 6; ++id) orders.put({"ann", id, "open", id}).value();
@@ -353,7 +353,7 @@ TEST_CASE("in a transaction, indexes show its own writes, and a loop the state a
     check(world.open<HashedTrees>({.partition = {.shards = 3}}));
 }
 
-TEST_CASE("verify() sees a row without its entry, and an entry without its row") {
+TEST_CASE("verify() detects missing and dangling index entries") {
     InMemory store;
     auto orders = Orders::open(store, "orders").value();
     for (int id = 0; id < 10; ++id) orders.put({"ann", id, "open"}).value();
@@ -383,7 +383,7 @@ TEST_CASE("verify() sees a row without its entry, and an entry without its row")
     }
 }
 
-TEST_CASE("a store that was opened for reading has the indexes that it was left with") {
+TEST_CASE("a read-only store has the indexes it was last written with") {
     World world;
     {
         auto store = world.open<SharedTree>();
@@ -396,7 +396,7 @@ TEST_CASE("a store that was opened for reading has the indexes that it was left 
     CHECK(MoreOrders::open(store, "orders").error() == Errc::read_only);
 }
 
-TEST_CASE("a row and its entries expire at the same moment") {
+TEST_CASE("a row and its index entries expire together") {
     using namespace std::chrono_literals;
     ManualClock clock;
     Expiring store({.conflict = {.clock = &clock}});

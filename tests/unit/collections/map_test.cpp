@@ -43,7 +43,7 @@ void run_threads(std::size_t count, Act act) {
 
 } // namespace
 
-TEST_CASE("a map is opened with the type of keys that it was created with, or refused with both") {
+TEST_CASE("opening a map with a different key type fails and names both types") {
     InMemory store;
     auto map = Map<std::string, std::uint64_t>::open(store, "counts").value();
     map.put("a", 1).value();
@@ -56,7 +56,7 @@ TEST_CASE("a map is opened with the type of keys that it was created with, or re
     CHECK(map_names(store).value() == std::vector<std::string>{"counts"});
 }
 
-TEST_CASE("more than 247 maps of one store keep apart") {
+TEST_CASE("more than 247 maps in one store stay separate") {
     InMemory store;
     using Numbers = Map<int, int>;
     for (int n = 0; n < 600; ++n) Numbers::open(store, std::to_string(n)).value().put(1, n).value();
@@ -71,7 +71,7 @@ TEST_CASE("more than 247 maps of one store keep apart") {
     CHECK(collections::row_prefix(~std::uint64_t{0}) < rows_end);
 }
 
-TEST_CASE("a renamed map keeps its pairs, and a dropped one takes them with it") {
+TEST_CASE("renaming a map keeps its entries and dropping it erases them") {
     InMemory store;
     auto map = std::optional(Map<int, std::string>::open(store, "old").value());
     for (int n = 0; n < 10'000; ++n) map->put(n, std::string(100, 'x')).value();
@@ -91,7 +91,7 @@ TEST_CASE("a renamed map keeps its pairs, and a dropped one takes them with it")
     while (rows.next()) CHECK(collections::is_catalogue_key(rows.key()));
 }
 
-TEST_CASE("the function of an update says whether to write, and may make or erase the value") {
+TEST_CASE("an update function decides whether to write and may create or erase the value") {
     InMemory store;
     auto map = Map<std::string, int>::open(store, "map").value();
     map.put("a", 1).value();
@@ -112,7 +112,7 @@ TEST_CASE("the function of an update says whether to write, and may make or eras
     CHECK(!map.contains("a").value());
 }
 
-TEST_CASE("an argument that no key is equal to finds nothing, and cannot be put") {
+TEST_CASE("an argument that no key can equal finds nothing and cannot be put") {
     InMemory store;
     auto map = Map<std::uint8_t, int>::open(store, "bytes").value();
     map.put(255, 1).value();
@@ -127,7 +127,7 @@ TEST_CASE("an argument that no key is equal to finds nothing, and cannot be put"
     CHECK(keys_in(map.scan()) == "255 ");
 }
 
-TEST_CASE("scans return the keys of a range, of the same first members, or with the same beginning") {
+TEST_CASE("scans select keys by range and by leading fields or prefix") {
     InMemory store;
     auto index = Map<IndexKey, int>::open(store, "index").value();
     for (const char* url : {"http://a", "https://a", "https://b", "https"}) index.put({Index::by_url, url}, 1).value();
@@ -185,7 +185,7 @@ TEST_CASE_TEMPLATE("one batch changes several maps and the store's own keys", S,
     CHECK(other.apply(batch));
 }
 
-TEST_CASE("a change that throws leaves the value as it was") {
+TEST_CASE("an update that throws leaves the value unchanged") {
     InMemory store;
     auto map = Map<int, int>::open(store, "numbers").value();
     map.put(1, 1).value();
@@ -206,7 +206,8 @@ TEST_CASE("a map stays open while its store is moved") {
     CHECK(map.get(1).value() == 2);
 }
 
-TEST_CASE_TEMPLATE("threads that create one map get the same, and lose no change", S, SharedTree, MergedTrees) {
+TEST_CASE_TEMPLATE("threads that create the same map concurrently share it and lose no write", S, SharedTree,
+                   MergedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     constexpr int threads = 4;
@@ -220,7 +221,7 @@ TEST_CASE_TEMPLATE("threads that create one map get the same, and lose no change
     CHECK(map_names(store).value().size() == 1);
 }
 
-TEST_CASE_TEMPLATE("each pair of a queue is taken by one thread", S, SharedTree, MergedTrees) {
+TEST_CASE_TEMPLATE("each queue entry is taken by exactly one thread", S, SharedTree, MergedTrees) {
     World world;
     auto store = world.open<S>({.memory_bytes_max = 64_MiB});
     auto queue = Map<std::uint64_t, std::uint64_t>::open(store, "queue").value();
@@ -241,8 +242,7 @@ TEST_CASE_TEMPLATE("each pair of a queue is taken by one thread", S, SharedTree,
     CHECK(sum == jobs * (jobs - 1) / 2);
 }
 
-TEST_CASE_TEMPLATE("a store that was opened for reading has its maps, and gets no new ones", S, SharedTree,
-                   MergedTrees) {
+TEST_CASE_TEMPLATE("a read-only store opens existing maps but cannot create new ones", S, SharedTree, MergedTrees) {
     World world;
     {
         auto store = world.open<S>();
@@ -255,7 +255,7 @@ TEST_CASE_TEMPLATE("a store that was opened for reading has its maps, and gets n
     CHECK(Map<int, int>::open(store, "others").error() == Errc::read_only);
 }
 
-TEST_CASE("a copy that was made while a map was created gives no other map its pairs") {
+TEST_CASE("a copy taken during map creation never assigns that map's entries to another map") {
     for (const std::string shard : {"0", "1", "2"}) {
         World world;
         auto store = world.open<MergedTrees>({.partition = {.shards = 3}});

@@ -105,7 +105,7 @@ std::string message_of(const Result<T>& result) {
 
 } // namespace
 
-TEST_CASE("a map has rows of several generations of a struct, and reads them all as the present one") {
+TEST_CASE("a map reads rows of several schema versions as the current struct") {
     InMemory store;
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     links_of<second::Link>(store).value().put("b", {"bob", "https://b"}).value();
@@ -127,7 +127,7 @@ TEST_CASE("a map has rows of several generations of a struct, and reads them all
     CHECK(links.pop_first().value()->second.hits == 2);
 }
 
-TEST_CASE("an older program still reads what a newer one has written, without the new members") {
+TEST_CASE("an older program reads a newer program's rows without the new fields") {
     InMemory store;
     struct Rated {
         std::string url;
@@ -140,7 +140,7 @@ TEST_CASE("an older program still reads what a newer one has written, without th
     CHECK(before.get("a").value() == first::Link{"https://a", 1});
 }
 
-TEST_CASE("what cannot be read is refused by name, and nothing is recorded") {
+TEST_CASE("an unreadable schema change is rejected by name and nothing is recorded") {
     InMemory store;
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     struct Number {
@@ -168,7 +168,7 @@ TEST_CASE("what cannot be read is refused by name, and nothing is recorded") {
     CHECK(entry_of(store).entry.schemas.size() == 1);
 }
 
-TEST_CASE("a function converts rows of its type and older ones, and newer ones keep what they have") {
+TEST_CASE("a function converts rows of its type and older types and leaves newer rows alone") {
     InMemory store;
     struct Oldest {
         std::string url;
@@ -194,7 +194,7 @@ TEST_CASE("a function converts rows of its type and older ones, and newer ones k
     CHECK(all == "https://a 0 https://b 20 https://c 3 ");
 }
 
-TEST_CASE("a damaged description of an older type is refused") {
+TEST_CASE("a corrupt stored schema is rejected") {
     InMemory store;
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     auto stored = entry_of(store);
@@ -206,7 +206,7 @@ TEST_CASE("a damaged description of an older type is refused") {
     CHECK(links.error().message().starts_with("open map: corruption: links: the stored schema is corrupt at byte 5"));
 }
 
-TEST_CASE("a function may use the store") {
+TEST_CASE("a conversion function may use the store") {
     InMemory store;
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     store.put("https://a", "https://b").value();
@@ -214,7 +214,7 @@ TEST_CASE("a function may use the store") {
     CHECK(links_of<Renamed>(store, follow).value().get("a").value() == Renamed{"https://b", 1});
 }
 
-TEST_CASE_TEMPLATE("rows can be converted at once, so that the next program needs no function", S, InMemory,
+TEST_CASE_TEMPLATE("rows can be converted eagerly so that the next program needs no conversion function", S, InMemory,
                    MergedTrees) {
     MemoryWorld world;
     auto store = [&] {
@@ -241,7 +241,7 @@ TEST_CASE_TEMPLATE("rows can be converted at once, so that the next program need
     CHECK(entry_of(store).entry.schemas[0].state == collections::SchemaState::retired);
 }
 
-TEST_CASE("a checkpoint of shards can read its rows, if they are converted meanwhile") {
+TEST_CASE("a sharded checkpoint taken during a conversion can read its rows") {
     MemoryWorld world;
     auto store = MergedTrees::open("store", {.partition = {.shards = 2}}, world.environment()).value();
     for (int n = 0; n < 20; ++n) links_of<first::Link>(store).value().put(std::to_string(n), {"old", n}).value();
@@ -265,7 +265,7 @@ TEST_CASE("a checkpoint of shards can read its rows, if they are converted meanw
     for (int n = 0; n < 20; ++n) CHECK(copied.get(std::to_string(n)).value()->hits == n);
 }
 
-TEST_CASE("a converted row keeps its deadline") {
+TEST_CASE("a converted row keeps its TTL") {
     using namespace std::chrono_literals;
     Expiring store;
     links_of<first::Link>(store).value().put("a", {"https://a", 1}, {.expires_in = 1h}).value();
@@ -275,7 +275,7 @@ TEST_CASE("a converted row keeps its deadline") {
     CHECK((left > 30min && left <= 1h));
 }
 
-TEST_CASE("a store that never had the type of a function is refused, unless only one reading is possible") {
+TEST_CASE("a conversion from a type the store never held is rejected unless it is unambiguous") {
     InMemory store;
     struct Oldest {
         std::string url;
@@ -293,7 +293,7 @@ TEST_CASE("a store that never had the type of a function is refused, unless only
     CHECK(links_of<Renamed>(fresh, rename).value().put("a", {"https://a", 1}));
 }
 
-TEST_CASE("a function can refuse a row: then reading it returns the error") {
+TEST_CASE("reading a row that its conversion function rejects returns the function's error") {
     InMemory store;
     links_of<first::Link>(store).value().put("a", {"ftp://a", 1}).value();
     const auto refuse = [](const first::Link& old) -> Result<Renamed> {
@@ -308,7 +308,7 @@ TEST_CASE("a function can refuse a row: then reading it returns the error") {
     CHECK(links.scan().begin() == std::default_sentinel);
 }
 
-TEST_CASE("a store that is open for reading shows its rows with a newer struct") {
+TEST_CASE("a read-only store reads its rows as a newer struct") {
     MemoryWorld world;
     {
         auto store = SharedTree::open("store", {}, world.environment()).value();
@@ -318,7 +318,7 @@ TEST_CASE("a store that is open for reading shows its rows with a newer struct")
     CHECK(links_of<third::Link>(store).value().get("a").value() == third::Link{7, "https://a", std::nullopt, 1});
 }
 
-TEST_CASE_TEMPLATE("after any crash, each row that is there can be read", S, SharedTree, MergedTrees) {
+TEST_CASE_TEMPLATE("every surviving row is readable after any crash", S, SharedTree, MergedTrees) {
     struct Fourth { // unlike a third::Link, it does not record the type of the rows
         std::int64_t hits = 0;
         double stars = 0;
@@ -346,7 +346,7 @@ TEST_CASE_TEMPLATE("after any crash, each row that is there can be read", S, Sha
     }
 }
 
-TEST_CASE("a document that contains itself is a value, and evolves") {
+TEST_CASE("a recursive document can be stored and evolved") {
     struct Page {
         std::string title;
         Json body;
@@ -364,7 +364,7 @@ TEST_CASE("a document that contains itself is a value, and evolves") {
     CHECK(page->stars == 2.5);
 }
 
-TEST_CASE("a table has rows of several generations, too") {
+TEST_CASE("a table holds rows of several schema versions") {
     InMemory store;
     auto old = Table<Order, PrimaryKey<&Order::user, &Order::id>>::open(store, "orders").value();
     for (int id = 0; id < 4; ++id) old.put({"ann", id, id * 100}).value();
@@ -387,7 +387,7 @@ TEST_CASE("a table has rows of several generations, too") {
           "type cannot change, because the encoded keys determine the order of the rows");
 }
 
-TEST_CASE("indexes fit rows of all generations") {
+TEST_CASE("indexes are correct for rows of all schema versions") {
     struct Open {
         std::string user;
         std::int32_t id = 0;
@@ -445,7 +445,7 @@ TEST_CASE("an index on a struct stays correct when the initializer of a field in
     CHECK(shops.verify() == 1U);
 }
 
-TEST_CASE("a transaction reads older rows as the present type") {
+TEST_CASE("a transaction reads older rows as the current type") {
     InMemory store;
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     const auto links = links_of<third::Link>(store).value();

@@ -26,7 +26,7 @@ const std::string too_long(70'000, 'a');
 
 } // namespace
 
-TEST_CASE("a batch with an oversized key fails, also after its records were copied") {
+TEST_CASE("a batch with an oversized key fails even after its records are copied") {
     MemoryWorld world;
     auto store = SharedTree::open("store", {}, world.environment()).value();
     Batch batch;

@@ -54,7 +54,7 @@ TEST_CASE("the last template argument of a collection is its store") {
     CHECK(decltype(seats)::open(store, "seats").value().contains(1, 1).value());
 }
 
-TEST_CASE("a snapshot shows maps, tables and indexes as they were") {
+TEST_CASE("a snapshot shows collections and their indexes as of its creation") {
     Store<> store;
     auto words = Words::open(store, "words").value();
     auto seats = Seats::open(store, "seats").value();
@@ -86,7 +86,7 @@ TEST_CASE("a snapshot shows maps, tables and indexes as they were") {
     CHECK(by_guest.count().error() == Errc::closed);
 }
 
-TEST_CASE("a query of a snapshot does not erase entries that it has never shown") {
+TEST_CASE("a query on a snapshot does not erase entries it never returned") {
     Store<> store;
     auto words = Words::open(store, "words").value();
     auto seats = Seats::open(store, "seats").value();
@@ -98,7 +98,7 @@ TEST_CASE("a query of a snapshot does not erase entries that it has never shown"
     CHECK(words.contains("a").value());
 }
 
-TEST_CASE("a snapshot that is older than an index does not answer queries by it") {
+TEST_CASE("a snapshot older than an index cannot query that index") {
     Store<> store;
     PlainSeats::open(store, "seats").value().put({1, 1, "ann"}).value();
     const auto before = store.snapshot();
@@ -108,7 +108,7 @@ TEST_CASE("a snapshot that is older than an index does not answer queries by it"
     CHECK(store.snapshot().in(seats).by<&Seat::guest>().count().value() == 1);
 }
 
-TEST_CASE("an ignored failure of a write commits nothing") {
+TEST_CASE("a transaction that ignores a failed write commits nothing") {
     Store<> store;
     auto bytes = Map<std::uint8_t, int>::open(store, "bytes").value();
     auto seats = Seats::open(store, "seats").value();
@@ -138,7 +138,7 @@ TEST_CASE("an ignored failure of a write commits nothing") {
     CHECK(bytes.query().count().value() == 0);
 }
 
-TEST_CASE("a transaction can go on after a conditional write has clashed in a unique index") {
+TEST_CASE("a transaction can continue after a conditional write violates a unique index") {
     Store<> store;
     auto seats = Seats::open(store, "seats").value();
     seats.put({1, 1, "ann"}).value();
@@ -175,7 +175,7 @@ TEST_CASE("a range has the same bounds in a store and in a map") {
     check(words.query("ab"), between("ab", "ab"), "2");
 }
 
-TEST_CASE("a query of a map has pages, and can be erased") {
+TEST_CASE("a query on a map can be paginated and erased") {
     Store<> store;
     auto words = Words::open(store, "words").value();
     for (int n = 1; n <= 5; ++n) words.put(std::string(static_cast<std::size_t>(n), 'a'), n).value();

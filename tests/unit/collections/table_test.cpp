@@ -56,7 +56,7 @@ struct Watched : partition::HashMod {
 
 } // namespace
 
-TEST_CASE("the orders of January are found") {
+TEST_CASE("a range query finds January's orders") {
     Store<> store;
     auto orders = Orders::open(store, "orders").value();
     orders.put({"1001", 20231231, "paid", 5}).value();
@@ -90,7 +90,7 @@ TEST_CASE("a query can be made step by step") {
     CHECK(ids_in(std::move(query).reverse()) == "2 3 ");
 }
 
-TEST_CASE("an update says whether it wrote, and may make and erase rows") {
+TEST_CASE("an update reports whether it wrote and may create or erase rows") {
     Store<> store;
     auto orders = Orders::open(store, "orders").value();
     const auto pay = [](Order& order) {
@@ -121,7 +121,7 @@ TEST_CASE("an update says whether it wrote, and may make and erase rows") {
     CHECK(!orders.take("ann", 1).value());
 }
 
-TEST_CASE("conditions narrow a query, and integers beyond a member's type are beyond its rows") {
+TEST_CASE("conditions narrow a query and out-of-range integers sort outside all rows") {
     Store<> store;
     auto messages = Messages::open(store, "messages").value();
     for (const char* thread : {"a", "ab", "b"})
@@ -151,7 +151,7 @@ TEST_CASE("conditions narrow a query, and integers beyond a member's type are be
     CHECK(!messages.query(9).first().value());
 }
 
-TEST_CASE("a page ends with a token that leads to the next one, and to no other rows") {
+TEST_CASE("a page token leads to the next page and to no other rows") {
     Store<> store;
     auto orders = Orders::open(store, "orders").value();
     auto others = Orders::open(store, "others").value();
@@ -195,7 +195,7 @@ TEST_CASE("a page ends with a token that leads to the next one, and to no other 
     CHECK_THROWS_AS((void)orders.query("ann").after("nonsense").begin(), Exception);
 }
 
-TEST_CASE("a table is opened with the key that it was created with, or refused with both") {
+TEST_CASE("opening a table with a different key fails and names both keys") {
     Store<> store;
     (void)Orders::open(store, "orders").value();
     const auto refused = Table<Order, PrimaryKey<&Order::id, &Order::user>>::open(store, "orders");
@@ -214,7 +214,7 @@ TEST_CASE("a table is opened with the key that it was created with, or refused w
     CHECK(!drop_map(store, "orders").value());
 }
 
-TEST_CASE("a dropped table takes its rows with it, also from hashed shards") {
+TEST_CASE("dropping a table erases its rows even across hash shards") {
     World world;
     auto store = world.open<HashedTrees>();
     auto orders = std::optional(Orders::open(store, "orders").value());
@@ -240,7 +240,7 @@ TEST_CASE("a dropped table takes its rows with it, also from hashed shards") {
     CHECK(map.contains(7).value());
 }
 
-TEST_CASE("the partition key alone decides the shard, so a query asks one shard") {
+TEST_CASE("only the partition key selects the shard so a query reads one shard") {
     Store<memtable::Art<>, log::None, table::None, Watched> store({.partition = {.shards = 16}});
     auto orders = Orders::open(store, "orders").value();
     Watched::placed.clear();
@@ -268,7 +268,7 @@ TEST_CASE("the partition key alone decides the shard, so a query asks one shard"
     CHECK(shards_with_rows <= 2);
 }
 
-TEST_CASE("rows are sorted as the tuples of their keys are") {
+TEST_CASE("rows sort like the tuples of their keys") {
     struct Random {
         std::int16_t a = 0;
         std::string b;

@@ -79,7 +79,7 @@ void put_legacy_row(InMemory& store, std::uint64_t map, int key, const Value& va
 
 } // namespace
 
-TEST_CASE("an upgrade that fails changes no row, and the old program continues") {
+TEST_CASE("a failed upgrade changes no row and the old program keeps working") {
     InMemory store;
     add_users(store, 20);
     Users<User>::open(store, "users").value().put({12, "user 3"}).value();
@@ -108,7 +108,7 @@ TEST_CASE("an upgrade that fails changes no row, and the old program continues")
     CHECK(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).value().get(15).value()->title == "user 15");
 }
 
-TEST_CASE("an upgrade that runs out of space frees what it has taken") {
+TEST_CASE("an upgrade that runs out of space releases the space it used") {
     InMemory store({.memory_bytes_max = 1_MiB});
     auto users = std::optional(Users<User>::open(store, "users").value());
     for (int id = 0; id < 80; ++id) users->put({id, std::string(4'000, 'x')}).value();
@@ -122,7 +122,7 @@ TEST_CASE("an upgrade that runs out of space frees what it has taken") {
     CHECK(Users<User>::open(store, "users").value().put({80, "ann"}));
 }
 
-TEST_CASE("a disk that fills up during a migration leaves the table readable for one of the two programs") {
+TEST_CASE("a disk that fills up during a migration leaves the table readable by one of the two programs") {
     const auto pad = migration<1>([](const User& user) { return TitledUser{user.id, std::string(10'000, 'x')}; });
     int cancelled = 0;
     int unfinished = 0;
@@ -153,7 +153,7 @@ TEST_CASE("a table accepts writes after an unnumbered function has removed its l
     CHECK(stored_rows(store).size() == 2);
 }
 
-TEST_CASE("a field that was written with its initial value keeps it beside unknown fields") {
+TEST_CASE("a field written with its default value keeps that value alongside unknown fields") {
     struct Unpaid {
         std::int32_t id = 0;
         std::int32_t cents = 0;
@@ -173,7 +173,7 @@ TEST_CASE("a field that was written with its initial value keeps it beside unkno
     CHECK(ById<Named>::open(store, "users").value().get(1).value()->name == "ann");
 }
 
-TEST_CASE("an older program keeps the fields and indexes that it does not know") {
+TEST_CASE("an older program preserves unknown fields and indexes") {
     using Noted = Users<NotedUser, Index<&NotedUser::note, &NotedUser::cents>>;
     InMemory store;
     add_users(store, 1);
@@ -228,7 +228,7 @@ TEST_CASE("an index on fields of any built-in type is maintained by a program th
     CHECK(indexed.verify().value() == 3);
 }
 
-TEST_CASE("unknown fields are kept in nested structs, and a write that would lose them in a container is refused") {
+TEST_CASE("unknown fields are kept in nested structs; a write that would lose them in a container is rejected") {
     struct Town {
         std::string name{};
     };
@@ -257,7 +257,7 @@ TEST_CASE("unknown fields are kept in nested structs, and a write that would los
     CHECK(older.get(1).value()->days == 3);
 }
 
-TEST_CASE("a put that keeps unknown fields removes the TTL, and a migration keeps it") {
+TEST_CASE("a put that keeps unknown fields removes the TTL and a migration keeps it") {
     using namespace std::chrono_literals;
     Expiring store;
     for (const int id : {1, 2}) ById<NotedUser>::open(store, "users").value().put(id, {}, {.expires_in = 1h}).value();
@@ -267,7 +267,7 @@ TEST_CASE("a put that keeps unknown fields removes the TTL, and a migration keep
     CHECK(*users.ttl(2).value() <= 1h);
 }
 
-TEST_CASE("migrations run once per row and in order, from whichever version a store has") {
+TEST_CASE("migrations run once per row and in order from any stored version") {
     int calls = 0;
     const auto to_cents = migration<1>([&](User user) { return ++calls, user.cents *= 100, user; });
     const auto add_fee = migration<2>([&](User user) { return user.cents += 1, user; });
@@ -289,7 +289,7 @@ TEST_CASE("migrations run once per row and in order, from whichever version a st
     CHECK(Users<TitledUser>::open(store, "new", to_cents, add_fee, rename).value().get(1).value()->cents == 7);
 }
 
-TEST_CASE("a migration that is not deterministic leaves a unique index right") {
+TEST_CASE("a nondeterministic migration leaves a unique index consistent") {
     InMemory store;
     add_users(store, 5);
     int next = 0;
@@ -297,7 +297,7 @@ TEST_CASE("a migration that is not deterministic leaves a unique index right") {
     CHECK(Users<User, UniqueIndex<&User::cents>>::open(store, "users", number).value().verify().value() == 5);
 }
 
-TEST_CASE("a migration drops a field, but not one that its result has") {
+TEST_CASE("a migration can drop a field unless its result type still has it") {
     InMemory store;
     ById<NotedUser>::open(store, "users").value().put(1, {1, "ann", 5, "secret"}).value();
     const auto forgetful = [](const User& user) { return NotedUser{user.id, user.name, user.cents}; };
@@ -306,7 +306,7 @@ TEST_CASE("a migration drops a field, but not one that its result has") {
     CHECK(!stored_rows(store).begin()->second.contains("secret"));
 }
 
-TEST_CASE("an unnumbered function converts each row once, or the map is refused") {
+TEST_CASE("an unnumbered function converts each row once or the map fails to open") {
     struct Units {
         int price = 0;
         std::string currency{};
@@ -345,7 +345,7 @@ TEST_CASE("an unnumbered function converts each row once, or the map is refused"
         const auto exact = [](const FewerUnits& old) { return Cents{old.price * 100}; };
         CHECK(ById<Cents>::open(store, "items", to_cents, exact).value().get(1).value()->price == 500);
     }
-    SUBCASE("in a store of kvilt 0.6.0") {
+    SUBCASE("in a store written by kvilt 0.6.0") {
         const std::vector<std::string> older{typed::shape_of<Units>(), typed::shape_of<Cents>()};
         put_legacy_list(store, {1, {{"items", 1, "map", "i32", typed::shape_of<NotedCents>(), older}}});
         put_legacy_row(store, 1, 1, Units{5});
@@ -355,7 +355,7 @@ TEST_CASE("an unnumbered function converts each row once, or the map is refused"
     }
 }
 
-TEST_CASE("a write that was prepared before the definition changed is not committed as it is") {
+TEST_CASE("a write prepared before a definition change is not committed unchanged") {
     MemoryWorld world;
     auto store = SharedTree::open("store", {}, world.environment()).value();
     auto older = std::optional(Users<User>::open(store, "users").value());
@@ -379,7 +379,7 @@ TEST_CASE("a write that was prepared before the definition changed is not commit
     }
 }
 
-TEST_CASE("a table that was opened while its store was read-only writes nothing that the catalogue does not know") {
+TEST_CASE("a table opened while its store was read-only writes nothing that the catalogue lacks") {
     MemoryWorld world;
     auto store = SharedTree::open("store", {}, world.environment()).value();
     Users<User, Index<&User::name>>::open(store, "users").value();
@@ -394,7 +394,7 @@ TEST_CASE("a table that was opened while its store was read-only writes nothing 
     CHECK(Users<User, Index<&User::name>>::open(store, "users").value().verify().value() == 1);
 }
 
-TEST_CASE("a subscriber reads rows of retired types, or is told of a gap") {
+TEST_CASE("a subscriber reads rows of retired types or gets a gap error") {
     MemoryWorld world;
     auto store = Followed::open("store", {}, world.environment()).value();
     const std::string position = subscribe(store).value().position();
@@ -413,7 +413,7 @@ TEST_CASE("a subscriber reads rows of retired types, or is told of a gap") {
     CHECK(count_changes(Users<TitledUser>::open(store, "users", migration<1>()).value()).error() == Errc::gap);
 }
 
-TEST_CASE("a collection that a replica opens too early is that of the original") {
+TEST_CASE("a collection that a replica opens early is the same collection as the original's") {
     MemoryWorld world;
     auto original = Followed::open("store", {}, world.environment()).value();
     InMemory replica;
@@ -475,7 +475,7 @@ TEST_CASE("a subscriber's collection does not read the catalogue of a closed sto
     CHECK(older.visit_changes(commit, [](int, const auto&) {}).error() == Errc::closed);
 }
 
-TEST_CASE("rows are converted in all shards of a store that writes to two") {
+TEST_CASE("a migration through a DualStore converts the rows of every shard") {
     World world;
     auto from = world.open<HashedTrees>({.partition = {.shards = 4}});
     InMemory to;
@@ -486,7 +486,7 @@ TEST_CASE("rows are converted in all shards of a store that writes to two") {
     for (int id = 0; id < 40; ++id) CHECK(copied.get(id).value()->title == "ann");
 }
 
-TEST_CASE("the bytes that the catalogue reads and writes for a map do not grow with the number of maps") {
+TEST_CASE("catalogue I/O for one map does not grow with the number of maps") {
     InMemory store;
     collections::LegacyList list{.numbers = 300};
     for (std::uint64_t n = 1; n <= list.numbers; ++n)
@@ -503,7 +503,7 @@ TEST_CASE("the bytes that the catalogue reads and writes for a map do not grow w
     CHECK(map_names(store).value().size() == 600);
 }
 
-TEST_CASE("a damaged catalogue entry or row is refused or read, but never crashes") {
+TEST_CASE("a corrupt catalogue entry or row never causes a crash") {
     InMemory store;
     add_users(store, 1);
     Users<TitledUser, UniqueIndex<&TitledUser::title, &TitledUser::cents>>::open(store, "users")

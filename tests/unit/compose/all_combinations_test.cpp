@@ -210,7 +210,7 @@ TEST_CASE("every combination of policies is valid or names the broken rule") {
     CHECK(invalid > 0);
 }
 
-TEST_CASE("a table's compaction and filter do not affect the rules") {
+TEST_CASE("the compaction and filter of a table policy do not affect the rules") {
     const auto check = []<class... Cs, class... Fs>(Types<Cs...>, Types<Fs...>) {
         constexpr Facts plain = facts_of<table::Lsm<>>();
         CHECK((same_facts<table::Lsm<Cs>>(plain) && ...));

@@ -34,7 +34,7 @@ TEST_CASE("a composition provides the capabilities of all its policies") {
     static_assert(!Composed<minimal::Ordered>::has<Capability::durable>);
 }
 
-TEST_CASE("options can be written with designated initializers, and all others have defaults") {
+TEST_CASE("options accept designated initializers and default the rest") {
     const Plain::Options plain{.log = {.sync = Sync::every_write}};
     CHECK(plain.log.sync == Sync::every_write);
     CHECK(plain.log.interval_us == 100'000);
@@ -52,7 +52,7 @@ TEST_CASE("every policy validates its own options") {
     CHECK(refused.error().message() == "partition::HashMod: invalid option: shards is 0, but must be 1 to 4096");
 }
 
-TEST_CASE("timed syncs are refused if there is no thread to do them") {
+TEST_CASE("timed syncs are rejected without a background thread") {
     const auto refused = Plain::validate({.log = {.sync = Sync::interval}});
     REQUIRE_FALSE(refused);
     CHECK(refused.error() == Errc::invalid_option);
@@ -60,7 +60,7 @@ TEST_CASE("timed syncs are refused if there is no thread to do them") {
     CHECK(Sharded::validate({.log = {.sync = Sync::interval}}).has_value());
 }
 
-TEST_CASE("a valid composition compiles with the rules as base class") {
+TEST_CASE("a valid composition compiles with the rules as a base class") {
     static_assert(sizeof(Ruled<Plain>) == 1 && sizeof(Ruled<Sharded>) == 1);
     static_assert(Ruled<Plain>::evicting_memtable_stands_alone);
 }
@@ -97,7 +97,7 @@ TEST_CASE("explain names the broken rules of any policies in any order") {
     for (const auto& rule : two) CHECK(rule.diagnostic.starts_with("kvilt: "));
 }
 
-TEST_CASE("assemble puts policies into their slots in any order, with defaults for the others") {
+TEST_CASE("assemble accepts policies in any order and fills the other slots with defaults") {
     using A = compose::Slots<Standard, partition::HashMod, minimal::DurableLog>;
     using B = compose::Slots<Standard, minimal::DurableLog, partition::HashMod>;
     static_assert(std::is_same_v<A::Partition, partition::HashMod> && std::is_same_v<B::Partition, A::Partition>);
@@ -106,7 +106,7 @@ TEST_CASE("assemble puts policies into their slots in any order, with defaults f
     static_assert(std::is_same_v<compose::Slots<Standard>::Conflict, conflict::Overwrite>);
 }
 
-TEST_CASE("policies is a Hana sequence of the policies and their options, in slot order") {
+TEST_CASE("policies is a Hana sequence of the policies and their options in slot order") {
     std::string names;
     boost::hana::for_each(Plain::policies, [&](auto chosen) {
         using P = typename decltype(chosen)::type;
@@ -136,7 +136,7 @@ struct Tuned : conflict::Overwrite {
 
 } // namespace
 
-TEST_CASE("describe lists every option of every slot, also of a custom policy") {
+TEST_CASE("describe lists every option of every slot including custom policies") {
     using C = compose::Composition<minimal::Ordered, minimal::DurableLog, table::None, partition::HashMod,
                                    replication::None, Tuned>;
     static_assert(typed::count_members<C::Options>() == 11, "describe() must list each new store-wide option");
@@ -164,7 +164,7 @@ lock_timeout = 1500ms
 )");
 }
 
-TEST_CASE("describe lists slots, policies and capabilities") {
+TEST_CASE("describe lists the policy in each slot and the capabilities") {
     const std::string text = compose::describe<Plain>();
     INFO(text);
     CHECK(text.starts_with("memtable     minimal::MemTable"));

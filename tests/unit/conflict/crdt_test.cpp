@@ -262,7 +262,7 @@ std::string first_error(bool counts, Bug bug, std::size_t& sums) {
 
 } // namespace
 
-TEST_CASE("a counter is the sum of its additions, and a set has what was inserted and not removed") {
+TEST_CASE("a counter sums its additions and a set holds the items inserted and not removed") {
     MESSAGE("KVILT_SEED=", seed());
     std::size_t sums = 0;
     CHECK(first_error(true, Bug::none, sums) == "");
@@ -270,14 +270,14 @@ TEST_CASE("a counter is the sum of its additions, and a set has what was inserte
     CHECK(first_error(false, Bug::none, sums) == "");
 }
 
-TEST_CASE("the model finds bugs of counters and sets") {
+TEST_CASE("the model catches bugs in counters and sets") {
     std::size_t sums = 0;
     CHECK(first_error(true, Bug::keeps_incarnation, sums) != "");
     CHECK(first_error(true, Bug::adds_up_early, sums) != "");
     CHECK(first_error(false, Bug::trusts_old_reads, sums) != "");
 }
 
-TEST_CASE("cells of counters and sets obey the laws of a join") {
+TEST_CASE("cells of counters and sets satisfy the laws of a join") {
     for (const bool counts : {true, false}) {
         Replicas replicas(seed(), counts, Bug::none);
         REQUIRE(replicas.run() == "");

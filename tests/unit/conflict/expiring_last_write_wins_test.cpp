@@ -43,7 +43,7 @@ TEST_CASE("the stamps of ExpiringLastWriteWins are as documented in docs/formats
     CHECK(Lww::deadline(stays.cell()) == no_deadline);
 }
 
-TEST_CASE("an expired value becomes the tombstone that an erase with its time would be") {
+TEST_CASE("an expired value becomes the tombstone of an erase with the same timestamp") {
     std::string scratch;
     const WriteStamp by{.node = {3}, .time = 7};
     const OwnedCell value = stamped(by, 100, "v");
@@ -66,7 +66,7 @@ TEST_CASE("malformed stamps with deadlines are rejected") {
     CHECK(Lww::write(nullptr, "context", {}, Kind::put, "v", scratch).error() == Errc::invalid_argument);
 }
 
-TEST_CASE("ExpiringLastWriteWins keeps the laws") {
+TEST_CASE("ExpiringLastWriteWins satisfies the laws") {
     for_each_seed(fewer_if_sanitized(12), [](std::uint64_t seed) {
         const std::string wrong = laws::check_conflict<Lww>(seed);
         CHECK_MESSAGE(wrong == "", replay(seed));
@@ -74,6 +74,6 @@ TEST_CASE("ExpiringLastWriteWins keeps the laws") {
     });
 }
 
-TEST_CASE("the laws detect a policy under which an expired value returns") {
+TEST_CASE("the laws catch a policy that resurrects an expired value") {
     CHECK(laws::check_conflict<Returns>(1).starts_with("the tombstone of an expired value does not cover the value"));
 }

@@ -16,11 +16,11 @@ struct Early : conflict::Expiring { // a value has a microsecond less than is le
 
 } // namespace
 
-TEST_CASE("Expiring keeps the laws of deadlines") { CHECK(laws::check_conflict<conflict::Expiring>() == ""); }
+TEST_CASE("Expiring satisfies the TTL laws") { CHECK(laws::check_conflict<conflict::Expiring>() == ""); }
 
-TEST_CASE("a policy that ends values too early is found out") { CHECK(laws::check_conflict<Early>() != ""); }
+TEST_CASE("the laws catch a policy that expires values early") { CHECK(laws::check_conflict<Early>() != ""); }
 
-TEST_CASE("a stamp is eight bytes, or none without a deadline") {
+TEST_CASE("a stamp takes eight bytes with a deadline and none without") {
     CHECK(DeadlineStamp(no_deadline).bytes().empty());
     const DeadlineStamp stamp(0x0102030405060708);
     CHECK(stamp.bytes() == "\x08\x07\x06\x05\x04\x03\x02\x01");

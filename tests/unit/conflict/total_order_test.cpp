@@ -78,7 +78,7 @@ TEST_CASE("the stamps of LastWriteWins are as documented in docs/formats/stamps.
     CHECK(Lww::context(put.cell()) == "");
 }
 
-TEST_CASE("the last write wins: compared by time, then node, then tombstone, then value") {
+TEST_CASE("last-write-wins breaks timestamp ties by node then tombstone then value") {
     const std::vector<OwnedCell> ascending{
         stamped<Lww>({.node = {9}, .time = 1}, Kind::put, "z"), stamped<Lww>({.node = {1}, .time = 2}, Kind::put, "y"),
         stamped<Lww>({.node = {2}, .time = 2}, Kind::put, "a"), stamped<Lww>({.node = {2}, .time = 2}, Kind::put, "b"),
@@ -92,7 +92,7 @@ TEST_CASE("the last write wins: compared by time, then node, then tombstone, the
         }
 }
 
-TEST_CASE("LastWriteWins and Version converge under every order of delivery, also with duplicates") {
+TEST_CASE("LastWriteWins and Version converge under any delivery order and with duplicates") {
     CHECK(converge<Lww>({stamped<Lww>({.node = {1}, .time = 5}, Kind::put, "a"),
                          stamped<Lww>({.node = {1}, .time = 5}, Kind::put, "b"),
                          stamped<Lww>({.node = {1}, .time = 5}, Kind::tombstone, ""),
@@ -106,7 +106,7 @@ TEST_CASE("LastWriteWins and Version converge under every order of delivery, als
                                  stamped<Lww>({.node = {1}, .time = 5}, Kind::put, "b")}) != "");
 }
 
-TEST_CASE("of racing writes one survives, and each lost write is counted where it arrives") {
+TEST_CASE("one racing write survives and each lost write is counted where it arrives") {
     const std::vector<OwnedCell> racing{stamped<Lww>({.node = {0}, .time = 10}, Kind::put, "a"),
                                         stamped<Lww>({.node = {1}, .time = 11}, Kind::put, "b"),
                                         stamped<Lww>({.node = {2}, .time = 12}, Kind::put, "c")};
@@ -121,7 +121,7 @@ TEST_CASE("of racing writes one survives, and each lost write is counted where i
     CHECK(copy.value == "c");
 }
 
-TEST_CASE("LastWriteWins refuses any context, because it never returns one") {
+TEST_CASE("LastWriteWins rejects any context because it never returns one") {
     std::string scratch;
     const auto refused = Lww::write(nullptr, "x", {}, Kind::put, "v", scratch);
     REQUIRE_FALSE(refused);
@@ -138,7 +138,7 @@ TEST_CASE("the stamps and contexts of Version are as documented in docs/formats/
     CHECK(Version::version(erased.cell()) == 2);
 }
 
-TEST_CASE("a write must name the present version, and the error names both versions and the cure") {
+TEST_CASE("a write must name the current version and the error gives both versions and the fix") {
     std::string scratch;
     const WriteStamp by{.node = {2}, .incarnation = 1};
     const OwnedCell first = stamped<Version>(by, Kind::put, "1");
@@ -158,7 +158,7 @@ TEST_CASE("a write must name the present version, and the error names both versi
     CHECK(Version::write(&present, Version::context(present), by, Kind::put, "3", scratch));
 }
 
-TEST_CASE("of racing writes with the same expected version, one replica accepts exactly one") {
+TEST_CASE("a replica accepts exactly one of several racing writes with the same expected version") {
     const WriteStamp by{.node = {0}, .incarnation = 1};
     OwnedCell present = stamped<Version>(by, Kind::put, "start");
     const std::string context = Version::context(present.cell());
@@ -176,7 +176,7 @@ TEST_CASE("of racing writes with the same expected version, one replica accepts 
     CHECK(present.value == "0");
 }
 
-TEST_CASE("an erased key accepts a write without context, and its versions continue") {
+TEST_CASE("an erased key accepts a write without context and its versions continue") {
     std::string scratch;
     const WriteStamp by{.node = {0}, .incarnation = 1};
     const OwnedCell first = stamped<Version>(by, Kind::put, "1");
@@ -188,7 +188,7 @@ TEST_CASE("an erased key accepts a write without context, and its versions conti
     CHECK(Version::covers(*left, there));
 }
 
-TEST_CASE("malformed stamps of fixed size are rejected") {
+TEST_CASE("malformed fixed-size stamps are rejected") {
     const std::string lww("\1\0\0\0\0\0\0\0\3\0\0\0\0", 13);
     CHECK(Lww::well_formed({Kind::put, lww, "v"}));
     CHECK_FALSE(Lww::well_formed({Kind::put, Bytes(lww).substr(1), "v"}));
@@ -205,7 +205,7 @@ TEST_CASE("malformed stamps of fixed size are rejected") {
     CHECK_FALSE(Version::well_formed({Kind::put, version.substr(0, 16) + '\1', "v"}));
 }
 
-TEST_CASE("LastWriteWins and Version keep the laws") {
+TEST_CASE("LastWriteWins and Version satisfy the laws") {
     for_each_seed(fewer_if_sanitized(12), [](std::uint64_t seed) {
         const std::string wrong = laws::check_conflict<Lww>(seed) +
                                   laws::check_conflict<conflict::LastWriteWins<clocks::ProcessWide>>(seed) +
@@ -215,7 +215,7 @@ TEST_CASE("LastWriteWins and Version keep the laws") {
     });
 }
 
-TEST_CASE("the laws detect a join that depends on the order of its arguments, and one that revives erased values") {
+TEST_CASE("the laws catch a non-commutative join and a join that resurrects erased values") {
     std::string ties, revived;
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
         if (ties.empty()) ties = laws::check_conflict<TiesByPlace>(seed);

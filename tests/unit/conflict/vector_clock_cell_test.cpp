@@ -89,7 +89,7 @@ TEST_CASE("stamps and contexts are as documented in docs/formats/stamps.md") {
     CHECK(erased.value == "");
 }
 
-TEST_CASE("the tests' model reads and writes the same bytes") {
+TEST_CASE("the test model reads and writes the same bytes") {
     TestRandom random(1);
     for (int i = 0; i < 300; ++i) {
         const OwnedCell cell = VectorModel::random(random).cell();
@@ -141,7 +141,7 @@ TEST_CASE("only the canonical form of a cell is well formed") {
     CHECK_FALSE(well_formed(bytes({12, 1, 1, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1}), "")); // 2^63
 }
 
-TEST_CASE("a context that no read can have returned is refused") {
+TEST_CASE("a context that no read could have returned is rejected") {
     std::string scratch;
     for (const std::string& context : {bytes({1}), bytes({1, 2}), bytes({1, 2, 0}), bytes({1, 2, 1, 1, 2, 1}),
                                        bytes({1, 2, 0x81, 0}), std::string("hello"), std::string(64, '\xff')}) {
@@ -151,7 +151,7 @@ TEST_CASE("a context that no read can have returned is refused") {
     }
 }
 
-TEST_CASE("random and damaged bytes are refused or behave like a cell") {
+TEST_CASE("random and corrupt bytes are rejected or behave like a cell") {
     std::size_t accepted = 0, refused = 0;
     for_each_seed(campaign_seeds(2'000), [&](std::uint64_t seed) {
         TestRandom random(seed);

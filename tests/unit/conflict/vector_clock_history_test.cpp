@@ -101,16 +101,15 @@ void campaign(const typename ConflictHarness<C>::Options& options, std::uint64_t
 
 } // namespace
 
-TEST_CASE(
-    "with lost, duplicated and reordered messages an acknowledged value is only replaced by a write that covers it") {
+TEST_CASE("on a faulty network an acknowledged value is replaced only by a write that covers it") {
     campaign<Clock>({}, 2'000);
 }
 
-TEST_CASE("a node that loses unsynced writes and returns with a new identity loses no values of others") {
+TEST_CASE("a node that loses unsynced writes and rejoins with a new identity loses no other node's values") {
     campaign<Clock>({.crashes = true}, 2'000);
 }
 
-TEST_CASE("a node that loses writes and returns with its old identity is detected, because it loses values of others") {
+TEST_CASE("the checker catches a node that loses writes and rejoins with its old identity") {
     std::string wrong;
     std::size_t found = 0;
     for (std::uint64_t seed = 1; seed <= 100; ++seed) {
@@ -121,7 +120,7 @@ TEST_CASE("a node that loses writes and returns with its old identity is detecte
     CHECK(wrong.find("vanished, though no write that knew it replaced it") != std::string::npos);
 }
 
-TEST_CASE("LastWriteWins and Version converge despite bad networks and crashes, and count lost writes") {
+TEST_CASE("LastWriteWins and Version converge under faults and count lost writes") {
     campaign<conflict::LastWriteWins<>>({.crashes = true}, 1'000);
     campaign<conflict::Version>({.crashes = true}, 1'000);
     ConflictHarness<conflict::LastWriteWins<>> harness({.seed = 1});
@@ -157,7 +156,7 @@ TEST_CASE("a thousand interleaved racing writes leave at most two siblings") {
     CHECK(most == 2);
 }
 
-TEST_CASE("with one vector for all values of a key, the same thousand writes leave a thousand siblings") {
+TEST_CASE("with one version vector per key the same thousand writes leave a thousand siblings") {
     // There is one server, so the vector is one counter. A write replaces all values if its context is up to date, and
     // no value otherwise.
     std::uint64_t contexts[2] = {0, 0};

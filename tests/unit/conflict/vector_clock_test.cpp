@@ -70,7 +70,7 @@ struct Mean { // a wrong merge: the mean, which is not associative
 
 } // namespace
 
-TEST_CASE("a write with the context of a read replaces what was read, and nothing else") {
+TEST_CASE("a write with a read's context replaces exactly the values that were read") {
     Node node{.number = 1};
     node.put("", "milk");
     const std::string milk = node.context();
@@ -82,7 +82,7 @@ TEST_CASE("a write with the context of a read replaces what was read, and nothin
     CHECK(node.values() == Values{"milk, eggs, tea"});
 }
 
-TEST_CASE("a write without a context makes a sibling") {
+TEST_CASE("a write without a context creates a sibling") {
     Node node{.number = 1};
     node.put("", "a");
     node.put("", "b");
@@ -90,7 +90,7 @@ TEST_CASE("a write without a context makes a sibling") {
     CHECK(Clock::values(node.copy->cell()) == 2);
 }
 
-TEST_CASE("an erase removes what its context covers, and a concurrent write survives it") {
+TEST_CASE("an erase removes the values its context covers and a concurrent write survives it") {
     Node one{.number = 1}, two{.number = 2};
     one.put("", "a");
     two.take(one);
@@ -115,7 +115,7 @@ TEST_CASE("an erased value stays erased when an old cell arrives") {
     CHECK(old.values().empty());
 }
 
-TEST_CASE("an erase without context is refused for an existing key, and has no effect on an absent one") {
+TEST_CASE("an erase without context is rejected for an existing key and has no effect on an absent one") {
     Node node{.number = 1};
     node.erase("");
     CHECK(node.values().empty());
@@ -150,7 +150,7 @@ TEST_CASE("a single sibling is the plain value and is not copied") {
     CHECK(Clock::join(second, first, third_room).value.data() == second.value.data());
 }
 
-TEST_CASE("siblings are in the order of their dots on every replica") {
+TEST_CASE("siblings are ordered by dot on every replica") {
     Node one{.number = 1}, two{.number = 2}, three{.number = 3};
     three.put("", "first");
     one.put("", "second");
@@ -162,7 +162,7 @@ TEST_CASE("siblings are in the order of their dots on every replica") {
     CHECK(three.values() == one.values());
 }
 
-TEST_CASE("a write that would make more than a hundred siblings is refused, and the error names the cure") {
+TEST_CASE("a write that would exceed a hundred siblings is rejected and the error suggests a fix") {
     Node node{.number = 1};
     for (std::size_t i = 0; i < Clock::siblings_max; ++i) node.put("", "value " + std::to_string(i));
     const OwnedCell before = *node.copy;
@@ -192,7 +192,7 @@ TEST_CASE("cells of eight nodes that are all at the limit of siblings can still 
     CHECK(joined.values() == Values{"one"});
 }
 
-TEST_CASE("writes to a key with a too long vector are refused, but the key can still be erased") {
+TEST_CASE("a key with an oversized version vector rejects writes but can still be erased") {
     Node node{.number = 70'000};
     std::size_t lives = 0;
     Result<void> left{};
@@ -208,7 +208,7 @@ TEST_CASE("writes to a key with a too long vector are refused, but the key can s
     CHECK(node.values().empty());
 }
 
-TEST_CASE("the total size of siblings is limited, and a write beyond the limit is refused") {
+TEST_CASE("the total size of siblings is limited and a write beyond the limit is rejected") {
     const std::string half(Clock::siblings_value_bytes_max / 2 + 1, 'h');
     Node node{.number = 1};
     node.put("", half);
@@ -218,7 +218,7 @@ TEST_CASE("the total size of siblings is limited, and a write beyond the limit i
     node.put(node.context(), half);
 }
 
-TEST_CASE("a key that was forgotten completely never reuses a dot") {
+TEST_CASE("a fully purged key never reuses a dot") {
     const WriteStamp by{.node = {1}, .incarnation = 1, .time = 40};
     std::string scratch, other_room, third_room;
     const Cell before = Clock::write(nullptr, "", by, Kind::put, "before", scratch).value();
@@ -231,7 +231,7 @@ TEST_CASE("a key that was forgotten completely never reuses a dot") {
     CHECK(laws::detail::values_of<Clock>(after) == Values{"unseen", "after"});
 }
 
-TEST_CASE("a context with a future dot of the writing node is refused") {
+TEST_CASE("a context with a future dot of the writing node is rejected") {
     Node node{.number = 1}, twin{.number = 1};
     twin.put("", "a");
     twin.put("", "b");
@@ -242,7 +242,7 @@ TEST_CASE("a context with a future dot of the writing node is refused") {
                                        "has made at most 1; read again and write with the context of that read");
 }
 
-TEST_CASE("with a merge function readers get one value, and the capability of siblings is gone") {
+TEST_CASE("with a merge function readers get one value and the siblings capability is absent") {
     using Merged = VectorClock<Union>;
     static_assert(ConflictPolicy<Merged>);
     CHECK_FALSE(Merged::provides.has(Capability::siblings));
@@ -255,7 +255,7 @@ TEST_CASE("with a merge function readers get one value, and the capability of si
     CHECK(Merged::merged(two, merged_room) == "acd");
 }
 
-TEST_CASE("the laws of merge functions detect wrong ones") {
+TEST_CASE("the merge laws catch incorrect merge functions") {
     const std::vector<std::string> samples{"", "a", "b", "ab", "bcd", "xyz"};
     CHECK(laws::check_merge<Union>(samples) == "");
     CHECK(laws::check_merge<Concatenation>({"a", "b"}) == "merge is not idempotent: \"a\"");
@@ -263,7 +263,7 @@ TEST_CASE("the laws of merge functions detect wrong ones") {
     CHECK(laws::check_merge<Mean>({"xx", "xxxxxx"}) == "merging an input again changes the merge: \"xx\" \"xxxxxx\"");
 }
 
-TEST_CASE("VectorClock satisfies the laws, with and without a merge function") {
+TEST_CASE("VectorClock satisfies the laws with and without a merge function") {
     for_each_seed(fewer_if_sanitized(12), [](std::uint64_t seed) {
         const std::string wrong = laws::check_conflict<Clock>(seed) + laws::check_conflict<VectorClock<Union>>(seed);
         CHECK_MESSAGE(wrong == "", replay(seed));
@@ -271,7 +271,7 @@ TEST_CASE("VectorClock satisfies the laws, with and without a merge function") {
     });
 }
 
-TEST_CASE("a pruned cell has the same siblings, and only the vector entries that they need") {
+TEST_CASE("a pruned cell keeps its siblings and only the vector entries they need") {
     std::string rooms[40];
     Cell cell;
     const auto write = [&](std::uint32_t life, Bytes context, Bytes value) {

@@ -11,7 +11,7 @@
 
 using namespace kvilt;
 
-TEST_CASE_TEMPLATE("a new time is the wall clock's time, or the last time plus one if that is later", Threads,
+TEST_CASE_TEMPLATE("a new timestamp is the later of the wall clock and the previous timestamp plus one", Threads,
                    threads::One, threads::Many) {
     HybridClock<Threads> clock;
     CHECK(clock.now(1000) == 1000 << 12);
@@ -21,7 +21,7 @@ TEST_CASE_TEMPLATE("a new time is the wall clock's time, or the last time plus o
     CHECK(clock.last() == 1001 << 12);
 }
 
-TEST_CASE("a full counter overflows into the microseconds, and times still grow") {
+TEST_CASE("a full logical counter carries into the microseconds and timestamps keep increasing") {
     HybridClock<threads::One> clock;
     std::uint64_t last = clock.now(5);
     for (int i = 0; i < 10'000; ++i) {
@@ -33,7 +33,7 @@ TEST_CASE("a full counter overflows into the microseconds, and times still grow"
     CHECK(clock.now(8) == 8 << 12);
 }
 
-TEST_CASE_TEMPLATE("every later time is greater than an observed one", Threads, threads::One, threads::Many) {
+TEST_CASE_TEMPLATE("every new timestamp is greater than any observed timestamp", Threads, threads::One, threads::Many) {
     HybridClock<Threads> clock({.drift_max = 100us});
     const std::uint64_t ahead = (1'100 << 12) + 7;
     REQUIRE(clock.observe(ahead, 1'000));
@@ -42,7 +42,7 @@ TEST_CASE_TEMPLATE("every later time is greater than an observed one", Threads, 
     CHECK(clock.now(1'000) == ahead + 2);
 }
 
-TEST_CASE_TEMPLATE("a time beyond the allowed clock drift is refused and changes nothing", Threads, threads::One,
+TEST_CASE_TEMPLATE("a timestamp beyond the allowed clock drift is rejected and changes nothing", Threads, threads::One,
                    threads::Many) {
     HybridClock<Threads> clock({.drift_max = 100us});
     CHECK(clock.now(1'000) == 1'000 << 12);
@@ -57,7 +57,7 @@ TEST_CASE_TEMPLATE("a time beyond the allowed clock drift is refused and changes
     CHECK(clock.observe(1'101 << 12, 1'001));
 }
 
-TEST_CASE_TEMPLATE("after the wall clock is set back, times near the last seen one are still accepted", Threads,
+TEST_CASE_TEMPLATE("timestamps near the last one seen are still accepted after the wall clock is set back", Threads,
                    threads::One, threads::Many) {
     HybridClock<Threads> clock({.drift_max = 100us}, 5'000 << 12);
     CHECK(clock.observe(5'100 << 12, 1'000));
@@ -67,13 +67,13 @@ TEST_CASE_TEMPLATE("after the wall clock is set back, times near the last seen o
     CHECK(clock.now(1'000) == (9'100 << 12) + 1);
 }
 
-TEST_CASE("a clock starts above its lower bound, whatever the wall clock says") {
+TEST_CASE("a clock starts above its lower bound regardless of the wall clock") {
     HybridClock<threads::One> clock({}, 77 << 12);
     CHECK(clock.now(3) == (77 << 12) + 1);
     CHECK(clock.now(78) == 78 << 12);
 }
 
-TEST_CASE("clocks that observe each other order causes before effects, even if wall clocks jump") {
+TEST_CASE("clocks that observe each other order causes before effects even if wall clocks jump") {
     for_each_seed(200, [](std::uint64_t seed) {
         laws::TestRandom random(seed);
         std::vector<std::unique_ptr<HybridClock<threads::One>>> clocks;
@@ -93,7 +93,7 @@ TEST_CASE("clocks that observe each other order causes before effects, even if w
     });
 }
 
-TEST_CASE("threads that share a clock get different and growing times") {
+TEST_CASE("threads that share a clock get distinct increasing timestamps") {
     constexpr std::size_t count = 20'000;
     HybridClock<threads::Many> clock;
     std::vector<std::vector<std::uint64_t>> times(4);

@@ -9,7 +9,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("pages are zero and aligned, from the allocator and from the kernel, new and reused") {
+TEST_CASE("pages are zeroed and aligned regardless of their source and of reuse") {
     for (int round = 0; round < 3; ++round) {
         std::vector<kvilt::detail::ZeroedPages> all; // keeps them, so that blocks begin at various addresses
         for (const std::size_t bytes : {std::size_t{1}, std::size_t{4096}, std::size_t{5000}, std::size_t{64_KiB},
@@ -24,7 +24,7 @@ TEST_CASE("pages are zero and aligned, from the allocator and from the kernel, n
     }
 }
 
-TEST_CASE("pages can be moved with their bytes, and zero bytes need no pages") {
+TEST_CASE("pages keep their contents when moved and an empty allocation needs no pages") {
     for (const std::size_t bytes : {std::size_t{4_KiB}, std::size_t{1_MiB}}) {
         kvilt::detail::ZeroedPages first(bytes);
         *first.data() = 'a';

@@ -13,7 +13,7 @@ Result<int> refused() { return failure(Errc::not_found, "open store", "shop hold
 
 } // namespace
 
-TEST_CASE("value() of an error throws the error's message") {
+TEST_CASE("value() on an error throws an exception with the error's message") {
     try {
         static_cast<void>(refused().value());
         FAIL("nothing was thrown");
@@ -22,7 +22,7 @@ TEST_CASE("value() of an error throws the error's message") {
     }
 }
 
-TEST_CASE("value() and constructors throw the same exception type, which contains the error") {
+TEST_CASE("value() and constructors throw the same exception type and it carries the error") {
     try {
         Result<void>(std::unexpected(refused().error())).value();
         FAIL("nothing was thrown");
@@ -41,7 +41,7 @@ TEST_CASE("reason() is the message without operation and code") {
     CHECK(Error{Errc::closed, 0, "put"}.reason().empty());
 }
 
-TEST_CASE("an Answer converts to and from a Result, and keeps no apart from an error") {
+TEST_CASE("an Answer converts to and from a Result and distinguishes false from an error") {
     const auto contains = [](Result<bool> stored) -> Answer<bool> { return stored; };
     const Result<bool> no = contains(false);
     CHECK(no.value() == false);

@@ -64,11 +64,11 @@ void on_both_stores(Check check) {
 } // namespace
 
 TEST_SUITE("database") {
-    TEST_CASE("cursors obey their laws") {
+    TEST_CASE("Database cursors satisfy the laws") {
         on_both_stores([](Database& db, MemoryWorld&) { CHECK(laws::check_scans(db, {.cursors = 10}) == ""); });
     }
 
-    TEST_CASE("maps work in transactions, snapshots and batches") {
+    TEST_CASE("maps work in transactions as well as in snapshots and batches") {
         on_both_stores([](Database& db, MemoryWorld&) {
             Map<int, int> numbers = Map<int, int>::open(db, "numbers").value();
             numbers.put(1, 10).value();
@@ -96,7 +96,7 @@ TEST_SUITE("database") {
         });
     }
 
-    TEST_CASE("an index is built for existing rows, and expires with them") {
+    TEST_CASE("an index is built for existing rows and its entries expire with them") {
         on_both_stores([](Database& db, MemoryWorld& world) {
             {
                 auto plain = Table<Order, OrderKey>::open(db, "orders").value();
@@ -115,7 +115,7 @@ TEST_SUITE("database") {
         });
     }
 
-    TEST_CASE("a migration rewrites the rows, and a drop erases them") {
+    TEST_CASE("a migration rewrites the rows and a drop erases them") {
         on_both_stores([](Database& db, MemoryWorld&) {
             Map<int, int>::open(db, "numbers").value().put(1, 21).value();
             const auto twice = migration<1>([](int n) { return 2 * n; });
@@ -127,7 +127,7 @@ TEST_SUITE("database") {
         });
     }
 
-    TEST_CASE("the catalogue is synced if and only if the hidden store has shards") {
+    TEST_CASE("the catalogue is synced if and only if the underlying store is sharded") {
         MemoryWorld sharded;
         Database shards = open_shards(sharded);
         Map<int, int>::open(shards, "numbers").value();
@@ -145,7 +145,7 @@ TEST_SUITE("database") {
         single.on_call({});
     }
 
-    TEST_CASE("open() passes its options on, and DefaultStore opens the same directory") {
+    TEST_CASE("open() forwards its options and DefaultStore opens the same directory") {
         MemoryWorld world;
         const Environment environment = world.environment();
         CHECK(Database::open("db", {.create = false, .environment = &environment}).error() == Errc::not_found);
@@ -158,7 +158,7 @@ TEST_SUITE("database") {
         CHECK(open_default(*after, {.read_only = true}).put("b", "2").error() == Errc::read_only);
     }
 
-    TEST_CASE("maintenance reaches the store") {
+    TEST_CASE("maintenance calls are forwarded to the store") {
         MemoryWorld world;
         Database db = open_default(world);
         db.put("a", "1").value();
@@ -176,7 +176,7 @@ TEST_SUITE("database") {
         CHECK(open_default(*world.crash(CrashChoice::nothing_unsynced())).get("b").value() == "2");
     }
 
-    TEST_CASE("maps of the store and of the database belong to one store") {
+    TEST_CASE("maps opened through the store and through the database belong to the same store") {
         MemoryWorld world;
         auto store = DefaultStore::open("db", {}, world.environment()).value();
         auto direct = Map<int, int>::open(store, "numbers").value();
@@ -203,7 +203,7 @@ TEST_SUITE("database") {
         CHECK(direct.get(1).error() == Errc::closed);
     }
 
-    TEST_CASE("handles outlive it") {
+    TEST_CASE("handles outlive their database") {
         MemoryWorld world;
         std::optional<Database> first = open_default(world);
         auto numbers = Map<int, int>::open(*first, "numbers").value();
@@ -225,7 +225,7 @@ TEST_SUITE("database") {
         CHECK(empty.get("a").error() == Errc::closed);
     }
 
-    TEST_CASE("a forked child cannot write, and does not close the files of its parent") {
+    TEST_CASE("a forked child cannot write and does not close the files of its parent") {
         std::string directory = (std::filesystem::temp_directory_path() / "kvilt-database-XXXXXX").string();
         REQUIRE(::mkdtemp(directory.data()) != nullptr);
         auto store = DefaultStore::open(directory + "/store").value();
@@ -252,7 +252,7 @@ TEST_SUITE("database") {
         std::filesystem::remove_all(directory);
     }
 
-    TEST_CASE("a store in memory holds indexed tables behind a weaker handle") {
+    TEST_CASE("an in-memory store supports indexed tables through a handle with fewer capabilities") {
         Ordered db = Store<>();
         static_assert(!Ordered::has<Capability::expires> && Ordered::has<Capability::range_erase>);
         auto orders = Orders::open(db, "orders").value();
@@ -292,7 +292,7 @@ TEST_SUITE("database") {
         });
     }
 
-    TEST_CASE("the hook of a monitored store may use the handle, but not close it") {
+    TEST_CASE("the hook of a monitored store may use the handle but not close it") {
         using Watched = Monitored<test_stores::SharedWrittenTree, std::function<void(const Event&)>>;
         MemoryWorld world;
         std::optional<BasicDatabase<Capability::durable>> db;
@@ -308,7 +308,7 @@ TEST_SUITE("database") {
         CHECK(db->close());
     }
 
-    TEST_CASE("a cache has a handle too") {
+    TEST_CASE("a cache can be wrapped in a type-erased handle") {
         BasicDatabase<Capability::evicting, Capability::conditional_writes> cache = Store<memtable::Cache<>>();
         CHECK(cache.put_if_absent("a", "1").value());
         CHECK(cache.get("a").value() == "1");

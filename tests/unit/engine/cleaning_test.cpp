@@ -51,7 +51,7 @@ const void* address_of_value(const S& store, const std::string& key) {
 
 } // namespace
 
-TEST_CASE("a small store on disk rarely waits for the device, and even less with larger segments") {
+TEST_CASE("a small on-disk store rarely waits for the disk and less often with larger segments") {
     CHECK(syncs_per_thousand_puts<test_stores::ArtLog>() < 2);
     CHECK(syncs_per_thousand_puts<test_stores::HashLog>() < 2);
     CHECK(syncs_per_thousand_puts<test_stores::BufferedLog>() < 2);
@@ -78,7 +78,7 @@ TEST_CASE("a large value is not copied while small values in the same log are cl
     CHECK(store.get("large 1").value() == large);
 }
 
-TEST_CASE("a large value that was not copied stays erased after it is erased") {
+TEST_CASE("an erased large value stays erased even though cleaning never copied it") {
     MemoryWorld world({.file_bytes_max = 4_MiB});
     std::unique_ptr<MemoryWorld> next;
     {
@@ -98,7 +98,7 @@ TEST_CASE("a large value that was not copied stays erased after it is erased") {
     }
 }
 
-TEST_CASE("an erased key stays erased if the cleaner copied its old value behind the tombstone for a snapshot") {
+TEST_CASE("an erased key stays erased when cleaning copies its old value past the tombstone for a snapshot") {
     // The process dies when the cleaner has copied the values behind the tombstones, but not yet the tombstones behind
     // the values.
     for (int gap = 50; gap <= 250; gap += 50)
@@ -165,7 +165,7 @@ TEST_CASE("cleaning keeps the versions that a snapshot sees and drops all others
     CHECK(store.stats().log_bytes < 2_MiB); // 200,000 records of 64 bytes were written
 }
 
-TEST_CASE("after all keys are erased, the store needs almost no memory") {
+TEST_CASE("a store uses almost no memory after all keys are erased") {
     auto store = Store<memtable::Hash<>>();
     const int keys = static_cast<int>(fewer_if_sanitized(100'000));
     for (int i = 0; i < keys; ++i) store.put(name(i), std::string(100, 'v')).value();
@@ -175,7 +175,7 @@ TEST_CASE("after all keys are erased, the store needs almost no memory") {
     CHECK(store.stats().memory_bytes() < 1_MiB);
 }
 
-TEST_CASE("a cache stays within its budget and keeps entries that are used") {
+TEST_CASE("a cache stays within its budget and keeps recently used entries") {
     Store<memtable::Cache<>> cache{{.memtable = {.bytes_max = 1_MiB}}};
     const int keys = static_cast<int>(fewer_if_sanitized(200'000));
     for (int i = 0; i < keys; ++i) {
@@ -191,7 +191,7 @@ TEST_CASE("a cache stays within its budget and keeps entries that are used") {
     CHECK(refused.error() == Errc::full);
 }
 
-TEST_CASE("an erased key leaves the index at once, unless a snapshot sees it, and never returns") {
+TEST_CASE("an erased key leaves the index immediately unless a snapshot sees it and never reappears") {
     using EnginePolicies = engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
     MemoryWorld world;
     const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
@@ -219,7 +219,7 @@ TEST_CASE("an erased key leaves the index at once, unless a snapshot sees it, an
     CHECK(again->stats().memtable_keys == 1);
 }
 
-TEST_CASE("an index frees its old memory when it grows, and shrinks when most keys are erased") {
+TEST_CASE("an index frees its old memory when it grows and shrinks when most keys are erased") {
     constexpr std::size_t keys = 110'000;
     Store<memtable::Hash<threads::Many>> store;
     for (std::size_t i = 0; i < keys; ++i) store.put(std::to_string(i), std::string(100, 'v')).value();

@@ -87,7 +87,7 @@ TEST_CASE_TEMPLATE("a flipped bit in a manifest never loses a key", S, MappedTre
     }
 }
 
-TEST_CASE_TEMPLATE("a manifest that lost its last page is detected by the tables that it should name", S, MappedTree,
+TEST_CASE_TEMPLATE("a manifest that lost its last page is detected from the SSTables it should list", S, MappedTree,
                    WrittenTree) {
     const CrashedStore<S> ended(true);
     int refused = 0; // because of a table

@@ -88,32 +88,32 @@ void play(S& store, std::uint64_t seed) {
 
 } // namespace
 
-TEST_CASE("scans are correct after any erases and puts around them") {
+TEST_CASE("scans are correct after any mix of erases and nearby puts") {
     const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device{}());
     SUBCASE("in a memtable") {
         test_stores::SharedInMemory store;
         play(store, seed);
     }
-    SUBCASE("in tables") {
+    SUBCASE("in SSTables") {
         MemoryWorld world({.file_bytes_max = 64_MiB});
         auto store = test_stores::Tree::open("store", {}, world.environment()).value();
         play(store, seed);
     }
-    SUBCASE("in tables that are read through the block cache") {
+    SUBCASE("in SSTables read through the block cache") {
         MemoryWorld world({.file_bytes_max = 64_MiB});
         auto store = Expiring::open("store", {}, world.environment()).value();
         play(store, seed);
     }
 }
 
-TEST_CASE("cursors over a memtable follow the laws, and skip the rows of maps") {
+TEST_CASE("memtable cursors satisfy the laws and skip map rows") {
     test_stores::SharedInMemory store;
     auto map = Map<std::string, std::string>::open(store, "hidden").value();
     map.put("row", "").value();
     CHECK(laws::check_scans(store, {.seed = from_environment("KVILT_SEED", 1)}) == "");
 }
 
-TEST_CASE("cursors follow the laws while values expire in cached SSTables") {
+TEST_CASE("cursors satisfy the laws while values expire in cached SSTables") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store = Expiring::open("store", {}, world.environment()).value();
     const std::vector<std::string> keys = laws::cursor_test_keys();
@@ -127,7 +127,7 @@ TEST_CASE("cursors follow the laws while values expire in cached SSTables") {
     CHECK(laws::check_scans(store, {.seed = from_environment("KVILT_SEED", 1), .disturb = disturb}) == "");
 }
 
-TEST_CASE("a scan that skips erased keys finds keys that other threads have put between them") {
+TEST_CASE("a scan that skips tombstones finds keys that other threads insert between them") {
     constexpr std::uint64_t workers = 3, keys = 3000;
     const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device{}());
     INFO("KVILT_SEED=", seed);
@@ -160,7 +160,7 @@ TEST_CASE("a scan that skips erased keys finds keys that other threads have put 
     CHECK(missed.load() == 0);
 }
 
-TEST_CASE("a scan of the store's own keys that passes erased ones hides no rows of maps") {
+TEST_CASE("skipping tombstones in a scan of the store's own keys hides no map rows") {
     MemoryWorld world;
     auto store = test_stores::Tree::open("store", {}, world.environment()).value();
     auto map = Map<int, int>::open(store, "map").value();
@@ -173,7 +173,7 @@ TEST_CASE("a scan of the store's own keys that passes erased ones hides no rows 
     CHECK((*map.scan().begin()).second == 49);
 }
 
-TEST_CASE("a scan that passes expired keys does not hide them from an older snapshot") {
+TEST_CASE("skipping expired keys does not hide them from an older snapshot") {
     MemoryWorld world;
     auto store = Expiring::open("store", {}, world.environment()).value();
     store.put("a", "", {.expires_in = std::chrono::seconds(1)}).value();
@@ -197,7 +197,7 @@ std::uint64_t blocks_read(const S& store, Act act) {
 
 } // namespace
 
-TEST_CASE("after many erases in random order, the first scan reads the erased keys and later scans skip them") {
+TEST_CASE("after many random erases the first scan reads the tombstones and later scans skip them") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store = Expiring::open("store", {}, world.environment()).value();
     for (std::uint64_t key = 0; key < 20'000; ++key) store.put(key_of(key), std::string(100, 'v')).value();
@@ -221,15 +221,15 @@ TEST_CASE("after many erases in random order, the first scan reads the erased ke
     CHECK(blocks_read(store, first) < 10); // the two ranges are merged again
 }
 
-TEST_CASE("after many erases in key order, even the first scan skips the erased keys") {
+TEST_CASE("after many sequential erases even the first scan skips the tombstones") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store = Expiring::open("store", {}, world.environment()).value();
     constexpr std::uint64_t keys = 20'000;
     for (std::uint64_t key = 0; key < keys; ++key) store.put(key_of(key), std::string(100, 'v')).value();
     store.flush().value();
     bool downwards = false;
-    SUBCASE("upwards") {}
-    SUBCASE("downwards") { downwards = true; }
+    SUBCASE("ascending") {}
+    SUBCASE("descending") { downwards = true; }
     for (std::uint64_t n = 100; n + 100 < keys; ++n) store.erase(key_of(downwards ? keys - 1 - n : n)).value();
     std::string next;
     const auto visit = [&](Bytes key, Bytes) { return next = key, Visit::stop; };
@@ -237,7 +237,7 @@ TEST_CASE("after many erases in key order, even the first scan skips the erased 
     CHECK(next == key_of(keys - 100));
 }
 
-TEST_CASE("taking the first entry of a queue has constant cost, however many were taken before") {
+TEST_CASE("popping a queue has constant cost regardless of earlier pops") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store = Expiring::open("store", {}, world.environment()).value();
     std::uint64_t end = 0, taken = 0;
@@ -263,8 +263,8 @@ TEST_CASE("only the first scan walks over expired keys") {
     for (std::uint64_t key = 0; key < 10'000; ++key)
         store.put(key_of(key), std::string(100, 'v'), {.expires_in = std::chrono::seconds(1)}).value();
     bool any_left = true;
-    SUBCASE("up to a key that is left") { store.put(key_of(5'000), "stays").value(); }
-    SUBCASE("if no key is left") { any_left = false; }
+    SUBCASE("up to a live key") { store.put(key_of(5'000), "stays").value(); }
+    SUBCASE("with no live key left") { any_left = false; }
     store.flush().value();
     const auto before = store.snapshot();
     world.clock().advance(1s);
@@ -280,7 +280,7 @@ TEST_CASE("only the first scan walks over expired keys") {
     CHECK(some_of(before.scan(from(key_of(100)))).front().first == key_of(100));
 }
 
-TEST_CASE("scans and snapshots are correct while runs of keys expire, are erased and come back") {
+TEST_CASE("scans and snapshots stay correct while runs of keys disappear and are rewritten") {
     constexpr std::uint64_t keys = 1000;
     const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device{}());
     INFO("KVILT_SEED=", seed);

@@ -131,7 +131,7 @@ void play(std::uint64_t number) {
 
 } // namespace
 
-TEST_CASE("a store in which ranges are erased answers as a map does") {
+TEST_CASE("a store with range erases matches std::map") {
     const std::uint64_t first = seed();
     for (std::uint64_t number = first; number < first + 4; ++number) {
         CAPTURE(number); // KVILT_SEED repeats it
@@ -140,7 +140,7 @@ TEST_CASE("a store in which ranges are erased answers as a map does") {
     }
 }
 
-TEST_CASE_TEMPLATE("cursors follow the laws during range erases, flushes and compactions", S, Lsm, Log) {
+TEST_CASE_TEMPLATE("cursors satisfy the laws during range erases and maintenance", S, Lsm, Log) {
     MemoryWorld world;
     auto store = S::open(directory, small<S>(), world.environment()).value();
     auto& backend = detail::BackendAccess::backend(store);
@@ -162,7 +162,7 @@ TEST_CASE_TEMPLATE("cursors follow the laws during range erases, flushes and com
     CHECK(laws::check_cursor(open, write, {.seed = seed(), .disturb = disturb}) == "");
 }
 
-TEST_CASE("a set of range tombstones hides what each of them hides, from all who may read") {
+TEST_CASE("a set of range tombstones hides the union of its ranges from every reader") {
     std::mt19937_64 random(seed());
     const auto below = [&](std::size_t bound) { return static_cast<std::size_t>(random() % bound); };
     for (int round = 0; round < 50; ++round) {
@@ -204,7 +204,7 @@ TEST_CASE("thousands of small ranges are erased without a range tombstone for ea
     CHECK(most <= 100);
 }
 
-TEST_CASE("the space of an erased range returns without compact(), and its files are not read for that") {
+TEST_CASE("an erased range is reclaimed without compact() and without reading its files") {
     MemoryWorld world;
     auto store = Lsm::open(directory, small(), world.environment()).value();
     const std::string value(500, 'v');
@@ -224,7 +224,7 @@ TEST_CASE("the space of an erased range returns without compact(), and its files
     CHECK(store.get(key_of(100)).value() == std::nullopt);
 }
 
-TEST_CASE("the space of an erased range returns, although a memtable with its keys was still to be flushed") {
+TEST_CASE("an erased range is reclaimed even if its keys were in a memtable awaiting flush") {
     using Threaded = test_stores::SharedTree;
     MemoryWorld world;
     auto store = Threaded::open(directory, {.memtable = {.bytes_max = 64_KiB}}, world.environment()).value();
@@ -237,7 +237,7 @@ TEST_CASE("the space of an erased range returns, although a memtable with its ke
     CHECK(store.stats().table_bytes == 0);
 }
 
-TEST_CASE("an erased range conflicts with a transaction that has read in it") {
+TEST_CASE("a range erase conflicts with a transaction that read inside the range") {
     MemoryWorld world;
     auto store = Lsm::open(directory, small(), world.environment()).value();
     for (const char* key : {"a", "b", "c"}) store.put(key, "there").value();
@@ -260,7 +260,7 @@ TEST_CASE("an erased range conflicts with a transaction that has read in it") {
     CHECK(attempts(scan, from("bb")) == 2);
 }
 
-TEST_CASE("a store that takes no writes refuses to erase a range, also if the range is empty") {
+TEST_CASE("a store that rejects writes also rejects a range erase even if the range is empty") {
     MemoryWorld world;
     Lsm::open(directory, small(), world.environment()).value().put("a", "1").value();
     auto store = Lsm::open(directory, {.read_only = true}, world.environment()).value();
@@ -280,7 +280,7 @@ TEST_CASE("maps keep their rows when all keys of the store are erased") {
     CHECK(map_names(store).value() == std::vector<std::string>{"numbers"});
 }
 
-TEST_CASE("what was erased before a bulk load stays erased, and what is loaded is there") {
+TEST_CASE("keys erased before a bulk load stay erased and loaded keys are visible") {
     MemoryWorld world;
     {
         auto store = Lsm::open(directory, small(), world.environment()).value();

@@ -39,7 +39,7 @@ extern "C" int fallocate(int file, int mode, off_t offset, off_t bytes) {
     return -1;
 }
 
-TEST_CASE("reserving space succeeds although signals interrupt each system call") {
+TEST_CASE("reserving space succeeds even when signals interrupt every system call") {
     const TemporaryDirectory directory;
     kvilt::detail::PosixFileSystem files;
     const auto file = files.open(directory / "f", OpenMode::create).value();
@@ -56,7 +56,7 @@ TEST_CASE("reserving space succeeds although signals interrupt each system call"
     CHECK(Bytes(kept, 4) == "kept");
 }
 
-TEST_CASE_TEMPLATE("a file size limit causes an error that names it, and does not kill the process", S,
+TEST_CASE_TEMPLATE("a file size limit causes an error that names it and does not kill the process", S,
                    test_stores::ArtLog, test_stores::HashLog, test_stores::UnloggedTree, test_stores::Tree) {
     const TemporaryDirectory directory;
     typename S::Options options;

@@ -42,7 +42,7 @@ struct FullDevice {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("a full device takes erases and compact(), and has room afterwards", S, OneLog, Shards) {
+TEST_CASE_TEMPLATE("a full disk accepts erases and compact() and has free space afterwards", S, OneLog, Shards) {
     FullDevice<S> device;
     auto& store = *device.store;
     const auto stays = [](int key) { return key % 16 == 0; };
@@ -66,7 +66,7 @@ TEST_CASE_TEMPLATE("a full device takes erases and compact(), and has room after
     }
 }
 
-TEST_CASE_TEMPLATE("on a full device, new keys take the place of erased ones", S, OneLog, Shards) {
+TEST_CASE_TEMPLATE("on a full disk new keys reuse the space of erased keys", S, OneLog, Shards) {
     FullDevice<S> device;
     auto& store = *device.store;
     const int filled = device.end;
@@ -80,7 +80,7 @@ TEST_CASE_TEMPLATE("on a full device, new keys take the place of erased ones", S
     for (int key = begin; key < device.end; ++key) REQUIRE(store.get(std::to_string(key)).value() == value);
 }
 
-TEST_CASE("to repeat a refused put does not copy the log again and again") {
+TEST_CASE("retrying a rejected put does not copy the log each time") {
     FullDevice<OneLog> device;
     const std::string large(30'000, 'x');
     const auto before = device.store->stats().cleaned_segments;
@@ -88,7 +88,7 @@ TEST_CASE("to repeat a refused put does not copy the log again and again") {
     CHECK(device.store->stats().cleaned_segments - before < 100);
 }
 
-TEST_CASE("power loss on a full device loses no synced key, and the store goes on taking erases") {
+TEST_CASE("power loss on a full disk loses no synced key and the store still accepts erases") {
     FullDevice<OneLog> device;
     auto& store = *device.store;
     store.sync().value();

@@ -60,7 +60,7 @@ TEST_CASE("shards in memory share one memory budget") {
     CHECK(store.stats().memory_bytes() < 5_MiB);
 }
 
-TEST_CASE("a memory budget that is too small for the shards is refused") {
+TEST_CASE("a memory budget that is too small for the shards is rejected") {
     MemoryWorld world;
     const partition::Range::Options splits{.splits = {"b", "c", "d"}};
     for (const std::size_t budget : {std::size_t{3}, 2_MiB}) {
@@ -94,7 +94,7 @@ void fill_with(Store& store, std::size_t bytes) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("after a flush almost no log is left, even if many segments were kept for reuse before", Threads,
+TEST_CASE_TEMPLATE("after a flush almost no log is left even if many segments were kept for reuse before", Threads,
                    threads::One, threads::Many) {
     using Tables = Store<memtable::Art<Threads>, log::Mapped, table::Lsm<>>;
     MemoryWorld world;

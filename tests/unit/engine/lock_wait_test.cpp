@@ -6,6 +6,6 @@
 
 using namespace kvilt::test_stores;
 
-TEST_CASE_TEMPLATE("open waits for the lock for at most lock_timeout", S, ArtLog, HashShards<ArtLog>) {
+TEST_CASE_TEMPLATE("open waits at most lock_timeout for the lock", S, ArtLog, HashShards<ArtLog>) {
     lock_wait::check_timeout<S>();
 }

@@ -87,7 +87,7 @@ TEST_CASE("a timed sync does not wait for a compaction") {
     CHECK(in_time);
 }
 
-TEST_CASE("a requested flush is followed by the compaction that becomes necessary") {
+TEST_CASE("a manual flush triggers the compaction it makes necessary") {
     ThreadedWorld world;
     auto store = Many::open("store", {}, world.environment()).value();
     for (int round = 0; round < 4; ++round) { // one run more than the limit
@@ -100,7 +100,7 @@ TEST_CASE("a requested flush is followed by the compaction that becomes necessar
     CHECK(store.stats().compaction_debt_bytes == 0);
 }
 
-TEST_CASE("a writer never removes a file, because that can take milliseconds") {
+TEST_CASE("a writer never deletes a file because that can take milliseconds") {
     ThreadedWorld world;
     auto store = Many::open("store", small, world.environment()).value();
     std::atomic<int> by_writer = 0, by_others = 0;
@@ -116,7 +116,7 @@ TEST_CASE("a writer never removes a file, because that can take milliseconds") {
 
 using Cleaned = test_stores::SharedHashLog;
 
-TEST_CASE_TEMPLATE("a worker without work does not wait for a writer", S, Many, Cleaned) {
+TEST_CASE_TEMPLATE("an idle worker does not wait for a writer", S, Many, Cleaned) {
     ThreadedWorld world;
     auto store = S::open("store", {}, world.environment()).value();
     bool done = false;
@@ -132,7 +132,7 @@ TEST_CASE_TEMPLATE("a worker without work does not wait for a writer", S, Many, 
     CHECK(done);
 }
 
-TEST_CASE("a writer waits for a flush, but not for a whole requested compaction") {
+TEST_CASE("a writer waits for a flush but not for an entire manual compaction") {
     ThreadedWorld world;
     auto store = Many::open("store", small, world.environment()).value();
     fill(store, 0, 20'000);
@@ -159,7 +159,7 @@ TEST_CASE("a writer waits for a flush, but not for a whole requested compaction"
     CHECK(longest < whole / 3);
 }
 
-TEST_CASE("a thread gets a lock soon, even if another thread takes it again and again") {
+TEST_CASE("a thread that keeps retaking a lock does not starve another thread") {
     engine::WaiterCountingMutex<threads::Many> mutex;
     std::atomic<bool> done = false;
     std::atomic<int> taken = 0;
@@ -185,7 +185,7 @@ TEST_CASE("a thread gets a lock soon, even if another thread takes it again and 
     CHECK(taken_meanwhile < 300);
 }
 
-TEST_CASE("the worker checks flushed files before the first read") {
+TEST_CASE("the worker verifies flushed files before the first read") {
     MemoryWorld world;
     auto store = Many::open("store", {}, world.environment()).value();
     fill(store, 0, 100);
@@ -240,7 +240,7 @@ constexpr int lookups = 20'000; // more reads than a thread makes before the wor
 
 } // namespace
 
-TEST_CASE("runs that are read often are merged, whatever the kind of read") {
+TEST_CASE("every kind of read can trigger a merge of frequently read runs") {
     enum class By { get, view, get_many, seek, walk };
     for (const By by : {By::get, By::view, By::get_many, By::seek, By::walk}) {
         CAPTURE(static_cast<int>(by));
@@ -278,7 +278,7 @@ TEST_CASE("runs that are read often are merged, whatever the kind of read") {
     }
 }
 
-TEST_CASE("reads do not cause merges while writers are busy, if switched off, or if the memtable has the keys") {
+TEST_CASE("reads trigger no merge when it would not pay off or is disabled") {
     SUBCASE("while writers are busy") {
         MemoryWorld world;
         auto store = flushed(3, world);
@@ -294,7 +294,7 @@ TEST_CASE("reads do not cause merges while writers are busy, if switched off, or
         look(lookups, false);
         CHECK(store.stats().runs == 1);
     }
-    SUBCASE("switched off") {
+    SUBCASE("disabled") {
         MemoryWorld world;
         auto store = flushed(3, world, 0);
         for (int i = 0; i < lookups; ++i) (void)store.get(name(1)).value();
@@ -320,7 +320,7 @@ TEST_CASE("reads do not cause merges while writers are busy, if switched off, or
     }
 }
 
-TEST_CASE("reads before a flush do not count for runs after it") {
+TEST_CASE("reads before a flush do not count toward merging later runs") {
     MemoryWorld world;
     auto store = flushed(2, world, 8);
     read(store, world, 190); // one extra run, of 200 entries
@@ -332,7 +332,7 @@ TEST_CASE("reads before a flush do not count for runs after it") {
     CHECK(store.stats().runs == 1);
 }
 
-TEST_CASE("a failed merge for reads changes nothing, and the next attempt needs the same number of reads again") {
+TEST_CASE("a failed read-triggered merge changes nothing and resets the read count") {
     MemoryWorld world;
     auto store = flushed(3, world, 8);
     int attempts = 0;

@@ -79,7 +79,7 @@ TEST_CASE_TEMPLATE("a relative path is resolved only when the store is opened", 
     check<S>("../data", 2);
 }
 
-TEST_CASE_TEMPLATE("a store stays in its renamed directory, and another store can use the old name", S, OfLog, OfTables,
+TEST_CASE_TEMPLATE("a store follows its renamed directory and another store can use the old name", S, OfLog, OfTables,
                    OfBoth, OfShards) {
     WorkingDirectory working_directory;
     {

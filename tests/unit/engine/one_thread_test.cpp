@@ -20,7 +20,7 @@ using Shards = test_stores::RangeShards<test_stores::ArtLog>;
 
 #ifndef NDEBUG
 
-TEST_CASE("every kind of call from a second thread stops the program") {
+TEST_CASE("any call from a second thread aborts the program") {
     CHECK(is_stopped_during_a_read<Tree>([](Tree& store) { (void)store.get("z"); }));
     CHECK(is_stopped_during_a_read<Tree>([](Tree& store) { (void)store.put("z", "3"); }));
     CHECK(is_stopped_during_a_read<Tree>([](Tree& store) { (void)store.erase_range(prefix("z")); }));
@@ -30,7 +30,7 @@ TEST_CASE("every kind of call from a second thread stops the program") {
         [](Tree& store) { (void)transact(store, [](auto& t) { return t.put("z", "3"); }); }));
 }
 
-TEST_CASE("a second thread that uses a scan, snapshot or map stops the program") {
+TEST_CASE("using a store's scans and other handles from a second thread aborts the program") {
     CHECK(is_stopped_with<Tree>([](Tree& store) {
         auto scan = store.scan(all());
         auto at = scan.begin();
@@ -46,7 +46,7 @@ TEST_CASE("a second thread that uses a scan, snapshot or map stops the program")
     }));
 }
 
-TEST_CASE("a second thread stops the program while the first is writing") {
+TEST_CASE("a second thread aborts the program while the first is writing") {
     CHECK(is_stopped([] {
         MemoryWorld world;
         auto store = open_with_two_keys<Tree>(world);
@@ -55,7 +55,7 @@ TEST_CASE("a second thread stops the program while the first is writing") {
     }));
 }
 
-TEST_CASE("a second thread stops the program even if it uses another shard") {
+TEST_CASE("a second thread aborts the program even if it uses another shard") {
     const Shards::Options options{.partition = {.splits = {"m"}}};
     Batch both;
     both.put("b", "3");
@@ -66,4 +66,4 @@ TEST_CASE("a second thread stops the program even if it uses another shard") {
 
 #endif
 
-TEST_CASE_TEMPLATE("callbacks may call the store, and threads may take turns", S, Tree, Shards) { check_turns<S>(); }
+TEST_CASE_TEMPLATE("callbacks may call the store and threads may take turns", S, Tree, Shards) { check_turns<S>(); }

@@ -34,7 +34,7 @@ std::size_t bytes_on_disk(MemoryWorld& world) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("files that a scan needed are removed when it ends, even without writes", Threads, threads::One,
+TEST_CASE_TEMPLATE("files pinned by a scan are deleted when it ends even without further writes", Threads, threads::One,
                    threads::Many) {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store = StoreOf<Threads>::open("store", {}, world.environment()).value();
@@ -52,8 +52,8 @@ TEST_CASE_TEMPLATE("files that a scan needed are removed when it ends, even with
     CHECK(bytes_on_disk(world) < before + before / 2);
 }
 
-TEST_CASE_TEMPLATE("an open scan keeps only the files that it sees, however much is written meanwhile", Threads,
-                   threads::One, threads::Many) {
+TEST_CASE_TEMPLATE("an open scan pins only the files it sees regardless of later writes", Threads, threads::One,
+                   threads::Many) {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store = StoreOf<Threads>::open("store", {.memtable = {.bytes_max = 256 << 10}}, world.environment()).value();
     overwrite(store);

@@ -60,7 +60,7 @@ std::string key_of(int number) {
 
 } // namespace
 
-TEST_CASE("a lookup reads one block from the device, and a scan reads ahead") {
+TEST_CASE("a lookup reads one block from the device and a scan reads ahead") {
     constexpr int keys = 40'000;
     const TemporaryDirectory directory;
     {

@@ -80,8 +80,8 @@ std::uint64_t bytes_written_to_devices() {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("short runs leave a small store small, whether they close it or are killed", S, Tree, Cleaned,
-                   CleanedWithTtl) {
+TEST_CASE_TEMPLATE("short-lived processes keep a small store small whether they close it or are killed", S, Tree,
+                   Cleaned, CleanedWithTtl) {
     const std::uint64_t runs = from_environment("KVILT_SHORT_RUNS", 300);
     const auto options = runs > 300 ? typename S::Options{} : small_segments<S>();
     for (const bool closes : {true, false}) {
@@ -106,7 +106,7 @@ TEST_CASE_TEMPLATE("short runs leave a small store small, whether they close it 
     }
 }
 
-TEST_CASE("a run without writes leaves the WAL as it was") {
+TEST_CASE("a process that writes nothing leaves the WAL unchanged") {
     MemoryWorld world;
     Tree first = open<Tree>(world);
     first.put("key", "value").value();
@@ -116,7 +116,7 @@ TEST_CASE("a run without writes leaves the WAL as it was") {
     CHECK(world.contents("store/log-000001").value() == before);
 }
 
-TEST_CASE("flushes and compactions complete although no run is long enough for one") {
+TEST_CASE("flushes and compactions complete even if no process lives long enough for one") {
     MemoryWorld world;
     Footprint most;
     for (int run = 0; run < 60; ++run) {
@@ -129,7 +129,7 @@ TEST_CASE("flushes and compactions complete although no run is long enough for o
     CHECK(most.bytes <= 6_MiB);
 }
 
-TEST_CASE("the SSTables that each close of a store without a WAL writes are compacted") {
+TEST_CASE("SSTables written on each close of a store without a WAL are compacted") {
     int step = 0;
     SUBCASE("if they overwrite one key") {}
     SUBCASE("if their keys ascend") { step = 1; }
@@ -147,7 +147,7 @@ TEST_CASE("the SSTables that each close of a store without a WAL writes are comp
     CHECK(most.files <= 16);
 }
 
-TEST_CASE("short runs reclaim the space of expired values") {
+TEST_CASE("short-lived processes reclaim the space of expired values") {
     MemoryWorld world;
     Footprint most;
     for (int run = 0; run < 100; ++run) {
@@ -160,7 +160,7 @@ TEST_CASE("short runs reclaim the space of expired values") {
     CHECK(most.files <= 16);
 }
 
-TEST_CASE("short runs share history files, and a subscriber misses none of their commits") {
+TEST_CASE("short-lived processes share history files and a subscriber misses none of their commits") {
     MemoryWorld world;
     const auto options = small_segments<Followed>();
     std::string position;
@@ -178,7 +178,8 @@ TEST_CASE("short runs share history files, and a subscriber misses none of their
     CHECK(world.files().list("store").value().size() <= 20);
 }
 
-TEST_CASE_TEMPLATE("a power loss at any call of a short run loses no earlier run", S, Tree, Cleaned) {
+TEST_CASE_TEMPLATE("power loss at any point in a short-lived process loses no earlier process's writes", S, Tree,
+                   Cleaned) {
     const auto options = small_segments<S>();
     const auto value = [](std::uint64_t run) { return std::string(700, static_cast<char>('a' + run % 26)); };
     auto world = std::make_unique<MemoryWorld>();
@@ -220,7 +221,7 @@ TEST_CASE_TEMPLATE("a power loss at any call of a short run loses no earlier run
     }
 }
 
-TEST_CASE("a commit behind a torn one does not return when a later run writes as many bytes as were torn") {
+TEST_CASE("a commit after a torn frame does not reappear when a later process refills the gap exactly") {
     MemoryWorld world;
     Tree first = open<Tree>(world);
     for (const char* key : {"kept", "torn", "late"}) first.put(key, "1").value();
@@ -235,7 +236,7 @@ TEST_CASE("a commit behind a torn one does not return when a later run writes as
     CHECK_FALSE(third.get("late").value());
 }
 
-TEST_CASE("damage to a reopened segment is not mistaken for a torn tail or a clean close") {
+TEST_CASE("corruption to a reopened segment is not mistaken for a torn tail or a clean close") {
     MemoryWorld world;
     Tree first = open<Tree>(world);
     first.put("first", "1").value();
@@ -258,7 +259,7 @@ TEST_CASE("damage to a reopened segment is not mistaken for a torn tail or a cle
     CHECK(refuses(*damage("second")));
 }
 
-TEST_CASE("a manifest that a killed process has left behind is removed") {
+TEST_CASE("a manifest left behind by a killed process is deleted") {
     MemoryWorld world;
     open<Tree>(world).close().value();
     world.inject({.kind = CallKind::remove, .path = "manifest-000002"});
@@ -268,7 +269,7 @@ TEST_CASE("a manifest that a killed process has left behind is removed") {
     CHECK_FALSE(world.files().exists("store/manifest-000002").value());
 }
 
-TEST_CASE_TEMPLATE("a store with more WAL files than the process may open is opened and shrinks", S, Tree, Cleaned) {
+TEST_CASE_TEMPLATE("a store with more WAL files than the descriptor limit opens and shrinks", S, Tree, Cleaned) {
     const TemporaryDirectory directory;
     const std::string path = directory / "store";
     const auto options = small_segments<S>();
@@ -287,7 +288,7 @@ TEST_CASE_TEMPLATE("a store with more WAL files than the process may open is ope
 }
 
 // Cannot fail on file systems without large folios, or without a device.
-TEST_CASE_TEMPLATE("a small synced put sends at most 8 KiB to the device, also after reopening", S, Tree, Followed) {
+TEST_CASE_TEMPLATE("a small synced put sends at most 8 KiB to the device even after reopening", S, Tree, Followed) {
     const TemporaryDirectory directory;
     const auto bytes_per_sync = [](S& store) {
         constexpr std::uint64_t puts = 40;
@@ -306,7 +307,7 @@ TEST_CASE_TEMPLATE("a small synced put sends at most 8 KiB to the device, also a
     CHECK(bytes_per_sync(reopened) <= 8_KiB);
 }
 
-TEST_CASE_TEMPLATE("a store and a copy that was made with hard links do not change each other", S, Tree, Cleaned) {
+TEST_CASE_TEMPLATE("a store and its hard-linked copy do not affect each other", S, Tree, Cleaned) {
     namespace fs = std::filesystem;
     const TemporaryDirectory root;
     const auto open_at = [&](const char* name) { return S::open(root / name, small_segments<S>()).value(); };

@@ -20,7 +20,7 @@ std::optional<std::string> after_power_loss(const MemoryWorld& world, const std:
 
 } // namespace
 
-TEST_CASE("with Sync::never a power loss takes writes away, unless they were synced individually or by sync()") {
+TEST_CASE("with Sync::never power loss drops writes unless they were synced individually or by sync()") {
     MemoryWorld world;
     auto store = Many::open("store", {}, world.environment()).value();
     store.put("plain", "x").value();
@@ -34,7 +34,7 @@ TEST_CASE("with Sync::never a power loss takes writes away, unless they were syn
     CHECK(after_power_loss<Many>(world, "later") == "x");
 }
 
-TEST_CASE("with Sync::every_write a write is safe when it returns") {
+TEST_CASE("with Sync::every_write a write is durable when it returns") {
     MemoryWorld world;
     auto store = Many::open("store", {.log = {.sync = Sync::every_write}}, world.environment()).value();
     store.put("key", "x").value();
@@ -47,7 +47,7 @@ TEST_CASE("with Sync::every_write a write is safe when it returns") {
     CHECK(!after_power_loss<Many>(world, "key"));
 }
 
-TEST_CASE("with Sync::interval a write is safe after the interval") {
+TEST_CASE("with Sync::interval a write is durable after the interval") {
     MemoryWorld world;
     auto store =
         Many::open("store", {.log = {.sync = Sync::interval, .sync_interval = 5ms}}, world.environment()).value();
@@ -59,7 +59,7 @@ TEST_CASE("with Sync::interval a write is safe after the interval") {
     CHECK(after_power_loss<Many>(world, "key") == "x");
 }
 
-TEST_CASE("a buffered log loses its buffer when the process dies, but no synced write") {
+TEST_CASE("a buffered log loses its buffer when the process dies but no synced write") {
     using Buffered = test_stores::HashTree;
     MemoryWorld world;
     auto store = Buffered::open("store", {}, world.environment()).value();

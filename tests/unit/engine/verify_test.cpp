@@ -8,7 +8,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("segments that are freed during verify() are not reused before it has read them") {
+TEST_CASE("segments freed during verify() are not reused until it has read them") {
     MemoryWorld world;
     auto store =
         test_stores::HashLog::open("store", {.log = {.segment_bytes_min = 4_KiB}}, world.environment()).value();

@@ -141,7 +141,7 @@ double memory_growth_of_overwrites(S& store, double before, int keys) {
 
 } // namespace
 
-TEST_CASE("snapshots and scans see the state at their beginning, whatever is written later") {
+TEST_CASE("snapshots and scans are isolated from later writes") {
     const std::uint64_t seed = first_seed();
     MESSAGE("KVILT_SEED=", seed);
     RandomHistory(Store<>(), seed).run(steps);
@@ -189,7 +189,7 @@ TEST_CASE("an open snapshot keeps one old version of each key") {
     CHECK(snapshot.get("7").value() == std::string(1000, 'o'));
 }
 
-TEST_CASE("an idle open scan keeps one old version of each key, in memory and on disk") {
+TEST_CASE("an idle open scan keeps one old version of each key both in memory and on disk") {
     constexpr int keys = 2000;
     MemoryWorld world;
     auto store = test_stores::ArtLog::open("store", {}, world.environment()).value();
@@ -205,7 +205,7 @@ TEST_CASE("an idle open scan keeps one old version of each key, in memory and on
     CHECK(seen == keys);
 }
 
-TEST_CASE("an erased key stays erased in logs in which version 0.1.0 copied its old value behind the tombstone") {
+TEST_CASE("an erased key stays erased in logs where version 0.1.0 copied its old value past the tombstone") {
     MemoryWorld world;
     std::unique_ptr<MemoryWorld> next;
     const auto churn = [](auto& engine, int records) {

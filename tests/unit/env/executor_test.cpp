@@ -21,7 +21,7 @@ bool eventually(Condition condition) {
 
 } // namespace
 
-TEST_CASE("a thread calls the task once for a burst of wakes, and never twice at a time") {
+TEST_CASE("a worker runs its task once per burst of wakes and never concurrently") {
     ThreadExecutor executor;
     std::atomic<int> started{0};
     std::atomic<int> inside{0};
@@ -75,7 +75,7 @@ TEST_CASE("a worker thread runs periodically while a period is set") {
     CHECK(runs == stopped_at);
 }
 
-TEST_CASE("destruction waits for the running task and starts none") {
+TEST_CASE("destruction waits for the running task and starts no new one") {
     ThreadExecutor executor;
     for (int round = 0; round < 50; ++round) {
         std::atomic<bool> alive{true};
@@ -98,7 +98,7 @@ TEST_CASE("destruction waits for the running task and starts none") {
     }
 }
 
-TEST_CASE("an exception in a task ends neither its worker nor the process") {
+TEST_CASE("an exception in a task terminates neither its worker nor the process") {
     ThreadExecutor executor;
     std::atomic<int> runs{0};
     const auto worker = executor.start([&] {
@@ -126,7 +126,7 @@ TEST_CASE("signals do not reach a worker's thread") {
     CHECK(::sigismember(&mine, SIGINT) == 0);
 }
 
-TEST_CASE("tasks of a manual executor run when the test says so, in the order that it chooses") {
+TEST_CASE("a manual executor runs tasks when and in the order that the test chooses") {
     ManualClock clock;
     ManualExecutor executor(clock);
     std::string order;
@@ -163,7 +163,7 @@ TEST_CASE("periodic tasks of a manual executor follow the manual clock") {
     CHECK(runs == 2);
 }
 
-TEST_CASE("a manual task may wake itself, throw, and start others") {
+TEST_CASE("a manual task may wake itself or start other tasks and may throw") {
     ManualClock clock;
     ManualExecutor executor(clock);
     int runs = 0;
@@ -201,7 +201,7 @@ TEST_CASE("destroying a manual worker waits for its task on another thread") {
     pump.join();
 }
 
-TEST_CASE("Mode::at_once runs a task inside wake(), but never inside itself") {
+TEST_CASE("Mode::at_once runs a task inside wake() but never inside itself") {
     ManualClock clock;
     ManualExecutor executor(clock, ManualExecutor::Mode::at_once);
     int depth = 0;
@@ -217,7 +217,7 @@ TEST_CASE("Mode::at_once runs a task inside wake(), but never inside itself") {
     CHECK(executor.pending() == 0);
 }
 
-TEST_CASE("a manual clock advances only on demand, and its wall clock can jump") {
+TEST_CASE("a manual clock advances only on demand and its wall clock can jump") {
     ManualClock clock(WallTime(5ms));
     CHECK(clock.wall_time() == WallTime(5ms));
     CHECK(clock.monotonic_time() == 0s);
@@ -240,7 +240,7 @@ TEST_CASE("the same seed gives the same numbers") {
     }
 }
 
-TEST_CASE("a manual clock saturates, and never runs backwards") {
+TEST_CASE("a manual clock saturates and never runs backwards") {
     ManualClock clock(WallTime(5ms));
     clock.advance(-1s);
     CHECK(clock.monotonic_time() == 0s);

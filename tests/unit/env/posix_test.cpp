@@ -51,13 +51,13 @@ private:
 
 } // namespace
 
-TEST_CASE("files of the operating system satisfy the laws") {
+TEST_CASE("POSIX files satisfy the laws") {
     const TemporaryDirectory directory;
     MESSAGE("KVILT_SEED=", test_seed());
     CHECK(laws::check_file_system(*Environment::system().files, directory.path(), test_seed()) == "");
 }
 
-TEST_CASE("searching for data skips the holes that the file system knows, including reserved space") {
+TEST_CASE("searching for data skips file system holes including reserved space") {
     const TemporaryDirectory directory;
     const std::string path = directory / "f";
     const auto file = Environment::system().files->open(path, OpenMode::create).value();
@@ -73,7 +73,7 @@ TEST_CASE("searching for data skips the holes that the file system knows, includ
     CHECK(file->seek_data(500'000) == 500'000);
 }
 
-TEST_CASE("an error names the process that holds the lock, and the lock ends with that process") {
+TEST_CASE("a lock error names the owning process and the lock is released when that process exits") {
     const TemporaryDirectory directory;
     kvilt::detail::PosixFileSystem files;
     ChildProcess other([&] { return files.lock(directory.path(), LockMode::exclusive); });
@@ -89,7 +89,7 @@ TEST_CASE("an error names the process that holds the lock, and the lock ends wit
     CHECK(files.lock(directory.path(), LockMode::exclusive));
 }
 
-TEST_CASE("readers in two processes share a lock, which excludes writers") {
+TEST_CASE("readers in two processes share a lock that excludes writers") {
     const TemporaryDirectory directory;
     kvilt::detail::PosixFileSystem files;
     static_cast<void>(files.lock(directory.path(), LockMode::exclusive).value());
@@ -140,7 +140,7 @@ TEST_CASE("a reader needs no write permission and writes nothing") {
     }
 }
 
-TEST_CASE("symbolic links are followed for reading, but not for writing") {
+TEST_CASE("symbolic links are followed for reading but not for writing") {
     const TemporaryDirectory directory;
     kvilt::detail::PosixFileSystem files;
     files.open(directory / "target", OpenMode::create).value()->write_at(0, "safe").value();
@@ -157,7 +157,7 @@ TEST_CASE("symbolic links are followed for reading, but not for writing") {
     CHECK(files.open(directory / "target", OpenMode::read).value()->size().value() == 4);
 }
 
-TEST_CASE("a pipe with the name of a file is refused immediately") {
+TEST_CASE("a FIFO in place of a file is rejected immediately") {
     const TemporaryDirectory directory;
     kvilt::detail::PosixFileSystem files;
     REQUIRE(::mkfifo((directory / "pipe").c_str(), 0600) == 0);
@@ -165,7 +165,7 @@ TEST_CASE("a pipe with the name of a file is refused immediately") {
     CHECK_FALSE(files.open(directory / "pipe", OpenMode::write));
 }
 
-TEST_CASE("reserved space exists on the device, also for holes in the file") {
+TEST_CASE("reserved space is allocated on disk even for holes in the file") {
     const TemporaryDirectory directory;
     kvilt::detail::PosixFileSystem files;
     const auto file = files.open(directory / "f", OpenMode::create).value();
@@ -202,7 +202,7 @@ TEST_CASE("a partial write is continued") {
     CHECK(files.open(directory / "f", OpenMode::read).value()->size().value() == 1'000);
 }
 
-TEST_CASE("output of a program with closed standard streams never goes into our files") {
+TEST_CASE("a program with closed standard streams never prints into the store's files") {
     const TemporaryDirectory directory;
     const ChildProcess daemon([&] {
         for (const int stream : {0, 1, 2}) ::close(stream);
@@ -216,7 +216,7 @@ TEST_CASE("output of a program with closed standard streams never goes into our 
     CHECK(daemon.succeeded());
 }
 
-TEST_CASE("errors of the system have an error code and a message with the cure") {
+TEST_CASE("system errors have an error code and a message that suggests a fix") {
     const auto refusal = [](int os_code) { return detail::os_failure("write", "/data/f", os_code).error(); };
     CHECK(refusal(ENOSPC) == Errc::full);
     CHECK(refusal(EDQUOT) == Errc::full);
@@ -228,7 +228,7 @@ TEST_CASE("errors of the system have an error code and a message with the cure")
     CHECK(refusal(EMFILE).message().find("ulimit -n") != std::string::npos);
 }
 
-TEST_CASE("a closed file refuses all calls, and closes only once") {
+TEST_CASE("a closed file rejects all calls and closes only once") {
     const TemporaryDirectory directory;
     kvilt::detail::PosixFileSystem files;
     const auto file = files.open(directory / "f", OpenMode::create).value();
@@ -239,7 +239,7 @@ TEST_CASE("a closed file refuses all calls, and closes only once") {
     CHECK_FALSE(file->size());
 }
 
-TEST_CASE("the system's clock advances, and its random numbers differ") {
+TEST_CASE("the system clock advances and the random source varies") {
     const Environment system = Environment::system();
     const auto before = system.clock->monotonic_time();
     system.clock->sleep_for(2ms);

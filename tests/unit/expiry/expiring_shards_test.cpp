@@ -42,7 +42,7 @@ bool one_time(std::size_t keys, Get get) {
 
 } // namespace
 
-TEST_CASE("all shards have one time, also if only one of them has seen a clock that was ahead") {
+TEST_CASE("all shards share one expiry clock even if only one of them saw a clock that ran ahead") {
     ManualClock clock;
     InMemory store({.partition = {.shards = 8}, .conflict = {.clock = &clock}});
     const WallTime before = clock.wall_time();
@@ -53,7 +53,7 @@ TEST_CASE("all shards have one time, also if only one of them has seen a clock t
     for (int n = 0; n < 50; ++n) CHECK(!store.get(std::to_string(n)).value());
 }
 
-TEST_CASE("a snapshot or a transaction over shards reads at one time") {
+TEST_CASE("a cross-shard snapshot or transaction reads at a single point in time") {
     HastyClock clock;
     InMemory store({.partition = {.shards = 8}, .conflict = {.clock = &clock}});
     constexpr std::size_t keys = 400;
@@ -75,7 +75,7 @@ TEST_CASE("a snapshot or a transaction over shards reads at one time") {
           }).value());
 }
 
-TEST_CASE("a transaction over shards runs again if a value that it has read expires before the commit") {
+TEST_CASE("a cross-shard transaction retries if a value it read expires before the commit") {
     ManualClock clock;
     InMemory store({.partition = {.shards = 4}, .conflict = {.clock = &clock}});
     for (const bool scans : {false, true}) {
@@ -97,7 +97,7 @@ TEST_CASE("a transaction over shards runs again if a value that it has read expi
     }
 }
 
-TEST_CASE("maps and tables with indexes over shards expire") {
+TEST_CASE("maps and indexed tables support TTLs across shards") {
     struct Row {
         std::string name;
         int age = 0;
@@ -124,7 +124,7 @@ TEST_CASE("maps and tables with indexes over shards expire") {
     CHECK(left == 10);
 }
 
-TEST_CASE("shards are readable without the policy until there is a deadline, in any of them") {
+TEST_CASE("shards can be opened without the TTL policy until any of them stores a deadline") {
     for (int key = 0; key < 8; ++key) {
         MemoryWorld world;
         const auto environment = world.environment();
@@ -151,7 +151,7 @@ TEST_CASE("shards are readable without the policy until there is a deadline, in 
     }
 }
 
-TEST_CASE("the space of expired values returns to shards that nobody calls") {
+TEST_CASE("idle shards reclaim the space of expired values") {
     MemoryWorld world;
     using Workers = test_stores::MergedShards<test_stores::SharedExpiringLog>;
     auto store =
@@ -171,7 +171,7 @@ TEST_CASE("the space of expired values returns to shards that nobody calls") {
     CHECK(after.memtable_keys < 12'000);
 }
 
-TEST_CASE("without a maintenance thread, batches for one shard also sweep the others") {
+TEST_CASE("batches for one shard also sweep the other shards if there is no maintenance thread") {
     ManualClock clock;
     InMemory store({.partition = {.shards = 4}, .conflict = {.clock = &clock}});
     for (int n = 0; n < 1'000; ++n) store.put(std::to_string(n), std::string(4_KiB, 'v'), {.expires_in = 1h}).value();
@@ -199,7 +199,7 @@ TEST_CASE("expired values make room for batches in full shards") {
     CHECK(fill("b") > first * 8 / 10);
 }
 
-TEST_CASE("several threads may write the first deadline, while others take snapshots") {
+TEST_CASE("several threads may race to write the first TTL while others take snapshots") {
     MemoryWorld world;
     using Workers = test_stores::MergedShards<test_stores::SharedExpiringLog>;
     auto store = Workers::open("store", {.partition = {.shards = 3}}, world.environment()).value();

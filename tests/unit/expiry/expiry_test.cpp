@@ -59,7 +59,7 @@ std::size_t count(const S& store) {
 
 } // namespace
 
-TEST_CASE("a deadline is counted from now on, or is a time") {
+TEST_CASE("expiry can be a TTL or an absolute time") {
     ManualClock clock;
     InMemory store({.conflict = {.clock = &clock}});
     const auto now = clock.wall_time();
@@ -82,7 +82,7 @@ TEST_CASE("a deadline is counted from now on, or is a time") {
     CHECK(store.get("in").value() == std::nullopt);
 }
 
-TEST_CASE("a put replaces the deadline, and changes of a value keep it") {
+TEST_CASE("a put replaces the TTL and an update keeps it") {
     ManualClock clock;
     InMemory store({.conflict = {.clock = &clock}});
     store.put("a", "1", {.expires_in = 1min}).value();
@@ -97,7 +97,7 @@ TEST_CASE("a put replaces the deadline, and changes of a value keep it") {
     CHECK(store.ttl("a").value() == forever);
 }
 
-TEST_CASE("pairs of a map expire") {
+TEST_CASE("map entries expire") {
     ManualClock clock;
     InMemory store({.conflict = {.clock = &clock}});
     auto visits = Map<std::string, int>::open(store, "visits").value();
@@ -119,7 +119,7 @@ TEST_CASE("pairs of a map expire") {
     CHECK(visits.ttl("bob").value() == 57min);
 }
 
-TEST_CASE("a transaction writes deadlines, and keeps those of values that it changes") {
+TEST_CASE("a transaction can set TTLs and keeps the TTLs of values it updates") {
     ManualClock clock;
     InMemory store({.conflict = {.clock = &clock}});
     auto visits = Map<std::string, int>::open(store, "visits").value();
@@ -148,7 +148,7 @@ TEST_CASE("a transaction writes deadlines, and keeps those of values that it cha
     }).value();
 }
 
-TEST_CASE("a transaction runs again if a value that it has read expires before the commit") {
+TEST_CASE("a transaction retries if a value it read expires before the commit") {
     ManualClock clock;
     InMemory store({.conflict = {.clock = &clock}});
     for (const bool scans : {false, true}) {
@@ -170,7 +170,7 @@ TEST_CASE("a transaction runs again if a value that it has read expires before t
     }
 }
 
-TEST_CASE("a long transaction that keeps a deadline runs again if another write has extended it") {
+TEST_CASE("a long transaction that preserves a TTL retries if another write extended it") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store =
         Tree::open("store", {.log = {.segment_bytes_min = 16_KiB, .segment_bytes_max = 64_KiB}}, world.environment())
@@ -191,7 +191,7 @@ TEST_CASE("a long transaction that keeps a deadline runs again if another write 
     CHECK(visits.ttl("ann").value() == 1h);
 }
 
-TEST_CASE("tables with indexes work beside values that expire") {
+TEST_CASE("indexed tables coexist with expiring values") {
     struct Row {
         std::string name;
         int age = 0;
@@ -215,7 +215,7 @@ TEST_CASE("tables with indexes work beside values that expire") {
     CHECK(rows.verify().value() == 0); // the entry has gone with the row
 }
 
-TEST_CASE("a batch with deadlines is refused by another store") {
+TEST_CASE("a batch with TTLs is rejected by another store") {
     InMemory store;
     Store<> other;
     Batch batch;
@@ -224,7 +224,7 @@ TEST_CASE("a batch with deadlines is refused by another store") {
     CHECK(batch.in(store).put(row_marker, "b", {}).error() == Errc::invalid_argument);
 }
 
-TEST_CASE("a store is readable without the policy until it has a deadline") {
+TEST_CASE("a store can be opened without the TTL policy until it stores a deadline") {
     MemoryWorld world;
     const auto environment = world.environment();
     PlainTree::open("store", {}, environment).value().put("old", "1").value();
@@ -248,7 +248,7 @@ TEST_CASE("a store is readable without the policy until it has a deadline") {
     CHECK(store.ttl("session").value() <= 1min);
 }
 
-TEST_CASE("a store whose file CLOCK was removed keeps its time again") {
+TEST_CASE("a store resumes tracking time after its CLOCK file is deleted") {
     MemoryWorld world;
     Tree::open("store", {}, world.environment()).value().put("session", "1", {.expires_in = 1h}).value();
     world.files().remove("store/CLOCK").value();
@@ -263,7 +263,7 @@ TEST_CASE("a store whose file CLOCK was removed keeps its time again") {
     CHECK(!Tree::open("store", {}, world.environment()).value().get("session").value());
 }
 
-TEST_CASE("after a kill the time goes on, also if a clock was set forwards and back; after a power loss it is ahead") {
+TEST_CASE("the expiry clock continues after a kill despite clock steps and runs ahead after power loss") {
     MemoryWorld world;
     auto store = Tree::open("store", {}, world.environment()).value();
     store.put("lock", "mine", {.expires_in = 1h, .sync = true}).value();
@@ -287,7 +287,7 @@ TEST_CASE("after a kill the time goes on, also if a clock was set forwards and b
     CHECK(ttl(*older) == 1h - 15s);
 }
 
-TEST_CASE("the time of a store that is ahead meets that of the system again") {
+TEST_CASE("the system clock catches up with an expiry clock that is ahead") {
     MemoryWorld world;
     auto store = Tree::open("store", {}, world.environment()).value();
     store.put("session", "1", {.expires_in = 1h}).value();
@@ -307,7 +307,7 @@ TEST_CASE("the time of a store that is ahead meets that of the system again") {
     CHECK(left() == 60s);
 }
 
-TEST_CASE("in a checkpoint, a value expires whose deadline was the first one and came meanwhile") {
+TEST_CASE("a value expires in a checkpoint even if the store's first TTL was set during the checkpoint") {
     using Log = assemble<memtable::Art<>, log::Mapped, conflict::Expiring>;
     MemoryWorld world;
     auto store = Log::open("store", {}, world.environment()).value();
@@ -324,7 +324,7 @@ TEST_CASE("in a checkpoint, a value expires whose deadline was the first one and
     CHECK(!copy.get("session").value());
 }
 
-TEST_CASE("the space of expired values returns to a tree that nobody calls") {
+TEST_CASE("an idle LSM tree reclaims the space of expired values") {
     MemoryWorld world;
     using Workers = DefaultStore;
     auto store = Workers::open("store", {.memtable = {.bytes_max = 256_KiB}, .table = {.file_bytes_max = 256_KiB}},
@@ -341,7 +341,7 @@ TEST_CASE("the space of expired values returns to a tree that nobody calls") {
     CHECK(count(store) == pairs / 2);
 }
 
-TEST_CASE("the space of expired values returns to a log that nobody calls") {
+TEST_CASE("an idle log reclaims the space of expired values") {
     MemoryWorld world;
     using Workers = test_stores::SharedExpiringLog;
     auto store = Workers::open("store", {.log = {.segment_bytes_min = 4_KiB}}, world.environment()).value();
@@ -355,7 +355,7 @@ TEST_CASE("the space of expired values returns to a log that nobody calls") {
     CHECK(count(store) == pairs / 2);
 }
 
-TEST_CASE("without a worker, writers return the space of expired values") {
+TEST_CASE("without a worker the writers reclaim the space of expired values") {
     ManualClock clock;
     InMemory store({.conflict = {.clock = &clock}});
     for (std::size_t n = 0; n < pairs; ++n)
@@ -382,7 +382,7 @@ TEST_CASE("expired values make room in a full store") {
     CHECK(fill("b") > first * 8 / 10);
 }
 
-TEST_CASE("a summary knows roughly when a quarter of a file has expired") {
+TEST_CASE("a file summary estimates when a quarter of the file will have expired") {
     DeadlineSummary summary(1'000'000);
     for (Deadline n = 0; n < 1'000; ++n) summary.add(2'000'000 + n * 1'000, 10);
     const FileDeadlines all = summary.deadlines();
@@ -398,7 +398,7 @@ TEST_CASE("a summary knows roughly when a quarter of a file has expired") {
     CHECK(summary.deadlines().quarter == no_deadline - 1);
 }
 
-TEST_CASE("threads write and read values that expire beside maintenance") {
+TEST_CASE("threads read and write expiring values concurrently with maintenance") {
     const std::string directory = "expiry_threads";
     MemoryWorld world({.file_bytes_max = 64_MiB});
     ThreadExecutor executor;
@@ -457,7 +457,7 @@ TEST_CASE("a TTL or an expiry time of any unit saturates instead of overflowing"
     CHECK(store.ttl("long").value() == forever);
 }
 
-TEST_CASE("a copy that was made with hard links keeps its own clock") {
+TEST_CASE("a hard-linked copy keeps its own expiry clock") {
     namespace fs = std::filesystem;
     const TemporaryDirectory root;
     const auto has_key_at = [&](const char* name, std::uint64_t wall_us) {

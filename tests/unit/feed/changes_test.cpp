@@ -63,7 +63,7 @@ void overwrite(Cleaned& store) {
 
 } // namespace
 
-TEST_CASE("a feed shows whole commits in order, and goes on from a position after a restart") {
+TEST_CASE("a feed delivers whole commits in order and resumes from a position after a restart") {
     MemoryWorld world;
     std::string position;
     {
@@ -89,7 +89,7 @@ TEST_CASE("a feed shows whole commits in order, and goes on from a position afte
     CHECK(rest(feed) == "a=- \nb=2 b=3 before=- \nc=4 \n");
 }
 
-TEST_CASE("a follower may be far behind: history outlives the log, and what the cleaner copies is no news") {
+TEST_CASE("a subscriber may lag far behind: history outlives the log and cleaner copies are not changes") {
     MemoryWorld world;
     auto store = open<Cleaned>(world, {.log = small_segments});
     auto feed = subscribe(store).value();
@@ -103,7 +103,7 @@ TEST_CASE("a follower may be far behind: history outlives the log, and what the 
     CHECK(commits == 420);
 }
 
-TEST_CASE("history takes at most the chosen space, and a follower that comes too late finds a gap") {
+TEST_CASE("history stays within its size limit and a subscriber that lags too far gets a gap") {
     MemoryWorld world;
     log::HistoryOptions log = small_segments;
     log.history_bytes_max = 20'000;
@@ -135,7 +135,7 @@ TEST_CASE("history takes at most the chosen space, and a follower that comes too
     CHECK(rest(feed) == "after=1 \n");
 }
 
-TEST_CASE("on a full device, history makes room for the store itself") {
+TEST_CASE("on a full disk history is trimmed to make room for the store") {
     const auto fill = []<class S>(std::type_identity<S>, const typename S::Options& options) {
         MemoryWorld world({.capacity_bytes = 2'000'000});
         auto store = open<S>(world, options);
@@ -149,7 +149,7 @@ TEST_CASE("on a full device, history makes room for the store itself") {
     fill(std::type_identity<Cleaned>(), {.log = small_segments});
 }
 
-TEST_CASE("a feed shows nothing that a power loss could take away") {
+TEST_CASE("a feed delivers only durable commits") {
     MemoryWorld world;
     auto store = open<Cleaned>(world);
     auto feed = subscribe(store).value();
@@ -166,7 +166,7 @@ TEST_CASE("a feed shows nothing that a power loss could take away") {
     CHECK(rest(again) == "b=3 \n");
 }
 
-TEST_CASE("a position of another history is a gap: of another store, or from after the moment of a backup") {
+TEST_CASE("a position from another store or from after a restored backup is a gap") {
     MemoryWorld world;
     auto store = open<Cleaned>(world);
     store.put("a", "1").value();
@@ -190,7 +190,7 @@ TEST_CASE("a position of another history is a gap: of another store, or from aft
     CHECK(subscribe(store, "nonsense").error() == Errc::invalid_argument);
 }
 
-TEST_CASE("a store that is opened without history forgets it") {
+TEST_CASE("opening a store without history discards its history") {
     MemoryWorld world;
     std::string position;
     {
@@ -211,7 +211,7 @@ TEST_CASE("a store that is opened without history forgets it") {
     CHECK(subscribe(store, position).error() == Errc::gap);
 }
 
-TEST_CASE("an erased range is one change, and a bulk load is a gap") {
+TEST_CASE("an erased range is one change and a bulk load is a gap") {
     MemoryWorld world;
     auto store = open<Tree>(world);
     auto copy = open<Tree>(world, {}, "copy");
@@ -238,7 +238,7 @@ TEST_CASE("an erased range is one change, and a bulk load is a gap") {
     CHECK(rest(later) == "e=1 \n");
 }
 
-TEST_CASE("batches and transactions over shards stay whole, and each shard keeps its order") {
+TEST_CASE("cross-shard batches and transactions stay atomic in the feed and each shard keeps its order") {
     MemoryWorld world;
     auto store = open<Shards>(world, {.memtable = {.entries_max = 20}, .partition = {.shards = 4}});
     auto feed = subscribe(store).value();
@@ -272,7 +272,7 @@ TEST_CASE("batches and transactions over shards stay whole, and each shard keeps
     CHECK(last.size() == 14);
 }
 
-TEST_CASE("a table shows its changed rows") {
+TEST_CASE("a table's feed delivers its changed rows") {
     MemoryWorld world;
     auto store = open<Tree>(world);
     using Orders = Table<Order, PrimaryKey<&Order::user, &Order::id>, Index<&Order::cents>>;
@@ -323,7 +323,7 @@ TEST_CASE("a table shows its changed rows") {
     CHECK(seen == "78");
 }
 
-TEST_CASE("a range that is erased in several shards is one change, and later changes of its batch stay") {
+TEST_CASE("a cross-shard range erase is one change and later changes in its batch are kept") {
     MemoryWorld world;
     auto store = open<Shards>(world, {.partition = {.shards = 4}});
     auto copy = open<Shards>(world, {.partition = {.shards = 3}}, "copy");
@@ -345,7 +345,7 @@ TEST_CASE("a range that is erased in several shards is one change, and later cha
     CHECK(!copy.get("19").value());
 }
 
-TEST_CASE("a copy has the maps and deadlines of the original, and maps show their changes with types") {
+TEST_CASE("a replica gets the maps and TTLs of the original and maps deliver typed changes") {
     MemoryWorld world;
     const Shards::Options options{.partition = {.shards = 2}};
     auto store = open<Shards>(world, options);
@@ -383,7 +383,7 @@ TEST_CASE("a copy has the maps and deadlines of the original, and maps show thei
     CHECK(copy.get("long").value() == "1");
 }
 
-TEST_CASE("a follower sleeps until there is news") {
+TEST_CASE("a subscriber blocks until there is a new commit") {
     MemoryWorld world;
     Environment environment = world.environment();
     kvilt::detail::PosixClock clock;

@@ -40,7 +40,7 @@ struct OfDualStore : conformance::Fixture<Engine, DualStore<Engine, Engine>> {
 
 } // namespace
 
-TEST_CASE("one engine passes the conformance suite") {
+TEST_CASE("a single engine passes the conformance suite") {
     const TemporaryDirectory directory;
     test_all(Suite<conformance::OfStore<Engine>>("`Store`: one engine", opener<Engine>(directory)));
 }
@@ -87,7 +87,7 @@ TEST_CASE("a dual store passes the conformance suite") {
                                  {Operation::transact, one_key_at_a_time}}));
 }
 
-TEST_CASE("the conformance suite notices an unexplained hole, a needless reason and an outdated table") {
+TEST_CASE("the conformance suite catches wrong or missing reasons and an outdated table") {
     const auto row_without = [](Operation missing, std::vector<conformance::Hole> holes) {
         conformance::Row row("`Store`: one engine", std::move(holes));
         for (std::size_t n = 0; n < conformance::columns.size(); ++n)

@@ -130,7 +130,7 @@ TEST_CASE("the current code writes exactly the bytes of the golden files") {
     }
 }
 
-TEST_CASE("the golden tree is readable: tables with both filters, versions, tombstones, an unclosed log") {
+TEST_CASE("the golden LSM tree is readable: both filters with versions and tombstones and an unclosed WAL") {
     for (const std::string& writer : {by_0_1_0, by_today}) {
         const auto world = copy_of(writer, "tree");
         auto store = golden::Tree::open("tree", {}, world->environment()).value();
@@ -143,7 +143,7 @@ TEST_CASE("the golden tree is readable: tables with both filters, versions, tomb
     }
 }
 
-TEST_CASE("the golden Bitcask is readable: cleaned segments, tombstones, a clean close") {
+TEST_CASE("the golden Bitcask is readable: cleaned segments with tombstones and a clean close") {
     for (const std::string& writer : {by_0_1_0, by_today}) {
         const auto world = copy_of(writer, "bitcask");
         const auto store = golden::Bitcask::open("bitcask", {}, world->environment()).value();
@@ -155,7 +155,7 @@ TEST_CASE("the golden Bitcask is readable: cleaned segments, tombstones, a clean
     }
 }
 
-TEST_CASE("the golden shards are readable: a batch over both shards") {
+TEST_CASE("the golden shards are readable: a batch across both shards") {
     for (const std::string& writer : {by_0_1_0, by_today}) {
         const auto world = copy_of(writer, "shards");
         const auto store =
@@ -166,7 +166,7 @@ TEST_CASE("the golden shards are readable: a batch over both shards") {
     }
 }
 
-TEST_CASE("the golden typed pairs are readable with their types") {
+TEST_CASE("the golden typed entries are readable with their types") {
     for (const std::string& writer : {by_0_1_0, by_today}) {
         const auto world = copy_of(writer, "typed");
         const auto store = golden::Tree::open("typed", {}, world->environment()).value();
@@ -179,7 +179,7 @@ TEST_CASE("the golden typed pairs are readable with their types") {
     }
 }
 
-TEST_CASE("a store of version 0.1.0 gets a map, and keeps its pairs") {
+TEST_CASE("a store written by version 0.1.0 accepts a new map and keeps its entries") {
     const auto world = copy_of(by_0_1_0, "tree");
     {
         auto store = golden::Tree::open("tree", {}, world->environment()).value();
@@ -192,7 +192,7 @@ TEST_CASE("a store of version 0.1.0 gets a map, and keeps its pairs") {
     CHECK(map_names(store).value() == std::vector<std::string>{"numbers"});
 }
 
-TEST_CASE("the golden store with deadlines is readable, and knows how late it was") {
+TEST_CASE("the golden store with TTLs is readable and restores its expiry clock") {
     const auto world = copy_of(by_today, "expiring");
     world->clock().set_wall_time(WallTime(0s));
     const auto store = golden::ExpiringTree::open("expiring", {}, world->environment()).value();
@@ -200,7 +200,7 @@ TEST_CASE("the golden store with deadlines is readable, and knows how late it wa
     CHECK(store.ttl("table006").value() == std::chrono::hours(1));
 }
 
-TEST_CASE("the golden store with erased ranges is readable, also after a compaction") {
+TEST_CASE("the golden store with erased ranges is readable even after a compaction") {
     const auto world = copy_of(by_today, "erased");
     auto store = golden::Tree::open("erased", {}, world->environment()).value();
     CHECK(pairs_of(store) == expected("erased"));
@@ -222,7 +222,7 @@ TEST_CASE("the golden maps are readable with their types") {
     CHECK(pairs_of(store) == Pairs{{"key", "value"}});
 }
 
-TEST_CASE("the golden map with rows of two generations is readable with a third") {
+TEST_CASE("the golden map with two schema versions is readable with a third") {
     struct Grandparent {
         std::vector<golden::Parent> children;
         std::string name;

@@ -11,7 +11,7 @@
 
 using namespace kvilt;
 
-TEST_CASE_TEMPLATE("after a crash in any call, the log contains a prefix of the records, with all synced ones", L,
+TEST_CASE_TEMPLATE("after a crash at any point the log holds a prefix that includes every synced record", L,
                    log::Mapped, log::Written, log::Buffered) {
     const std::uint64_t chosen = from_environment("KVILT_SEED", 0);
     const std::uint64_t first = chosen == 0 ? 1 : chosen;

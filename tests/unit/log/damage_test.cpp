@@ -99,7 +99,7 @@ struct LogFiles {
 
 } // namespace
 
-TEST_CASE("an undamaged log is recovered completely") {
+TEST_CASE("an intact log is recovered completely") {
     for (const auto how : {LogFiles::Close::killed, LogFiles::Close::synced_in_second, LogFiles::Close::sealed}) {
         LogFiles log_files(how);
         const auto found = log_files.recover();
@@ -110,7 +110,7 @@ TEST_CASE("an undamaged log is recovered completely") {
     }
 }
 
-TEST_CASE("if the file is torn at any byte of the last frames, only the torn frames are lost") {
+TEST_CASE("a tear at any byte of the last frames loses only the torn frames") {
     LogFiles log_files(LogFiles::Close::killed);
     const std::string whole = log_files.world.contents(LogFiles::path(3)).value();
     for (std::uint64_t at = log_files.begin(9); at < log_files.ends[11].offset; ++at) {
@@ -164,13 +164,13 @@ TEST_CASE("every flipped bit in a sealed log is detected") {
     CHECK(links == 0);
 }
 
-TEST_CASE("recovery refuses damage before a synced position, and the error names file, offset and reason") {
+TEST_CASE("recovery rejects corruption before a synced position and reports its location and cause") {
     LogFiles log_files(LogFiles::Close::synced_in_second);
     REQUIRE(log_files.world.flip(LogFiles::path(1), log_files.begin(2) + 40, 1));
     log_files.check_refused("d/log-000001 at offset " + std::to_string(log_files.begin(2)) + ": no valid frame");
 }
 
-TEST_CASE("damage after the last synced position is cut off and reported, with all later segments") {
+TEST_CASE("corruption after the last synced position is reported and truncated along with later segments") {
     for (std::size_t frame = 7; frame < 11; ++frame) {
         LogFiles log_files(LogFiles::Close::synced_in_second);
         const auto number = static_cast<SegmentNumber>(frame / 4 + 1);
@@ -179,7 +179,7 @@ TEST_CASE("damage after the last synced position is cut off and reported, with a
     }
 }
 
-TEST_CASE("a rotated segment without its end has a hole, although nothing follows in its file") {
+TEST_CASE("a rotated segment that lacks its end is a hole even though nothing follows in its file") {
     LogFiles log_files(LogFiles::Close::killed);
     log_files.zero(1, log_files.begin(3), log_files.ends[3].offset);
     log_files.check_cut(3, {1, static_cast<std::uint32_t>(log_files.begin(3))});
@@ -209,7 +209,7 @@ TEST_CASE("a missing segment is a hole") {
     }
 }
 
-TEST_CASE("a damaged header of the last segment is detected, because frames follow it") {
+TEST_CASE("a corrupt header in the last segment is detected because frames follow it") {
     LogFiles killed(LogFiles::Close::killed);
     killed.zero(3, 0, 64);
     killed.check_cut(8, {3, 0});
@@ -224,7 +224,7 @@ TEST_CASE("a damaged header of the last segment is detected, because frames foll
     sealed.check_refused("d/log-000003 at offset 0: the header is damaged");
 }
 
-TEST_CASE("segments that the manifest lists must exist completely") {
+TEST_CASE("segments listed in the manifest must be complete") {
     LogFiles log_files(LogFiles::Close::killed);
     log_files.model.state = {.sealed = {{1, log_files.ends[3].offset}, {2, log_files.ends[7].offset}},
                              .unlisted_from = 3};
@@ -247,7 +247,7 @@ TEST_CASE("segments that the manifest excludes are ignored") {
     CHECK(found.scan.clean);
 }
 
-TEST_CASE("files of a later format or of another store are not read, and the error names them") {
+TEST_CASE("files from a newer format or another store are rejected by name") {
     LogFiles log_files(LogFiles::Close::killed);
     const std::string whole = log_files.world.contents(LogFiles::path(2)).value();
     const auto check_incompatible = [&](const FileHeader& header, const std::string& reason) {
@@ -263,7 +263,7 @@ TEST_CASE("files of a later format or of another store are not read, and the err
     check_incompatible({.number = 2, .identity = 8}, "belongs to another store");
 }
 
-TEST_CASE("files whose names are not those of segments are not touched") {
+TEST_CASE("files that are not named like segments are left untouched") {
     LogFiles log_files(LogFiles::Close::killed);
     for (const char* name : {"d/log-1", "d/log-000001.bak", "d/log-99999999999", "d/CURRENT"})
         REQUIRE(log_files.world.replace(name, "mine"));
@@ -296,7 +296,7 @@ TEST_CASE("recovery from random bytes is safe") {
     }
 }
 
-TEST_CASE("a scan that was cut off recovers the rest") {
+TEST_CASE("truncating a log scan recovers the records before the cut") {
     LogFiles log_files(LogFiles::Close::killed);
     Harness harness = log_files.open();
     auto log = log::Written::Log<threads::One>::open(

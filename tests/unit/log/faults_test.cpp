@@ -38,7 +38,7 @@ struct LogFixture {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("a failed sync is never tried again on the same file", L, log::Mapped, log::Written, log::Buffered) {
+TEST_CASE_TEMPLATE("a failed sync is never retried on the same file", L, log::Mapped, log::Written, log::Buffered) {
     LogFixture<L> fixture;
     auto& harness = fixture.harness;
     REQUIRE(harness.append());
@@ -96,7 +96,7 @@ TEST_CASE("the file of a failed segment is not reused") {
     }
 }
 
-TEST_CASE("if two files have the same segment number, the one with records counts") {
+TEST_CASE("the file with records wins if two files have the same segment number") {
     LogFixture<log::Written> fixture({.segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB});
     auto& harness = fixture.harness;
     for (int segment = 0; segment < 3; ++segment) {
@@ -121,7 +121,7 @@ TEST_CASE("if two files have the same segment number, the one with records count
     CHECK(again.recover() == "");
 }
 
-TEST_CASE("a failed commit is never replayed, however much of it was written") {
+TEST_CASE("a failed commit is never replayed however much of it was written") {
     for (const std::uint64_t bytes_done : {std::uint64_t{0}, std::uint64_t{30}, std::uint64_t{1'000'000}}) {
         LogFixture<log::Written> fixture;
         auto& harness = fixture.harness;
@@ -140,7 +140,7 @@ TEST_CASE("a failed commit is never replayed, however much of it was written") {
     }
 }
 
-TEST_CASE_TEMPLATE("a withdrawn frame is not replayed, even if it was synced", L, log::Mapped, log::Written,
+TEST_CASE_TEMPLATE("a withdrawn frame is not replayed even if it was synced", L, log::Mapped, log::Written,
                    log::Buffered) {
     LogFixture<L> fixture;
     auto& harness = fixture.harness;
@@ -189,7 +189,7 @@ TEST_CASE_TEMPLATE("a failed rotation changes nothing", L, log::Mapped, log::Wri
     }
 }
 
-TEST_CASE("after a failed header the log no longer uses the old segment, because the new file may reappear") {
+TEST_CASE("after a failed header write the log abandons the old segment because the new file may reappear") {
     LogFixture<log::Written> fixture;
     auto& harness = fixture.harness;
     REQUIRE(harness.append());
@@ -204,8 +204,8 @@ TEST_CASE("after a failed header the log no longer uses the old segment, because
     CHECK(again.recover() == "");
 }
 
-TEST_CASE_TEMPLATE("a full disk stops only rotations, and free space lets them continue", L, log::Mapped, log::Written,
-                   log::Buffered) {
+TEST_CASE_TEMPLATE("a full disk blocks only rotations and they resume when space is freed", L, log::Mapped,
+                   log::Written, log::Buffered) {
     LogFixture<L> fixture;
     auto& harness = fixture.harness;
     REQUIRE(harness.append());
@@ -221,7 +221,7 @@ TEST_CASE_TEMPLATE("a full disk stops only rotations, and free space lets them c
     fixture.check_recovery();
 }
 
-TEST_CASE_TEMPLATE("an error in any call loses no synced record", L, log::Mapped, log::Written, log::Buffered) {
+TEST_CASE_TEMPLATE("no I/O fault loses a synced record", L, log::Mapped, log::Written, log::Buffered) {
     std::uint64_t calls = 1000;
     for (std::uint64_t fail_at = 1; fail_at <= calls; ++fail_at) {
         LogFixture<L> fixture;
@@ -241,7 +241,7 @@ TEST_CASE_TEMPLATE("an error in any call loses no synced record", L, log::Mapped
     CHECK(calls < 1000);
 }
 
-TEST_CASE("a read error in recovery is an error, not the end of the log") {
+TEST_CASE("a read error during recovery is not mistaken for the end of the log") {
     LogFixture<log::Written> fixture;
     for (int frame = 0; frame < 5; ++frame) REQUIRE(fixture.harness.append());
     REQUIRE(fixture.harness.rotate());
@@ -254,8 +254,8 @@ TEST_CASE("a read error in recovery is an error, not the end of the log") {
     }
 }
 
-TEST_CASE_TEMPLATE("recovery makes records durable that it read from the page cache after a failed sync", L,
-                   log::Mapped, log::Written, log::Buffered) {
+TEST_CASE_TEMPLATE("recovery re-persists records that it read from the page cache after a failed sync", L, log::Mapped,
+                   log::Written, log::Buffered) {
     LogFixture<L> fixture;
     REQUIRE(fixture.harness.append());
     REQUIRE(fixture.harness.append());
@@ -271,7 +271,7 @@ TEST_CASE_TEMPLATE("recovery makes records durable that it read from the page ca
     CHECK(third.recover(2, 2) == "");
 }
 
-TEST_CASE("settle() makes a log durable that was copied with other tools") {
+TEST_CASE("settle() makes an externally copied log durable") {
     LogFixture<log::Written> fixture;
     REQUIRE(fixture.harness.append());
     MemoryWorld copy({.file_bytes_max = 1_MiB});

@@ -42,7 +42,7 @@ struct LogWithFreeSegment {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("the file of a free segment is removed in the background, and its size counts until then", L,
+TEST_CASE_TEMPLATE("a free segment's file is deleted in the background and counts toward the size until then", L,
                    log::Mapped, log::Written, log::Buffered) {
     LogWithFreeSegment<L> one;
     auto& log = one.harness.log();
@@ -57,7 +57,7 @@ TEST_CASE_TEMPLATE("the file of a free segment is removed in the background, and
     CHECK(one.world.calls(CallKind::remove) == 1);
 }
 
-TEST_CASE("the file of a free segment is removed at once if it only exists in memory") {
+TEST_CASE("a free segment's file is deleted immediately if it exists only in memory") {
     LogWithFreeSegment<log::Buffered> one(0);
     CHECK_FALSE(one.has("d/log-000001"));
     CHECK(one.harness.log().memory_bytes() == one.harness.log().capacity_bytes(one.harness.log().active()));
@@ -70,7 +70,7 @@ TEST_CASE("closing a log removes the files of free segments") {
     CHECK(one.has("d/log-000002"));
 }
 
-TEST_CASE("when the disk is full, a rotation removes free segments and tries again") {
+TEST_CASE("a rotation on a full disk deletes free segments and retries") {
     LogWithFreeSegment<log::Mapped> one;
     one.world.inject({.kind = CallKind::reserve, .os_code = ENOSPC});
     REQUIRE(one.harness.rotate());

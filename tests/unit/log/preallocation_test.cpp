@@ -93,7 +93,7 @@ TEST_CASE("no file is prepared for a segment that already has one") {
     CHECK_FALSE(full.has("d/log-000003"));
 }
 
-TEST_CASE("no file is prepared while the current segment has space, because a freed one may serve later") {
+TEST_CASE("no file is prepared while the current segment has space because a freed file may be reused") {
     MemoryWorld world({.file_bytes_max = 32_MiB});
     REQUIRE(world.files().create_directory("d"));
     laws::LogHarness<log::Mapped> harness({.environment = world.environment(), .directory = "d", .identity = 7},
@@ -110,7 +110,7 @@ TEST_CASE("no file is prepared while the current segment has space, because a fr
     CHECK(world.files().exists("d/log-000002").value());
 }
 
-TEST_CASE("if a file cannot be prepared, the writer creates it") {
+TEST_CASE("the writer creates a file that could not be prepared") {
     for (const CallKind kind : {CallKind::create, CallKind::reserve, CallKind::map, CallKind::sync_directory}) {
         NearlyFullLog<log::Mapped> full;
         full.world.inject({.kind = kind});
@@ -141,7 +141,7 @@ TEST_CASE("no file is prepared if the options allow no spare files") {
     }());
 }
 
-TEST_CASE("a log that prepares segments saves the writer the page faults of new files") {
+TEST_CASE("preparing segments spares the writer the page faults of new files") {
     const std::string value(128_KiB, 'v');
     const Record record{.key = "key", .sequence = 1, .cell = {.kind = Kind::put, .value = value}};
     const std::size_t body = LogRecord::bytes_for(record);
@@ -173,7 +173,7 @@ TEST_CASE("a log that prepares segments saves the writer the page faults of new 
     CHECK(alone - taken(true) > pages / 2); // sanitizers cause some page faults of their own
 }
 
-TEST_CASE("pages are prepared for four times the last writes, an eighth of the unsynced bytes, and at most 4 MiB") {
+TEST_CASE("prefaulting scales with recent writes and unsynced bytes up to 4 MiB") {
     log::detail::Prefault lead;
     LogPosition synced{};
     using ByteRange = std::pair<std::size_t, std::size_t>;

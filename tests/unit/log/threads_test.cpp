@@ -15,8 +15,8 @@
 
 using namespace kvilt;
 
-TEST_CASE_TEMPLATE("syncs and preparations run concurrently with commits, rotations and frees", L, log::Mapped,
-                   log::Written, log::Buffered) {
+TEST_CASE_TEMPLATE("syncs and file preparation run concurrently with the writer", L, log::Mapped, log::Written,
+                   log::Buffered) {
     MemoryWorld world({.file_bytes_max = 1_MiB});
     REQUIRE(world.files().create_directory("d"));
     const auto context = [](MemoryWorld& in) {
@@ -96,7 +96,7 @@ TEST_CASE("segments in memory can be read while the writer appends") {
     CHECK(wrong == 0);
 }
 
-TEST_CASE("how segments grow does not depend on how fast the next ones are made") {
+TEST_CASE("segment growth does not depend on how fast the next segments are prepared") {
     const auto sizes = [](bool ahead) {
         MemoryWorld world({.file_bytes_max = 1_MiB});
         REQUIRE(world.files().create_directory("d"));
@@ -124,7 +124,7 @@ TEST_CASE("how segments grow does not depend on how fast the next ones are made"
     for (int round = 0; round < 5; ++round) CHECK(sizes(true) == alone);
 }
 
-TEST_CASE_TEMPLATE("if two syncs overlap and the first fails, the second fails too", L, log::Mapped, log::Written,
+TEST_CASE_TEMPLATE("the second of two overlapping syncs fails if the first fails", L, log::Mapped, log::Written,
                    log::Buffered) {
     MemoryWorld world({.file_bytes_max = 1_MiB});
     REQUIRE(world.files().create_directory("d"));

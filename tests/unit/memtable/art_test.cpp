@@ -10,7 +10,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("radix trees satisfy the laws of memtables") {
+TEST_CASE("radix trees satisfy the memtable laws") {
     MESSAGE("KVILT_SEED=", seed());
     CHECK(laws::check_memtable<memtable::Art<>>(seed()) == "");
     CHECK(laws::check_memtable<memtable::Art<threads::Many>>(seed() + 1) == "");
@@ -30,7 +30,7 @@ TEST_CASE("readers of a radix tree miss no key while a writer changes it") {
     CHECK(laws::check_memtable_readers<memtable::Art<threads::Many>>(seed() + 1, 60) == "");
 }
 
-TEST_CASE("a radix tree finds exactly the present keys, also those with long common prefixes") {
+TEST_CASE("a radix tree finds exactly the stored keys including those with long common prefixes") {
     MESSAGE("KVILT_SEED=", seed());
     Epochs<threads::One> epochs;
     memtable::Art<>::Index index({}, epochs);

@@ -52,7 +52,7 @@ std::size_t bytes_with_agreeing_hashes(Index& index, std::uint64_t keys) {
 
 } // namespace
 
-TEST_CASE("the reference memtable satisfies the laws of memtables") {
+TEST_CASE("the reference memtable satisfies the memtable laws") {
     MESSAGE("KVILT_SEED=", seed());
     CHECK(laws::check_memtable<memtable::Reference>(seed(), 400, 500) == "");
 }
@@ -105,7 +105,7 @@ TEST_CASE("a bucket is not split if that would separate no keys") {
     CHECK(bytes_with_agreeing_hashes(index, 6'500) < 6'500 * 60);
 }
 
-TEST_CASE("keys that were chosen for equal hashes are still spread evenly") {
+TEST_CASE("keys chosen to collide are still spread evenly") {
     Epochs<threads::One> epochs;
     laws::RecordArena arena;
     memtable::Hash<>::Index usual({}, epochs);
@@ -137,7 +137,7 @@ TEST_CASE("a cache gives a second chance to entries that were read since the las
     CHECK(index.second_chance(newer));
 }
 
-TEST_CASE("a memtable too small for a log segment is refused with the cure") {
+TEST_CASE("a memtable too small for a log segment is rejected with a suggested fix") {
     const auto refused = memtable::Hash<>::validate({.bytes_max = 1000});
     REQUIRE_FALSE(refused);
     CHECK(refused.error() == Errc::invalid_option);

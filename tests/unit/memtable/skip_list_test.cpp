@@ -7,7 +7,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("skip lists satisfy the laws of memtables") {
+TEST_CASE("skip lists satisfy the memtable laws") {
     MESSAGE("KVILT_SEED=", seed());
     CHECK(laws::check_memtable<memtable::SkipList<>>(seed()) == "");
     CHECK(laws::check_memtable<memtable::SkipList<threads::Many>>(seed() + 1) == "");

@@ -76,7 +76,7 @@ std::mt19937_64 seeded() {
 
 } // namespace
 
-TEST_CASE("percentiles are those of the sorted durations, at most an eighth higher") {
+TEST_CASE("percentiles exceed the exact values by at most an eighth") {
     auto random = seeded();
     for (int round = 0; round < 50; ++round) {
         HistogramRecorder<threads::One> recorder;
@@ -101,7 +101,7 @@ TEST_CASE("percentiles are those of the sorted durations, at most an eighth high
     }
 }
 
-TEST_CASE("few calls are timed, but all are counted, and each that waits is timed") {
+TEST_CASE("all calls are counted but only a sample and those that wait are timed") {
     Watched<WatchedTree> watched;
     auto& store = *watched.store;
     constexpr std::uint64_t calls = 20'000;
@@ -122,7 +122,7 @@ TEST_CASE("few calls are timed, but all are counted, and each that waits is time
     CHECK(metrics_of(store)[StoreCall::transaction].count() == 1);
 }
 
-TEST_CASE("a tree reports its opening, flushes, compactions and the stalls of its writers") {
+TEST_CASE("an LSM tree emits events for opening and for maintenance and write stalls") {
     Watched<WatchedTree> watched(small);
     watched.make_syncs_slow(3000);
     CHECK(watched.of(EventKind::opened).size() == 1);
@@ -144,7 +144,7 @@ TEST_CASE("a tree reports its opening, flushes, compactions and the stalls of it
     store.close().value();
 }
 
-TEST_CASE("files that a compaction only moves are not counted as written") {
+TEST_CASE("trivial moves are not counted as bytes written by compaction") {
     Watched<WatchedTree> watched({.memtable = {.bytes_max = 128_KiB}, .table = {.file_bytes_max = 64_KiB}});
     for (int n = 1000; n < 5000; ++n) { // in order, so no two tables overlap
         watched.store->put(std::to_string(n), value).value();
@@ -156,7 +156,7 @@ TEST_CASE("files that a compaction only moves are not counted as written") {
     CHECK(written < watched.store->stats().table_bytes / 2);
 }
 
-TEST_CASE("a bulk load is an event") {
+TEST_CASE("a bulk load emits an event") {
     Watched<WatchedTree> watched;
     BulkLoad load(*watched.store);
     for (int n = 0; n < 100; ++n) load.put(std::to_string(n), value);
@@ -166,7 +166,7 @@ TEST_CASE("a bulk load is an event") {
     CHECK(watched.of(EventKind::load)[0].bytes == watched.store->stats().table_bytes);
 }
 
-TEST_CASE("failed background work, a read-only store and its recovery are events, and errors are counted") {
+TEST_CASE("background failures and the resulting state changes emit events; errors are counted") {
     Watched<WatchedTree> watched(small);
     auto& store = *watched.store;
     watched.world.inject({.kind = CallKind::create, .os_code = EACCES, .for_ever = true, .path = "table-"});
@@ -201,7 +201,7 @@ TEST_CASE("failed background work, a read-only store and its recovery are events
     CHECK(message.find("half-written") != std::string::npos);
 }
 
-TEST_CASE("a store without tables reports cleaning, and why writers help with it") {
+TEST_CASE("a store without SSTables reports log cleaning and why writers assist it") {
     Watched<WatchedShards> watched({.log = {.segment_bytes_min = 4096}});
     watched.make_syncs_slow(2000);
     for (int n = 0; n < 20'000; ++n) watched.store->put(std::to_string(n % 100), value).value();
@@ -211,7 +211,7 @@ TEST_CASE("a store without tables reports cleaning, and why writers help with it
     CHECK(metrics_of(*watched.store).shards.size() == watched.store->stats().shards);
 }
 
-TEST_CASE("a store for one thread reports maintenance inside of calls, and a full device") {
+TEST_CASE("a single-threaded store reports inline maintenance and a full disk") {
     Watched<WatchedLog> watched({.log = {.segment_bytes_min = 4096}}, {.capacity_bytes = 2_MiB});
     watched.make_syncs_slow(2000);
     for (int round = 0; round < 3; ++round) {
@@ -224,7 +224,7 @@ TEST_CASE("a store for one thread reports maintenance inside of calls, and a ful
     CHECK(metrics_of(*watched.store)[Errc::full] == 3);
 }
 
-TEST_CASE("filters let a read skip the tables without its key") {
+TEST_CASE("filters let a read skip SSTables that lack its key") {
     Watched<WatchedTree> watched;
     auto& store = *watched.store;
     for (const std::string name : {"a", "b", "c"}) {
@@ -240,7 +240,7 @@ TEST_CASE("filters let a read skip the tables without its key") {
     CHECK(metrics[TableSearch::skipped] + metrics[TableSearch::not_found] <= 203);
 }
 
-TEST_CASE("monitored cursors follow the laws, and backward steps are timed") {
+TEST_CASE("monitored cursors satisfy the laws and backward steps are timed") {
     Watched<WatchedTree> watched(small);
     auto& store = *watched.store;
     store.put("key", "value").value();
@@ -249,7 +249,7 @@ TEST_CASE("monitored cursors follow the laws, and backward steps are timed") {
     CHECK(laws::check_scans(store, {.seed = seeded()(), .cursors = 10, .entries = {{"key", "value"}}}) == "");
 }
 
-TEST_CASE("the age of the oldest snapshot or scan is known") {
+TEST_CASE("the age of the oldest snapshot or scan is reported") {
     Watched<WatchedTree> watched;
     const auto age = [&] { return metrics_of(*watched.store).oldest_snapshot_age; };
     CHECK(age() == 0us);
@@ -267,7 +267,7 @@ TEST_CASE("the age of the oldest snapshot or scan is known") {
     CHECK(age() == 0us);
 }
 
-TEST_CASE("the hook may use the store, but not close it") {
+TEST_CASE("the hook may use the store but not close it") {
     MemoryWorld world;
     WatchedTree* store = nullptr;
     std::string refused;
@@ -287,7 +287,7 @@ TEST_CASE("the hook may use the store, but not close it") {
     opened.close().value();
 }
 
-TEST_CASE("no two threads are in the hook, and no event is lost") {
+TEST_CASE("the hook is never called concurrently and no event is lost") {
     MemoryWorld world;
     std::atomic<int> inside = 0;
     std::atomic<bool> entered = false;
@@ -320,7 +320,7 @@ TEST_CASE("no two threads are in the hook, and no event is lost") {
     CHECK(metrics_of(store).lost_events == 0);
 }
 
-TEST_CASE("threads measure at the same time") {
+TEST_CASE("threads record metrics concurrently") {
     MemoryWorld world;
     ThreadExecutor threads;
     Environment environment = world.environment();
@@ -388,7 +388,7 @@ std::map<std::string, double> parsed(const std::string& text) {
 
 } // namespace
 
-TEST_CASE("the text for Prometheus has all metrics in its form") {
+TEST_CASE("the Prometheus output contains every metric in the exposition format") {
     Watched<WatchedShards> watched;
     for (int n = 0; n < 1000; ++n) watched.store->put(std::to_string(n), value, {.sync = n < 10}).value();
     const Metrics metrics = metrics_of(*watched.store);
@@ -451,7 +451,7 @@ TEST_CASE_TEMPLATE("the hook may open maps while the program opens maps or runs 
     store = nullptr;
 }
 
-TEST_CASE("the events of other stores wait for the end of a transaction, during which any thread may close them") {
+TEST_CASE("events of other stores wait for a transaction to end and any thread may close those stores") {
     Watched<WatchedTree> outer;
     Watched<WatchedTree> first;
     Watched<WatchedTree> second;

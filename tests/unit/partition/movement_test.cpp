@@ -120,7 +120,7 @@ double worst_for_capacity(const NodeList& nodes) {
 
 } // namespace
 
-TEST_CASE("rings, slots, rendezvous and jump hashing move keys only to the new node, and loads are as documented") {
+TEST_CASE("consistent hashing policies move keys only to the new node and balance load as documented") {
     MESSAGE("KVILT_SEED=", seed());
     std::string table = "\n| " + std::to_string(nodes_from) + " to " + std::to_string(nodes_to) + " nodes, " +
                         std::to_string(key_count) + " keys | fullest/mean | worst | moved/ideal | between old |\n";
@@ -149,7 +149,7 @@ TEST_CASE("rings, slots, rendezvous and jump hashing move keys only to the new n
     MESSAGE(table);
 }
 
-TEST_CASE("with HashMod, one more shard moves n of n + 1 keys") {
+TEST_CASE("with HashMod adding a shard moves n of every n + 1 keys") {
     for (const std::size_t shards : {2U, 10U, 31U}) {
         const auto before = places(partition::HashMod::Map({.shards = shards}));
         const auto after = places(partition::HashMod::Map({.shards = shards + 1}));
@@ -161,7 +161,7 @@ TEST_CASE("with HashMod, one more shard moves n of n + 1 keys") {
     }
 }
 
-TEST_CASE("with slots, exactly the new node's share of keys moves") {
+TEST_CASE("slot partitioning moves exactly the new node's share of keys") {
     const auto check = []<class P>(P, const NodeList& before, const NodeList& after) {
         const typename P::Map old_map({.nodes = before});
         const typename P::Map new_map({.nodes = after});
@@ -188,7 +188,7 @@ TEST_CASE("with slots, exactly the new node's share of keys moves") {
     }
 }
 
-TEST_CASE("after any joins and leaves, every node has its share of slots, give or take one") {
+TEST_CASE("every node is within one slot of its share after any joins and leaves") {
     MESSAGE("KVILT_SEED=", seed());
     partition::SlotTable table(4096);
     std::vector<double> capacities;
@@ -223,7 +223,7 @@ TEST_CASE("after any joins and leaves, every node has its share of slots, give o
     }
 }
 
-TEST_CASE("with equal capacities, neighboring slots belong to different nodes") {
+TEST_CASE("neighboring slots belong to different nodes when capacities are equal") {
     std::string table = "\n| nodes | 3 slots in a row with 3 owners, of 4096 |\n";
     partition::SlotTable slots(4096);
     slots.join(1);
@@ -303,7 +303,7 @@ TEST_CASE("replicas are distributed as evenly as owners") {
     MESSAGE(table);
 }
 
-TEST_CASE("looking up a point of a ring gives the same result as a full search") {
+TEST_CASE("a hash ring lookup agrees with an exhaustive search") {
     for (const int nodes : {1, 3, 100}) {
         const partition::Ring<128>::Map map({.nodes = nodes});
         std::set<std::pair<std::uint64_t, std::uint32_t>> points;

@@ -160,13 +160,13 @@ TEST_CASE("all partitions satisfy the laws") {
     keeps_laws_on_nodes<partition::ScatterGather<partition::Ring<>>>();
 }
 
-TEST_CASE("the laws detect a partition without the order that it claims") {
+TEST_CASE("the laws catch a partition that falsely claims to be ordered") {
     CHECK(laws::check_partition<FalselyOrdered>({}, seed()).starts_with("a lower key is in a higher shard"));
     CHECK(laws::check_partition<Zigzag>({.splits = {"b", "c"}, .nodes = 2}, seed())
               .starts_with("a lower shard is on a higher owner"));
 }
 
-TEST_CASE("the laws detect wrong owners, orders and replicas") {
+TEST_CASE("the laws catch wrong owners as well as wrong orders and replicas") {
     CHECK(violation_of<CorrectMap>() == "");
     CHECK(violation_of<OwnerOutOfRange>().starts_with("a shard is owned by a node that does not exist"));
     CHECK(violation_of<OwnerNotFirst>().starts_with("the preference list of a shard does not begin with its owner"));
@@ -181,7 +181,7 @@ TEST_CASE("the laws detect wrong owners, orders and replicas") {
     CHECK(violation_of<TooFewNodes>({.shards = 1}).starts_with("there are fewer nodes than copies"));
 }
 
-TEST_CASE("replicas are placed on every site first, then in every rack, then where the fewest are") {
+TEST_CASE("replica placement prefers new sites then new racks then the fewest replicas") {
     const partition::Single::Map map({.nodes = {{.rack = "a", .site = "x"},
                                                 {.rack = "a", .site = "x"},
                                                 {.rack = "b", .site = "x"},
@@ -196,7 +196,7 @@ TEST_CASE("replicas are placed on every site first, then in every rack, then whe
     CHECK(numbers == "032415");
 }
 
-TEST_CASE("without a list of nodes, every policy has enough nodes for its shards and replicas") {
+TEST_CASE("every policy defaults to enough nodes for its shards and replicas") {
     CHECK(partition::Single::Map({}).nodes().size() == 1);
     CHECK(partition::Single::Map({}, 3).nodes().size() == 3);
     CHECK(partition::HashMod::Map({.shards = 2}, 3).nodes().size() == 3);
@@ -223,7 +223,7 @@ TEST_CASE("the shard of a key and the layout text are part of the format") {
           "range/a%2Cb,b%25c,m%00%FF,z~Z-9._");
 }
 
-TEST_CASE("a list of nodes is part of the layout, unless it is the default") {
+TEST_CASE("a list of nodes is part of the layout unless it is the default") {
     CHECK(partition::HashMod::Map({.shards = 4, .nodes = 4}).layout() == "hash_mod/4");
     CHECK(partition::HashMod::Map({.shards = 4}, 6).layout() == "hash_mod/4");
     CHECK(partition::HashMod::Map({.shards = 4, .nodes = 2}).layout() == "hash_mod/4/nodes/2");
@@ -238,7 +238,7 @@ TEST_CASE("a list of nodes is part of the layout, unless it is the default") {
     CHECK(partition::ScatterGather<partition::RedisSlots>::Map({}).layout() == "redis_slots/nodes/3");
 }
 
-TEST_CASE("the layout of slots tells their nodes") {
+TEST_CASE("the layout string of slots records their nodes") {
     using Map = partition::Slots<>::Map;
     const NodeList lists[] = {
         3, 17, {{.capacity = 0.1}, {.rack = "r/1,@%"}, {.capacity = 2, .site = "s"}, {.rack = "r", .site = "\xff"}}};
@@ -286,7 +286,7 @@ TEST_CASE("hashing spreads keys evenly") {
     }
 }
 
-TEST_CASE("a split is the first key of its shard") {
+TEST_CASE("a split point is the first key of its shard") {
     const partition::Range::Map map({.splits = {"g", "p"}});
     CHECK(map.shards() == 3);
     CHECK(map.shard_of("") == 0);
@@ -297,7 +297,7 @@ TEST_CASE("a split is the first key of its shard") {
     CHECK(map.shard_of("\xff\xff") == 2);
 }
 
-TEST_CASE("a key is found among any splits, whatever they have in common") {
+TEST_CASE("a key maps to the right shard regardless of prefixes shared by split points") {
     std::uint64_t draw = seed();
     const auto word = [&](std::string text) {
         for (std::uint64_t bytes = (draw = mix(draw)) % 12; bytes > 0; --bytes)
@@ -321,7 +321,7 @@ TEST_CASE("a key is found among any splits, whatever they have in common") {
     }
 }
 
-TEST_CASE("splits must ascend, and the error names the two that do not") {
+TEST_CASE("split points must ascend and the error names the offending pair") {
     const auto refused = partition::Range::validate({.splits = {"a", "c", "b\n"}});
     REQUIRE_FALSE(refused);
     CHECK(refused.error().message() ==
@@ -334,7 +334,7 @@ TEST_CASE("splits must ascend, and the error names the two that do not") {
     CHECK_FALSE(partition::HashMod::validate({.shards = 4097}));
 }
 
-TEST_CASE("invalid nodes are refused, and the error names the cure") {
+TEST_CASE("invalid nodes are rejected and the error suggests a fix") {
     using partition::Ring;
     constexpr double none = std::numeric_limits<double>::quiet_NaN();
     constexpr double infinite = std::numeric_limits<double>::infinity();
@@ -360,7 +360,7 @@ TEST_CASE("invalid nodes are refused, and the error names the cure") {
     CHECK(refusal<partition::Jump<>>({.nodes = {{.capacity = 2}, {.capacity = 2}}}) == "");
 }
 
-TEST_CASE("a list with fewer nodes than replicas is refused if the number of replicas is known") {
+TEST_CASE("a list with fewer nodes than replicas is rejected if the number of replicas is known") {
     CHECK(check_nodes<partition::Ring<>>({}, 5));
     CHECK(check_nodes<partition::Ring<>>({.nodes = 3}, 3));
     const auto refused = check_nodes<partition::Ring<>>({.nodes = 2}, 3);

@@ -40,7 +40,7 @@ TEST_CASE("the checksum is CRC-16/XMODEM") {
     CHECK(crc16("A") == 0x58e5);
 }
 
-TEST_CASE("hash tags are as in the documentation of Redis Cluster") {
+TEST_CASE("hash tags follow the Redis Cluster specification") {
     CHECK(hash_tag("{user1000}.following") == "user1000");
     CHECK(hash_tag("{user1000}.followers") == "user1000");
     CHECK(hash_tag("foo{}{bar}") == "foo{}{bar}"); // the first pair is empty

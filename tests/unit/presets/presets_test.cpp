@@ -22,7 +22,7 @@ typename S::Options small(std::size_t nodes = 5) {
 
 } // namespace
 
-TEST_CASE("the level of a request decides how many replicas must answer") {
+TEST_CASE("the consistency level decides how many replicas must respond") {
     MemoryWorld world;
     auto store = presets::Cassandra::open("ring", small<presets::Cassandra>(), world.environment()).value();
     CHECK(store.put("k", "v").value().replicas >= 1);
@@ -40,7 +40,7 @@ TEST_CASE("the level of a request decides how many replicas must answer") {
     CHECK(store.get("k", level::one).value() == "x");
 }
 
-TEST_CASE("a store that presets::Cassandra of version 0.5.0 has made opens, and its tables can be scanned now") {
+TEST_CASE("a store created by presets::Cassandra in version 0.5.0 opens and its tables can be scanned") {
     using Former = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Tiered, filter::Bloom<10>>,
                          partition::Ring<16>, replication::Quorum<3, 1, 1>, conflict::LastWriteWins<>>;
     struct Reading {
@@ -72,7 +72,7 @@ TEST_CASE("a store that presets::Cassandra of version 0.5.0 has made opens, and 
     CHECK(text_of(readings.scan()) == "a1 a2 b1 b2 b3 c1 c2 ");
 }
 
-TEST_CASE("a sloppy ring accepts every write, whatever nodes are down, and keeps concurrent values") {
+TEST_CASE("a sloppy ring accepts writes whichever nodes are down and keeps concurrent values") {
     MemoryWorld world;
     auto options = small<presets::Dynamo>();
     options.partition.nodes = {{.rack = "a"}, {.rack = "b"}, {.rack = "c"}, {.capacity = 2, .rack = "a"}};
@@ -89,7 +89,7 @@ TEST_CASE("a sloppy ring accepts every write, whatever nodes are down, and keeps
     CHECK(store.fetch("1").value().values.size() == 2);
 }
 
-TEST_CASE("keys with the same hash tag have the same leader, and its follower can take over") {
+TEST_CASE("keys with the same hash tag have the same leader and its follower can take over") {
     MemoryWorld world;
     using Preset = presets::RedisCluster;
     auto store = Preset::open("ring", small<Preset>(3), world.environment()).value();
@@ -107,7 +107,7 @@ TEST_CASE("keys with the same hash tag have the same leader, and its follower ca
     CHECK(store.via(replicas[0]).get("{user1000}.followers").value() == "bob carl");
 }
 
-TEST_CASE("a ring refuses the keys that are reserved for maps") {
+TEST_CASE("a ring rejects the keys that are reserved for maps") {
     MemoryWorld world;
     auto store = presets::Cassandra::open("ring", small<presets::Cassandra>(), world.environment()).value();
     auto client = store.via(NodeId{0});

@@ -19,7 +19,7 @@ using Led = LeadersOf<partition::Slots<512>>;
 
 } // namespace
 
-TEST_CASE("a ring has the nodes that a day's traffic needs, and their number does not swing") {
+TEST_CASE("the ring size tracks daily traffic without oscillating") {
     AutoscalerOptions options{.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 12};
     ScalingRule rule(options);
     std::size_t nodes = 3;
@@ -43,7 +43,7 @@ TEST_CASE("a ring has the nodes that a day's traffic needs, and their number doe
     CHECK(overloaded_minutes < 24 * 60 * 0.05);
 }
 
-TEST_CASE("a sudden burst gets its nodes at once, and a short pause takes none away") {
+TEST_CASE("a sudden burst adds nodes immediately and a short lull removes none") {
     ScalingRule rule({.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 8});
     CHECK(rule.nodes_for(2'000, 3) == 3);
     CHECK(rule.nodes_for(6'500, 3) == 3); // one step alone changes nothing
@@ -56,13 +56,13 @@ TEST_CASE("a sudden burst gets its nodes at once, and a short pause takes none a
     CHECK(rule.nodes_for(1'000'000, 6) == 8); // and no more
 }
 
-TEST_CASE("a busy ring with more than the greatest number of nodes keeps them") {
+TEST_CASE("a busy ring that exceeds the maximum node count keeps its nodes") {
     ScalingRule rule({.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 8, .steps_to_shrink = 1});
     CHECK(rule.nodes_for(10'000, 12) == 12);
     CHECK(rule.nodes_for(5'000, 12) == 11);
 }
 
-TEST_CASE("nodes join and leave a ring with its traffic, and no key is lost") {
+TEST_CASE("nodes join and leave as traffic changes and no key is lost") {
     MemoryWorld world;
     Slotted store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
     for (int n = 0; n < 500; ++n) store.put(key(n), value(n)).value();
@@ -90,7 +90,7 @@ TEST_CASE("nodes join and leave a ring with its traffic, and no key is lost") {
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("a step continues what the last one could not finish") {
+TEST_CASE("an autoscaler step resumes the previous step's unfinished work") {
     MemoryWorld world;
     Slotted store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
     for (int n = 0; n < 500; ++n) store.put(key(n), value(n)).value();
@@ -110,7 +110,7 @@ TEST_CASE("a step continues what the last one could not finish") {
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("an autoscaler refuses options that make no sense") {
+TEST_CASE("an autoscaler rejects invalid options") {
     MemoryWorld world;
     Slotted store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
     const auto refuses = [&](AutoscalerOptions options) {
@@ -126,8 +126,7 @@ TEST_CASE("an autoscaler refuses options that make no sense") {
     CHECK(refuses({.requests_per_second_per_node = 1, .new_node = nullptr}));
 }
 
-TEST_CASE_TEMPLATE("nodes exchange hot shards for cool ones until each gets about the same, and then no more", Ring,
-                   Slotted, Led) {
+TEST_CASE_TEMPLATE("nodes swap hot shards for cool ones until the load is balanced and then stop", Ring, Slotted, Led) {
     MemoryWorld world;
     Ring store = Ring::open("ring", small<Ring>(5), world.environment()).value();
     std::vector<int> hot;

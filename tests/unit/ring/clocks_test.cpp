@@ -28,7 +28,7 @@ void write_all(Store& store, const std::string& value) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("a ring accepts writes, whatever the wall clock does", Store, ring::Slotted, ring::Ranged,
+TEST_CASE_TEMPLATE("a ring accepts writes regardless of wall clock jumps", Store, ring::Slotted, ring::Ranged,
                    ring::Leaders) {
     for (const bool reopens : {false, true}) {
         MemoryWorld world;
@@ -67,7 +67,7 @@ Errc put(manual_delivery::ManualDeliveryRing& ring, std::uint32_t via, Bytes val
 } // namespace
 
 // With a separate clock for each node, as in several processes.
-TEST_CASE("other nodes refuse a clock that is far ahead, until it is corrected and the nodes are repaired") {
+TEST_CASE("peers reject a clock that is far ahead until it is corrected and the nodes are repaired") {
     manual_delivery::ManualDeliveryRing ring;
     const WallTime right = ring.clock(0).wall_time();
     REQUIRE(ring.put(0, "key", "right"));

@@ -169,7 +169,7 @@ std::size_t parts_of(const Shop& store, const std::string& key) {
 
 } // namespace
 
-TEST_CASE("every acknowledged addition counts once, no item is lost, and no removed item comes back") {
+TEST_CASE("every acknowledged addition counts once; no item is lost; no removed item reappears") {
     MESSAGE("KVILT_SEED=", seed());
     std::size_t unknown = 0;
     for (std::uint64_t n = 0; n < from_environment("KVILT_CAMPAIGN", 10); ++n) {
@@ -181,7 +181,7 @@ TEST_CASE("every acknowledged addition counts once, no item is lost, and no remo
     CHECK(unknown > 0);
 }
 
-TEST_CASE("a counter stays small, whatever crashes") {
+TEST_CASE("a counter stays small across crashes") {
     MemoryWorld world;
     Shop store = open(world);
     Counters likes(store, "likes/");
@@ -198,7 +198,7 @@ TEST_CASE("a counter stays small, whatever crashes") {
     CHECK(parts_of(store, "likes/tea") <= conflict::Crdt::counter_parts_max + 3);
 }
 
-TEST_CASE("plain reads and scans return a counter as an integer, and a set as a vector of strings") {
+TEST_CASE("plain reads and scans return a counter as an integer and a set as a vector of strings") {
     MemoryWorld world;
     Shop store = open(world);
     Counters likes(store, "likes/");
@@ -225,7 +225,7 @@ TEST_CASE("plain reads and scans return a counter as an integer, and a set as a 
     CHECK(likes.get("tea").value() == 1);
 }
 
-TEST_CASE("items may have other types, and errors say what is wrong") {
+TEST_CASE("set items may have other types and errors explain mismatches") {
     MemoryWorld world;
     Shop store = open(world);
     Sets sets(store);

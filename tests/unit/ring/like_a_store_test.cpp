@@ -10,19 +10,19 @@
 using namespace kvilt;
 using ring::Strict;
 
-TEST_CASE("opening a ring waits for the lock for at most lock_timeout") { lock_wait::check_timeout<Strict>(); }
+TEST_CASE("opening a ring waits at most lock_timeout for the lock") { lock_wait::check_timeout<Strict>(); }
 
 #ifndef NDEBUG
-TEST_CASE("a second thread in a ring stops the program") {
+TEST_CASE("a second thread in a ring aborts the program") {
     using one_thread::is_stopped_during_a_read;
     CHECK(is_stopped_during_a_read<Strict>([](Strict& store) { (void)store.get("z"); }));
     CHECK(is_stopped_during_a_read<Strict>([](Strict& store) { (void)store.put("z", "3"); }));
 }
 #endif
 
-TEST_CASE("callbacks may call a ring, and threads may take turns") { one_thread::check_turns<Strict>(); }
+TEST_CASE("callbacks may call a ring and threads may take turns") { one_thread::check_turns<Strict>(); }
 
-TEST_CASE("a ring has a type-erased handle too") {
+TEST_CASE("a ring can be wrapped in a type-erased handle") {
     MemoryWorld world;
     BasicDatabase<Capability::durable> db =
         Strict::open("ring", {.partition = {.nodes = 3}}, world.environment()).value();

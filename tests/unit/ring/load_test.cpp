@@ -4,7 +4,7 @@
 using namespace kvilt;
 using namespace ring;
 
-TEST_CASE_TEMPLATE("a ring names the keys and shards that get the most requests", S, Strict, Leaders) {
+TEST_CASE_TEMPLATE("a ring reports its hottest keys and shards", S, Strict, Leaders) {
     MemoryWorld world;
     auto store = S::open("ring", small<S>(), world.environment()).value();
     store.put("front page", std::string(1'000, 'x')).value();
@@ -28,7 +28,7 @@ TEST_CASE_TEMPLATE("a ring names the keys and shards that get the most requests"
     CHECK(hottest->bytes > 900 * hottest->requests);
 }
 
-TEST_CASE("keys that have become rare are forgotten, and long ones are cut off") {
+TEST_CASE("keys that cool down are forgotten and long keys are truncated") {
     cluster::FrequentKeys keys;
     const std::string first(100, 'a');
     for (int n = 0; n < 10'000; ++n) keys.add(n % 2 == 0 ? Bytes(first) : Bytes(key(n)));

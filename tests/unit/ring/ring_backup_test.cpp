@@ -42,7 +42,7 @@ Numbers add_and_keep_one(Backups& backups, auto& store) {
 
 } // namespace
 
-TEST_CASE("a backup of a ring restores all nodes, and writes only what has changed since the last one") {
+TEST_CASE("a ring backup is incremental and restores all nodes") {
     MemoryWorld world;
     Backups backups("backups", world.environment());
     auto store = open(world);
@@ -125,7 +125,7 @@ TEST_CASE("keep_last() keeps an older backup of a ring while the newer ones lack
     CHECK(add_and_keep_one(backups, store) == Numbers{6});
 }
 
-TEST_CASE("keep_last() misses a node that has joined, but not one that has left") {
+TEST_CASE("keep_last() requires backups to include joined nodes but not departed ones") {
     MemoryWorld world;
     Backups backups("backups", world.environment());
     auto store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
@@ -152,7 +152,7 @@ TEST_CASE("a ring cannot be closed by the progress callback of a backup or of a 
     CHECK(store.close());
 }
 
-TEST_CASE("a backup of a ring that a node has joined opens without the disks that the ring had") {
+TEST_CASE("a backup taken after a join opens without the ring's original disks") {
     MemoryWorld world;
     Backups backups("backups", world.environment());
     const auto open = [&](const std::string& directory) {

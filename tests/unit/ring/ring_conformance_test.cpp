@@ -48,7 +48,7 @@ TEST_CASE("a ring with vector clocks passes the conformance suite") {
     test_ring<conformance::OfStore<ring::Siblings>>("`Store`: ring, vector clocks", {no_compare_and_set, no_ttl});
 }
 
-TEST_CASE("a ring with leaders passes the conformance suite") {
+TEST_CASE("a leader-based ring passes the conformance suite") {
     test_ring<conformance::OfStore<ring::Leaders>>(
         "`Store`: ring, leaders", {{Operation::compare_and_set, conformance::no_leader_condition}, no_ttl});
 }

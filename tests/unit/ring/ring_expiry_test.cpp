@@ -35,7 +35,7 @@ bool any_node_has(Ring& store, const std::string& key) {
 
 } // namespace
 
-TEST_CASE("a value on a ring is absent from its deadline on, in every call") {
+TEST_CASE("every operation on a ring treats a value as absent from its deadline on") {
     MemoryWorld world;
     auto store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
     auto sessions = Sessions::open(store, "sessions").value();
@@ -72,7 +72,7 @@ TEST_CASE("a value on a ring is absent from its deadline on, in every call") {
     CHECK(store.get("cart").value() == "milk");
 }
 
-TEST_CASE("what a read or a scan of a ring has found expired stays absent when the clock is set back") {
+TEST_CASE("a value that a ring read or scan saw expire stays absent when the clock is set back") {
     MemoryWorld world;
     auto store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
     for (const char* key : {"read", "scanned", "unseen"}) store.put(key, "value", {.expires_in = 30min}).value();
@@ -89,7 +89,7 @@ TEST_CASE("what a read or a scan of a ring has found expired stays absent when t
         CHECK(keys_of(store) == "");
         CHECK_FALSE(any_node_has(store, "scanned"));
     }
-    SUBCASE("also for the next process") {
+    SUBCASE("in the next process too") {
         CHECK(keys_of(store) == "");
         store.close().value();
         turn_back(world);
@@ -98,7 +98,7 @@ TEST_CASE("what a read or a scan of a ring has found expired stays absent when t
     }
 }
 
-TEST_CASE("the space of expired values returns with a repair, without a read") {
+TEST_CASE("repair reclaims expired values without a read") {
     MemoryWorld world;
     auto store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
     for (int i = 0; i < 300; ++i) store.put(ring::key(i), std::string(1000, 'v'), {.expires_in = 30min}).value();
@@ -114,7 +114,7 @@ TEST_CASE("the space of expired values returns with a repair, without a read") {
     CHECK(store.get("stays").value() == "value");
 }
 
-TEST_CASE("a node that was down does not bring back what an expired value had replaced") {
+TEST_CASE("a node that was down does not resurrect a value that an expired value had replaced") {
     MemoryWorld world;
     auto options = ring::small<Ring>(3);
     options.replication.hint_bytes_max = 0;

@@ -49,7 +49,7 @@ Siblings open_ring(MemoryWorld& world, const char* directory = "ring") {
 
 } // namespace
 
-TEST_CASE("a map on a ring with vector clocks returns siblings, and a write with their context resolves them") {
+TEST_CASE("a map on a ring with vector clocks returns siblings and a write with their context resolves them") {
     MemoryWorld world;
     auto store = open_ring(world);
     auto carts = Carts::open(store, "carts").value();
@@ -81,7 +81,7 @@ TEST_CASE("a map on a ring with vector clocks returns siblings, and a write with
     CHECK(carts.fetch(1).error() == Errc::closed);
 }
 
-TEST_CASE("a write with the context of another key is refused, and replaces nothing") {
+TEST_CASE("a write with the context of another key is rejected and replaces nothing") {
     MemoryWorld world;
     auto store = open_ring(world);
     const auto check = [](auto&& client, const std::string& ann, const std::string& bob) {
@@ -114,7 +114,7 @@ TEST_CASE("a write with the context of another key is refused, and replaces noth
     CHECK(carts.get(1).value() == "tea");
 }
 
-TEST_CASE("siblings fail only the scans that reach them, and fetch() of a query returns them") {
+TEST_CASE("siblings fail only the scans that reach them and a query's fetch() returns them") {
     MemoryWorld world;
     auto store = open_ring(world);
     auto carts = Carts::open(store, "carts").value();
@@ -146,7 +146,7 @@ TEST_CASE("siblings fail only the scans that reach them, and fetch() of a query 
     CHECK(carts.query().count().value() == 39);
 }
 
-TEST_CASE("collections that were created concurrently keep all their names, schemas and rows") {
+TEST_CASE("concurrently created collections keep their names as well as their schemas and rows") {
     MemoryWorld world;
     auto store = open_ring(world);
     auto other = open_ring(world, "other");
@@ -171,7 +171,7 @@ TEST_CASE("collections that were created concurrently keep all their names, sche
     CHECK(noted.fetch(1).value().values.size() == 2);
 }
 
-TEST_CASE("a merge function merges the values of a map, and never the catalogue") {
+TEST_CASE("a merge function merges the values of a map and never the catalogue") {
     auto store = InMemory::open(small<InMemory>(3)).value();
     auto other = InMemory::open(small<InMemory>(3)).value();
     auto carts = Carts::open(store, "carts").value();

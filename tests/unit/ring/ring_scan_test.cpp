@@ -56,7 +56,7 @@ void play(Store& store) {
 
 } // namespace
 
-TEST_CASE("a scan over ranges reads shard after shard in both directions, also while a node is down") {
+TEST_CASE("a scan over ranges reads shard after shard in both directions even while a node is down") {
     MemoryWorld world;
     Ranged::Options options;
     options.log.segment_bytes_min = 4096;
@@ -74,7 +74,7 @@ TEST_CASE("a scan over ranges reads shard after shard in both directions, also w
     CHECK(walked.error() == Errc::unavailable);
 }
 
-TEST_CASE("a scan over hashed shards merges them, and returns merged siblings") {
+TEST_CASE("a scan over hash shards merges them and returns merged siblings") {
     InMemory store{{.partition = {.nodes = 4}}};
     play(store);
     store.put("key-new", "1").value();
@@ -85,7 +85,7 @@ TEST_CASE("a scan over hashed shards merges them, and returns merged siblings") 
     for (auto [name, text] : store.scan(prefix("key-new"))) CHECK(text == "123");
 }
 
-TEST_CASE("cursors over rings follow the laws") {
+TEST_CASE("ring cursors satisfy the laws") {
     const laws::CursorTest test{.seed = seed(), .cursors = 15, .snapshot = false};
     MemoryWorld world;
     Ranged::Options options = small<Ranged>(3);
@@ -104,7 +104,7 @@ TEST_CASE("cursors over rings follow the laws") {
     CHECK(laws::check_cursor([&](const Range& range) { return gathered.scan(range).release(); }, write, test) == "");
 }
 
-TEST_CASE("threads that write and scan notice nothing while shards are split and a node joins") {
+TEST_CASE("splits and joins are transparent to concurrent writes and scans") {
     constexpr int keys = 300;
     MemoryWorld world;
     Ranged store = Ranged::open("ring", small<Ranged>(3), world.environment()).value();

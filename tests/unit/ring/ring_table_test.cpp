@@ -30,7 +30,7 @@ struct CountingEndpoint final : Endpoint {
 
 } // namespace
 
-TEST_CASE("the query for January finds two orders, and asks only replicas of one partition") {
+TEST_CASE("the query for January finds two orders and contacts only one partition's replicas") {
     MemoryWorld world;
     auto store = Strict::open("ring", small<Strict>(), world.environment()).value();
     auto orders = Orders::open(store, "orders").value();
@@ -61,7 +61,7 @@ TEST_CASE("the query for January finds two orders, and asks only replicas of one
     CHECK(messages == 2); // as many as a read needs
 }
 
-TEST_CASE_TEMPLATE("a table on a ring is equal to a std::map, and hidden from the keys of the store", S, Strict, Ranged,
+TEST_CASE_TEMPLATE("a table on a ring matches std::map and is hidden from the store's own keys", S, Strict, Ranged,
                    Slotted, Leaders) {
     MemoryWorld world;
     auto options = small<S>();
@@ -125,7 +125,7 @@ TEST_CASE_TEMPLATE("a table on a ring is equal to a std::map, and hidden from th
     }
 }
 
-TEST_CASE("a table on a ring reads at the level that at() names") {
+TEST_CASE("a table on a ring reads at the consistency level passed to at()") {
     MemoryWorld world;
     auto store = Leaders::open("ring", small<Leaders>(3), world.environment()).value();
     auto orders = Orders::open(store, "orders").value();
@@ -185,7 +185,7 @@ TEST_CASE("a table on a ring reads rows of an older struct") {
     CHECK(cents == 12);
 }
 
-TEST_CASE("a table of a ring keeps unknown fields and migrates rows as they are read, also one of kvilt 0.6.0") {
+TEST_CASE("a table on a ring keeps unknown fields and migrates rows on read even if written by kvilt 0.6.0") {
     struct Noted {
         std::string user{};
         std::int64_t day = 0;

@@ -26,8 +26,7 @@ std::string key(int client, int number) { return std::to_string(client) + "/" + 
 
 } // namespace
 
-TEST_CASE(
-    "clients on many threads see their own writes and lose none, whatever the operator does to one node at a time") {
+TEST_CASE("concurrent clients read their own writes and lose none while the operator disrupts one node at a time") {
     const TemporaryDirectory directory;
     Ring::Options options{.memtable = {.entries_max = 200}, .partition = {.nodes = 5}};
     auto ring = Ring::open(directory / "ring", options).value();
@@ -64,8 +63,7 @@ TEST_CASE(
     ring.close().value();
 }
 
-TEST_CASE(
-    "a thread of the ring starts crashed nodes and compares replicas while clients write, and ends with the store") {
+TEST_CASE("a ring's background thread restarts crashed nodes and runs anti-entropy until the store closes") {
     const TemporaryDirectory directory;
     Ring::Options options{.memtable = {.entries_max = 200}, .partition = {.nodes = 5}};
     auto ring = Ring::open(directory / "ring", options).value();

@@ -102,7 +102,7 @@ private:
 
 } // namespace
 
-TEST_CASE("a session on a quorum reads its own writes, and never older data than before") {
+TEST_CASE("a quorum session provides read-your-writes and monotonic reads") {
     MESSAGE("KVILT_SEED=", seed());
     const std::uint64_t runs = from_environment("KVILT_CAMPAIGN", 12);
     std::size_t broken = 0, answered = 0, answered_without = 0;
@@ -119,7 +119,7 @@ TEST_CASE("a session on a quorum reads its own writes, and never older data than
     CHECK(answered > answered_without / 2);
 }
 
-TEST_CASE("a session on a ring with leaders asks the leader if another replica is old") {
+TEST_CASE("a session on a leader-based ring falls back to the leader if a replica is stale") {
     MemoryWorld world;
     Leaders store = Leaders::open("ring", small<Leaders>(), world.environment()).value();
     store.put("k", "old").value();
@@ -132,7 +132,7 @@ TEST_CASE("a session on a ring with leaders asks the leader if another replica i
     CHECK(session.get("k", level::one).value() == "new");
 }
 
-TEST_CASE("a session asks more replicas only if the first ones are old, and fails if none has what it has seen") {
+TEST_CASE("a session asks more replicas only if the first are stale and fails if all are") {
     MemoryWorld world;
     Slotted store = open(world);
     const auto owners = store.cluster().owners("k");
@@ -152,7 +152,7 @@ TEST_CASE("a session asks more replicas only if the first ones are old, and fail
     CHECK(Session(store).get("k", level::one).value() == "old");
 }
 
-TEST_CASE("a session that is full reads the keys that it does not remember from all replicas") {
+TEST_CASE("a full session reads untracked keys from all replicas") {
     MemoryWorld world;
     Slotted store = open(world);
     Session session(store, {.keys_max = 2});

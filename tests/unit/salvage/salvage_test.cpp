@@ -179,7 +179,7 @@ using Accounts = Table<Account, PrimaryKey<&Account::id>, kvilt::Index<&Account:
 
 } // namespace
 
-TEST_CASE_TEMPLATE("a flipped bit never gets a valid checksum, and salvage recovers every key outside its block", S,
+TEST_CASE_TEMPLATE("a flipped bit never gets a valid checksum and salvage recovers every key outside its block", S,
                    Tree, Bitcask, Shards) {
     const std::uint64_t flips = from_environment("KVILT_FLIPS", 24);
     std::uint64_t noticed = 0;
@@ -223,7 +223,7 @@ TEST_CASE_TEMPLATE("a flipped bit never gets a valid checksum, and salvage recov
     MESSAGE("compaction met the damage after ", noticed, " of ", flips, " flips");
 }
 
-TEST_CASE("compaction verifies a block that was read before, and reads then report it too") {
+TEST_CASE("compaction reverifies a previously read block and later reads report the corruption too") {
     MemoryWorld world(small_files);
     Tree store = open<Tree>(world).value();
     REQUIRE(wrong_keys(store, fill(store)).empty());
@@ -232,7 +232,7 @@ TEST_CASE("compaction verifies a block that was read before, and reads then repo
     check_error(store.get(key(67)), Errc::corruption);
 }
 
-TEST_CASE_TEMPLATE("nothing copies a damaged record out of a mapped WAL", S, Tree, MappedLog) {
+TEST_CASE_TEMPLATE("nothing copies a corrupt record out of a mapped WAL", S, Tree, MappedLog) {
     MemoryWorld world(small_files);
     S store = open<S>(world).value();
     fill(store);
@@ -243,7 +243,7 @@ TEST_CASE_TEMPLATE("nothing copies a damaged record out of a mapped WAL", S, Tre
     check_error(store.verify(), Errc::corruption);
 }
 
-TEST_CASE("a flush notices damage that arises while it runs") {
+TEST_CASE("a flush detects corruption that occurs while it runs") {
     MemoryWorld world(small_files);
     Tree store = open<Tree>(world).value();
     fill(store);
@@ -255,7 +255,7 @@ TEST_CASE("a flush notices damage that arises while it runs") {
     world.on_call({});
 }
 
-TEST_CASE("a flush follows no damaged link between versions") {
+TEST_CASE("a flush does not follow a corrupt version link") {
     MemoryWorld world(small_files);
     Tree store = open<Tree>(world).value();
     store.put("key", "old").value();
@@ -266,7 +266,7 @@ TEST_CASE("a flush follows no damaged link between versions") {
     check_error(store.flush(), Errc::corruption, "reopen the store");
 }
 
-TEST_CASE("copy() does not finish with values that were damaged before or while it ran") {
+TEST_CASE("copy() fails if values were corrupted before or during the copy") {
     MemoryWorld world(small_files);
     Tree store = open<Tree>(world).value();
     REQUIRE(wrong_keys(store, fill(store)).empty());
@@ -276,7 +276,7 @@ TEST_CASE("copy() does not finish with values that were damaged before or while 
         check_error(copy(store, target), Errc::corruption);
         CHECK_FALSE(target.get(key(67)).value());
     }
-    SUBCASE("meanwhile") {
+    SUBCASE("during") {
         int parts = 0;
         CopyOptions options{.memory_bytes_max = 1_KiB};
         options.on_progress = [&](const auto&) {
@@ -295,7 +295,7 @@ TEST_CASE("a checkpoint verifies the SSTables that it cannot link") {
     check_error(store.checkpoint("copy"), Errc::corruption, "store/table-");
 }
 
-TEST_CASE_TEMPLATE("a store that cannot reclaim space because of damage refuses writes and says why", S, Tree,
+TEST_CASE_TEMPLATE("a store that cannot reclaim space because of corruption rejects writes and reports why", S, Tree,
                    MappedLog) {
     MemoryWorld world(small_files);
     auto options = small<S>();
@@ -313,13 +313,13 @@ TEST_CASE_TEMPLATE("a store that cannot reclaim space because of damage refuses 
     CHECK(store.stats().last_error.contains("kvilt::salvage()"));
     CHECK(store.sync());
     check_error(store.resume(), Errc::corruption);
-    SUBCASE("until the damage is gone") {
+    SUBCASE("until the corruption is gone") {
         damage(world, kind, "value 67 of round 8");
         store.resume().value();
         store.put("a", "b").value();
         store.compact().value();
     }
-    SUBCASE("and close() saves what was acknowledged") {
+    SUBCASE("and close() persists acknowledged writes") {
         check_error(store.close(), Errc::read_only);
         const auto after = world.crash(CrashChoice::nothing_unsynced());
         salvage_store<S>(*after).value();
@@ -327,7 +327,7 @@ TEST_CASE_TEMPLATE("a store that cannot reclaim space because of damage refuses 
     }
 }
 
-TEST_CASE("an I/O error that keeps stopping compaction makes the store refuse writes, too") {
+TEST_CASE("a persistent I/O error in compaction also makes the store reject writes") {
     MemoryWorld world(small_files);
     Tree store = Tree::open("store", {.memtable = {.bytes_max = 64_KiB}}, world.environment()).value();
     world.on_call([&](const Call& call) { // without a frozen memtable, a new file is the output of a compaction
@@ -343,7 +343,7 @@ TEST_CASE("an I/O error that keeps stopping compaction makes the store refuse wr
     CHECK(store.compact());
 }
 
-TEST_CASE("salvage recovers the SSTables of a store that a damaged WAL keeps from opening, and names the commit") {
+TEST_CASE("salvage recovers the SSTables of a store with a corrupt WAL and names the commit") {
     MemoryWorld world(small_files);
     Tree store = open<Tree>(world).value();
     Content content = fill(store);
@@ -374,11 +374,11 @@ TEST_CASE_TEMPLATE("salvage works without a manifest", S, Tree, Bitcask, Shards)
     bool lost = false;
     SUBCASE("nothing is lost") {}
     SUBCASE("without CURRENT") { remove_files(world, "CURRENT"); }
-    SUBCASE("with damaged headers") {
+    SUBCASE("with corrupt headers") {
         for (const auto& [path, bytes] : files_in(world))
             if (path.contains("/manifest-") || path.contains("/log-")) world.flip(path, 13, 1).value();
     }
-    SUBCASE("without any") {
+    SUBCASE("without any manifest") {
         remove_files(world, "manifest-");
         lost = true;
     }
@@ -392,7 +392,7 @@ TEST_CASE_TEMPLATE("salvage works without a manifest", S, Tree, Bitcask, Shards)
     CHECK(saved.verify());
 }
 
-TEST_CASE("salvage reports the keys of an SSTable that is missing, cut short or unreadable") {
+TEST_CASE("salvage reports the keys of a missing or damaged SSTable") {
     MemoryWorld world(small_files);
     Tree store = open<Tree>(world).value();
     const Content content = fill(store);
@@ -401,7 +401,7 @@ TEST_CASE("salvage reports the keys of an SSTable that is missing, cut short or 
     const auto [path, bytes] = *files_in(world).rbegin();
     std::size_t lost_max = content.size();
     SUBCASE("missing") { world.files().remove(path).value(); }
-    SUBCASE("cut short") {
+    SUBCASE("truncated") {
         world.truncate(path, bytes.size() / 2).value();
         lost_max = content.size() * 2 / 3;
     }
@@ -434,7 +434,7 @@ TEST_CASE("salvage notices a manifest that has lost its last edits") {
     check_copy<Tree>(world, "saved", content);
 }
 
-TEST_CASE("salvage keeps TTLs, and reports a commit over shards of which a part is lost") {
+TEST_CASE("salvage keeps TTLs and reports a partially lost cross-shard commit") {
     MemoryWorld world(small_files);
     Shards store = open<Shards>(world).value();
     Batch batch;
@@ -453,14 +453,14 @@ TEST_CASE("salvage keeps TTLs, and reports a commit over shards of which a part 
     CHECK_FALSE(saved.get("session").value());
 }
 
-TEST_CASE("salvage refuses to write TTLs into a store whose type has none") {
+TEST_CASE("salvage refuses to write TTLs into a store without TTL support") {
     using WithoutTtl = test_stores::HashShards<test_stores::ArtLog>;
     MemoryWorld world(small_files);
     Shards store = open<Shards>(world).value();
     store.put("session", "open", {.expires_in = std::chrono::hours(1)}).value();
     store.close().value();
-    SUBCASE("the files say so") {}
-    SUBCASE("only the record says so") {
+    SUBCASE("the files are marked as having TTLs") {}
+    SUBCASE("only the record has a TTL") {
         for (const auto& [path, bytes] : files_in(world))
             if (!path.contains("/log-")) world.files().remove(path).value();
     }
@@ -470,7 +470,7 @@ TEST_CASE("salvage refuses to write TTLs into a store whose type has none") {
     CHECK(report.error().message().contains("conflict::Expiring"));
 }
 
-TEST_CASE("after salvage, indexes agree with the rows, and no new collection adopts old rows") {
+TEST_CASE("salvage leaves indexes consistent and no new collection adopts old rows") {
     MemoryWorld world(small_files);
     Tree store = open<Tree>(world).value();
     {
@@ -507,7 +507,7 @@ TEST_CASE("after salvage, indexes agree with the rows, and no new collection ado
     }
 }
 
-TEST_CASE("salvage refuses before it creates anything") {
+TEST_CASE("salvage rejects invalid requests before creating anything") {
     MemoryWorld world(small_files);
     const SalvageOptions options{.environment = world.environment()};
     Tree store = open<Tree>(world).value();

@@ -136,7 +136,7 @@ TEST_CASE("stores whose shards share nodes behave like a map") {
     matches_a_map<OnDisk<partition::HashMod>>({.shards = 2, .nodes = 3}, 3);
 }
 
-TEST_CASE("scans over ranges are in order in both directions, also if nodes own several ranges") {
+TEST_CASE("scans over ranges are in order in both directions even if nodes own several ranges") {
     const std::vector<std::string> splits{"aa", "b", "c2", "d"};
     matches_a_map<InMemory<partition::Range>>({.splits = splits}, 5);
     matches_a_map<InMemory<partition::Range>>({.splits = splits, .nodes = 2}, 2);
@@ -144,7 +144,7 @@ TEST_CASE("scans over ranges are in order in both directions, also if nodes own 
     matches_a_map<InMemory<partition::Range>>({.splits = {"b"}, .nodes = 4}, 4);
 }
 
-TEST_CASE("scans over hashed shards are merged in order, in both directions and also in snapshots") {
+TEST_CASE("scans over hash shards merge in order in both directions and in snapshots") {
     matches_a_map<OnDisk<Merged>>({}, 3);
     matches_a_map<OnDisk<Merged>>({.nodes = 1}, 1);
     matches_a_map<OnDisk<Merged>>({.nodes = 64}, 64); // most nodes have few keys or none
@@ -153,7 +153,7 @@ TEST_CASE("scans over hashed shards are merged in order, in both directions and 
     matches_a_map<test_stores::MergedShards<test_stores::ExpiringInMemory>>({}, 4);
 }
 
-TEST_CASE("cursors over shards follow the laws") {
+TEST_CASE("cursors across shards satisfy the laws") {
     MemoryWorld world;
     auto merged = open<OnDisk<Merged>>(world, {});
     CHECK(laws::check_scans(merged, {.seed = seed()}) == "");
@@ -161,7 +161,7 @@ TEST_CASE("cursors over shards follow the laws") {
     CHECK(laws::check_scans(concatenated, {.seed = seed()}) == "");
 }
 
-TEST_CASE("a merged scan stays at its end") {
+TEST_CASE("a finished merged scan stays at its end") {
     MemoryWorld world;
     auto store = open<OnDisk<Merged>>(world, {});
     store.put("a", "1").value();
@@ -181,7 +181,7 @@ TEST_CASE("a merged scan stays at its end") {
     CHECK(seen == 1);
 }
 
-TEST_CASE("a merged scan fails if one node fails, and does not return the rest") {
+TEST_CASE("a merged scan fails if one node fails rather than returning partial results") {
     MemoryWorld world;
     OnDisk<Merged>::Options options;
     options.table.cache_bytes_max = 64_KiB; // less than the size of the data
@@ -215,7 +215,7 @@ TEST_CASE("a merged scan fails if one node fails, and does not return the rest")
     CHECK(seen == 300);
 }
 
-TEST_CASE("a store over a ring can be opened with merged scans, but not with other nodes") {
+TEST_CASE("a store on a hash ring can be reopened with merged scans but not with different nodes") {
     MemoryWorld world;
     OnDisk<Ring>::open("store", {}, world.environment()).value().put("a", "1").value();
     CHECK(OnDisk<Merged>::open("store", {}, world.environment()).value().get("a").value() == "1");
@@ -279,7 +279,7 @@ TEST_CASE("a copy of a sharded store does not use the external shards of its ori
     for (int n = 0; n < 100; ++n) REQUIRE(store.get("key" + std::to_string(n)).value() == "value");
 }
 
-TEST_CASE("opening a store refuses a list of nodes that does not fit its replicas") {
+TEST_CASE("opening a store rejects a node list that does not fit its replication factor") {
     MemoryWorld world;
     using One = test_stores::Tree;
     const auto refused = One::open("one", {.partition = {.nodes = 2}}, world.environment());

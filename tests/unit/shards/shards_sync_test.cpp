@@ -15,7 +15,7 @@ Shards::Options options() { return {.log = {.sync = Sync::every_write}, .partiti
 
 } // namespace
 
-TEST_CASE("after a batch that could not be synced on all shards, no synced write succeeds") {
+TEST_CASE("no synced write succeeds after a batch fails to sync on some shard") {
     MemoryWorld world;
     auto store = Shards::open("store", options(), world.environment()).value();
     store.put("a", "before").value();

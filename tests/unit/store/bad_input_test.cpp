@@ -76,7 +76,7 @@ TEST_CASE("opening a directory without a store fails with not_found if `create` 
     CHECK(refused.error() == Errc::not_found);
 }
 
-TEST_CASE("the directory of another composition is refused with the difference and is not changed") {
+TEST_CASE("a directory written by another composition is rejected with a diff and left unchanged") {
     StoreFixture fixture;
     fixture.fill();
     const auto before = fixture.files();
@@ -93,7 +93,7 @@ TEST_CASE("the directory of another composition is refused with the difference a
     CHECK(fixture.open().value().get("key7").value() == std::string(100, 'v'));
 }
 
-TEST_CASE("policies with the same file format can be exchanged") {
+TEST_CASE("policies with the same file format are interchangeable") {
     StoreFixture fixture;
     fixture.fill();
     const auto check = [](const auto& store) {
@@ -103,7 +103,7 @@ TEST_CASE("policies with the same file format can be exchanged") {
     SUBCASE("threads and log") {
         check(test_stores::SharedWrittenTree::open("store", {}, fixture.environment).value());
     }
-    SUBCASE("memtable, log, compaction and filter") {
+    SUBCASE("memtable and log and SSTable policies") {
         check(test_stores::HashTree::open("store", {}, fixture.environment).value());
     }
 }
@@ -121,7 +121,7 @@ TEST_CASE("a sharded store cannot be opened with another number of shards") {
     CHECK(Sharded::open("s", {.partition = {.shards = 2}}, world.environment()).value().get("a").value() == "b");
 }
 
-TEST_CASE("a newer format version is refused, and the error names it") {
+TEST_CASE("a newer format version is rejected and the error names it") {
     for (const Bytes kind : {"man", "log"}) {
         StoreFixture fixture;
         fixture.fill();
@@ -142,7 +142,7 @@ TEST_CASE("a newer format version is refused, and the error names it") {
     }
 }
 
-TEST_CASE("an open store is locked: a second writer and a reader are refused") {
+TEST_CASE("an open store is locked: a second writer and a reader are rejected") {
     StoreFixture fixture;
     auto store = fixture.open().value();
     const auto second = fixture.open();
@@ -156,7 +156,7 @@ TEST_CASE("an open store is locked: a second writer and a reader are refused") {
     CHECK(fixture.open({.read_only = true}).value().get("a").value() == "b");
 }
 
-TEST_CASE("a read-only store can read everything, and its errors say why writes are refused") {
+TEST_CASE("a read-only store serves all reads and explains why it rejects writes") {
     StoreFixture fixture;
     fixture.fill();
     const auto before = fixture.files();
@@ -176,7 +176,7 @@ TEST_CASE("a read-only store can read everything, and its errors say why writes 
     CHECK(fixture.files() == before);
 }
 
-TEST_CASE("keys, values and batches that are too large are refused immediately") {
+TEST_CASE("an oversized key or value or batch is rejected immediately") {
     StoreFixture fixture;
     auto store = fixture.open().value();
     const std::string key(key_bytes_max, 'k');
@@ -196,7 +196,7 @@ TEST_CASE("keys, values and batches that are too large are refused immediately")
     CHECK(store.stats().writable);
 }
 
-TEST_CASE("empty keys, empty values and all byte values are allowed") {
+TEST_CASE("keys and values may be empty and may contain any byte") {
     StoreFixture fixture;
     auto store = fixture.open().value();
     std::string bytes;
@@ -212,7 +212,7 @@ TEST_CASE("empty keys, empty values and all byte values are allowed") {
     }
 }
 
-TEST_CASE("errors about invalid options name the option and the cure") {
+TEST_CASE("errors about invalid options name the option and the fix") {
     StoreFixture fixture;
     const auto small = fixture.open({.memtable = {.bytes_max = 1}});
     REQUIRE(!small);
@@ -224,7 +224,7 @@ TEST_CASE("errors about invalid options name the option and the cure") {
     CHECK(!fixture.environment.files->exists("store").value());
 }
 
-TEST_CASE("requesting a sync from a store in memory is an error") {
+TEST_CASE("requesting a sync from an in-memory store is an error") {
     Store<memtable::Hash<>> store;
     const auto refused = store.put("a", "b", {.sync = true});
     REQUIRE(!refused);
@@ -233,7 +233,7 @@ TEST_CASE("requesting a sync from a store in memory is an error") {
     CHECK(!store.get("a").value());
 }
 
-TEST_CASE("a full disk has its own error and loses nothing, and writes succeed again when there is space") {
+TEST_CASE("a full disk has its own error code and loses nothing; writes resume when space is freed") {
     StoreFixture fixture;
     auto store = fixture.open({.memtable = {.bytes_max = 256_KiB}}).value();
     fixture.world.set_capacity(3_MiB);
@@ -253,7 +253,7 @@ TEST_CASE("a full disk has its own error and loses nothing, and writes succeed a
     for (int i = 0; i < stored; ++i) REQUIRE(again.get("key" + std::to_string(i)).value() == std::string(200, 'v'));
 }
 
-TEST_CASE("a store with an unreadable file is refused and not changed") {
+TEST_CASE("a store with an unreadable file is rejected and left unchanged") {
     for (const Bytes kind : {"manifest-", "log-", "table-", "CURRENT"}) {
         StoreFixture fixture;
         fixture.fill();
@@ -310,7 +310,7 @@ TEST_CASE("every flipped bit of a closed store is detected or harmless") {
     CHECK(found > 100);
 }
 
-TEST_CASE("a closed store refuses every call") {
+TEST_CASE("a closed store rejects every call") {
     StoreFixture fixture;
     auto store = fixture.open().value();
     store.close().value();

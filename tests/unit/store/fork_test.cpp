@@ -57,7 +57,7 @@ TEST_CASE_TEMPLATE("children that destroy their copy of a store do not damage th
     for (int at = 0; at < key; ++at) REQUIRE(store->get(std::to_string(at)).value());
 }
 
-TEST_CASE_TEMPLATE("a child cannot write to its parent's open store, but can open its own", S, One, Many, OfLog,
+TEST_CASE_TEMPLATE("a child cannot write to its parent's open store but can open its own", S, One, Many, OfLog,
                    OfShards) {
     const TemporaryDirectory directory;
     auto store = S::open(directory / "db").value();

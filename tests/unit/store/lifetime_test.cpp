@@ -43,7 +43,7 @@ auto four_orders(S& store) {
 
 } // namespace
 
-TEST_CASE("collections, scans and snapshots fail with Errc::closed once their store is gone") {
+TEST_CASE("handles into a store fail with Errc::closed once it is gone") {
     auto first = std::make_unique<Store<>>();
     auto map = Map<int, int>::open(*first, "map").value();
     auto orders = four_orders(*first);
@@ -97,7 +97,7 @@ TEST_CASE("collections, scans and snapshots fail with Errc::closed once their st
     CHECK(thrown_by([&] { (void)query.begin(); }) == Errc::closed);
 }
 
-TEST_CASE("close() takes back the files of scans, feeds and bulk loads, and unlocks the directory") {
+TEST_CASE("close() releases the files held by open handles and unlocks the directory") {
     MemoryWorld world;
     auto store = Shards::open("store", {}, world.environment()).value();
     auto feed = subscribe(store).value();
@@ -126,7 +126,7 @@ TEST_CASE("close() takes back the files of scans, feeds and bulk loads, and unlo
     CHECK(again.verify());
 }
 
-TEST_CASE("a store may be closed by the visitor of a scan or the function of an update") {
+TEST_CASE("a store may be closed from a scan visitor or an update function") {
     Store<> store;
     auto map = Map<int, int>::open(store, "map").value();
     for (int key : {1, 2}) map.put(key, key).value();
@@ -137,7 +137,7 @@ TEST_CASE("a store may be closed by the visitor of a scan or the function of an 
     }
 }
 
-TEST_CASE("close() is refused in a callback after which the call still uses the store") {
+TEST_CASE("close() is rejected inside a callback whose caller still needs the store") {
     int refused = 0;
     const auto check_reads = [&](auto& store) {
         const auto close = [&](const auto&...) { refused += error_of(store.close()) == Errc::invalid_argument; };
@@ -161,7 +161,7 @@ TEST_CASE("close() is refused in a callback after which the call still uses the 
     CHECK(store.close());
 }
 
-TEST_CASE("maps and scans of a transaction fail with Errc::closed after it") {
+TEST_CASE("maps and scans of a finished transaction fail with Errc::closed") {
     Store<> store;
     auto map = Map<int, int>::open(store, "map").value();
     auto inside = transact(store, [&](auto& t) { return t.in(map); }).value();
@@ -170,7 +170,7 @@ TEST_CASE("maps and scans of a transaction fail with Errc::closed after it") {
     CHECK(error_of(pairs.for_each(ignore)) == Errc::closed);
 }
 
-TEST_CASE("a range-for loop may go over a container in a temporary result") {
+TEST_CASE("a range-for loop may iterate over a container in a temporary result") {
     Store<> store;
     auto orders = four_orders(store);
     Map<int, int>::open(store, long_text).value();
@@ -189,7 +189,7 @@ TEST_CASE("a range-for loop may go over a container in a temporary result") {
     static_assert(!std::is_reference_v<decltype(orders.query().page().value())>);
 }
 
-TEST_CASE("each loop over a query has its own position, and a scan refuses a second loop") {
+TEST_CASE("each loop over a query has its own position and a scan rejects a second loop") {
     Store<> store;
     auto orders = four_orders(store);
     const auto query = orders.query("ann");

@@ -42,7 +42,7 @@ static_assert(is_same_v<assemble<conflict::Overwrite, memtable::Hash<>>, Store<m
 
 } // namespace
 
-TEST_CASE("the names of kvilt, std and the C library do not conflict") {
+TEST_CASE("kvilt's names do not conflict with std or the C library") {
     Store<memtable::Art<>> store{{.memtable = {.bytes_max = 64_MiB, .entries_max = 0}}};
     Result<void> written = store.put("a", string("1"));
     REQUIRE(written);

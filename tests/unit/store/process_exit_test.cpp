@@ -48,7 +48,7 @@ struct ReadsAtExit {
 
 } // namespace
 
-TEST_CASE("a thread keeps its number until its last thread_local object is destroyed, and then gives it back") {
+TEST_CASE("a thread keeps its number until its last thread_local object is destroyed and then releases it") {
     const auto number_of_another = [] {
         std::size_t number = 0;
         std::thread([&number] { number = detail::ThreadNumber::current(); }).join();
@@ -68,7 +68,7 @@ TEST_CASE("a thread keeps its number until its last thread_local object is destr
     CHECK(number_of_another() == own); // the number that was given back last is used next
 }
 
-TEST_CASE("a global store with its own threads is closed at the end of the program") {
+TEST_CASE("a global store with background threads is closed at program exit") {
     const TemporaryDirectory directory;
     const int status = status_of_child([&] {
         global.emplace(Shared::open(directory / "db", {.memtable = {.bytes_max = 1 << 20}}).value());

@@ -19,7 +19,7 @@ Cache::Pin block_of(std::size_t bytes, char fill) {
 
 } // namespace
 
-TEST_CASE("a cache stays within its budget") {
+TEST_CASE("a block cache stays within its budget") {
     const std::uint64_t seed = seed_of_run();
     INFO("KVILT_SEED=", seed);
     std::mt19937_64 random(seed);
@@ -65,7 +65,7 @@ TEST_CASE("pinned blocks outlive their eviction and the cache itself") {
     CHECK(copy.bytes() == std::string(4096, 'a'));
 }
 
-TEST_CASE("if two blocks are inserted for one key, the first stays") {
+TEST_CASE("the first of two blocks inserted for one key is kept") {
     Cache cache(1'000'000);
     const auto first = cache.insert({1, 1}, block_of(10, 'a'), {});
     const auto second = cache.insert({1, 1}, block_of(10, 'b'), {});
@@ -73,7 +73,7 @@ TEST_CASE("if two blocks are inserted for one key, the first stays") {
     CHECK(first.bytes().data() == second.bytes().data());
 }
 
-TEST_CASE("reads through a small cache are correct, and with a large one nothing is read twice") {
+TEST_CASE("reads through a small cache are correct and a large cache reads nothing twice") {
     const Records records = edge_case_records(11, 300, 2);
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, Lz4>(records, 12, {.block_bytes = 512});

@@ -56,7 +56,7 @@ TEST_CASE("keys that only differ after their heads are found correctly") {
     }
 }
 
-TEST_CASE("heads begin after the common prefix, up to a maximum") {
+TEST_CASE("heads begin after the common prefix up to a maximum") {
     const std::string shared(400, 's');
     CHECK(Built({{.key = "user1", .sequence = 1}, {.key = "user2", .sequence = 1}}).skip == 4);
     CHECK(Built({{.key = shared + "1", .sequence = 1}, {.key = shared + "2", .sequence = 1}}).skip == skip_max);
@@ -68,7 +68,7 @@ TEST_CASE("small records have little overhead") {
     CHECK(entry::bytes(record.record()) == 120); // 16 + 99 bytes and a header of 5
 }
 
-TEST_CASE("a block with any changed byte is malformed or contains other entries, and is always safe to search") {
+TEST_CASE("a block with any byte changed is safe to search and is malformed or has different entries") {
     const Records records = edge_case_records(5, 12, 2);
     Built block(records);
     for (std::size_t at = 0; at < block.body.size(); ++at)
@@ -125,7 +125,7 @@ TEST_CASE("entries are never read beyond their limit") {
     CHECK(entry::read(endless.data(), endless.data() + endless.size(), read) == nullptr);
 }
 
-TEST_CASE("a trailer with larger sizes than its block is rejected") {
+TEST_CASE("a trailer whose sizes exceed its block is rejected") {
     const Built block(edge_case_records(7, 5, 1));
     const auto reason = [&](auto change) -> Bytes {
         BlockTrailer trailer{block.body.size(), block.body.size(), block.count, block.skip};

@@ -127,7 +127,7 @@ TEST_CASE("too many flushed runs are merged with the files that they overlap on 
     CHECK(layout.picker(lazy).debt_bytes() == 100);
 }
 
-TEST_CASE("runs are merged for reads when the extra lookups are as many as the entries to write") {
+TEST_CASE("reads trigger a merge once the extra lookups equal the entries to rewrite") {
     Layout layout; // files of 100 entries each
     for (std::uint64_t run = 1; run <= 3; ++run) layout.add(0, run, "d", "f");
     SUBCASE("with a single level the result goes where a full compaction would put it") {
@@ -161,7 +161,7 @@ TEST_CASE("runs are merged for reads when the extra lookups are as many as the e
     }
 }
 
-TEST_CASE("a last level that is too large moves down completely, and its old level can hold several runs") {
+TEST_CASE("an oversized last level moves down whole and its old level can then hold several runs") {
     Layout layout;
     layout.add(1, 9, "a", "m", 600);
     layout.add(1, 9, "n", "z", 600);
@@ -194,7 +194,7 @@ TEST_CASE("files that do not overlap the newest run of a level are added to that
     CHECK(plan->inputs.size() == 4);
 }
 
-TEST_CASE("a level with one run moves down the file with the least overlap, and prefers files with tombstones") {
+TEST_CASE("a level with one run moves down the file with the least overlap and prefers files with tombstones") {
     Layout layout;
     layout.add(1, 9, "a", "c", 600);
     layout.add(1, 9, "d", "f", 600);
@@ -215,7 +215,7 @@ TEST_CASE("a level with one run moves down the file with the least overlap, and 
     CHECK(layout.numbers(*plan) == std::vector<std::vector<std::uint64_t>>{{3}, {6}});
 }
 
-TEST_CASE("tombstones count as size, so a level full of them is compacted early") {
+TEST_CASE("tombstones count toward size so a level full of them is compacted early") {
     Layout layout;
     layout.add(0, 5, "a", "z", 100, 90);
     CHECK(!layout.picker(lazy).pick()); // no older data below that they could remove
@@ -244,7 +244,7 @@ TEST_CASE("a store that was written with another compaction policy is adapted") 
     CHECK(whole->inputs.size() == 9); // all in one run
 }
 
-TEST_CASE("a full compaction makes one run, on the level that fits its size") {
+TEST_CASE("a full compaction produces one run on the level that fits its size") {
     Layout layout;
     layout.add(0, 5, "a", "z", 3000);
     layout.add(1, 4, "a", "z", 3000);
@@ -255,7 +255,7 @@ TEST_CASE("a full compaction makes one run, on the level that fits its size") {
     CHECK(plan->inputs.size() == 2);
 }
 
-TEST_CASE("of versions that no snapshot can distinguish, only the newest stays") {
+TEST_CASE("only the newest of several versions that no snapshot can distinguish is kept") {
     CHECK(kept({{9, put}, {7, put}, {3, put}}, {}, false) == std::vector<KeptVersion>{{9, put}});
     CHECK(kept({{9, put}, {7, put}, {3, put}}, {7}, false) == std::vector<KeptVersion>{{9, put}, {7, put}});
     CHECK(kept({{9, put}, {7, put}, {3, put}}, {3, 8}, false) ==

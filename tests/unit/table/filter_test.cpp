@@ -79,7 +79,7 @@ TEST_CASE("a locator finds every address and few wrong ones") {
     check_locator(100'000, 40'000, Kind::locator_wide, 9.2);
 }
 
-TEST_CASE("a locator is correct even if all keys belong into one bucket") {
+TEST_CASE("a locator is correct even if all keys fall into one bucket") {
     filter::Locator::Builder builder;
     for (std::uint64_t key = 0; key < 500; ++key)
         builder.add(~std::uint64_t{0} << 32 | key, key); // the last bucket, so that keys wrap around to the first
@@ -107,7 +107,7 @@ TEST_CASE("a file with addresses beyond the limit of the wide locator gets no fi
     CHECK(builder.finish().kind == Kind::none);
 }
 
-TEST_CASE("malformed filters are refused, or searching them ends") {
+TEST_CASE("malformed filters are rejected or searched in finite time") {
     CHECK_FALSE(filter::Locator::View::open(Kind::locator, ""));
     CHECK_FALSE(filter::Locator::View::open(Kind::locator, std::string(65, 'x')));
     CHECK_FALSE(filter::Locator::View::open(Kind::bloom, std::string(64, 'x')));

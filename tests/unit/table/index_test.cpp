@@ -48,7 +48,7 @@ TEST_CASE("an index finds the last block whose separator is not greater than the
     }
 }
 
-TEST_CASE("an index finds the block of an address, also if block sizes differ much") {
+TEST_CASE("an index finds the block of an address even if block sizes vary widely") {
     const std::uint64_t seed = seed_of_run();
     INFO("KVILT_SEED=", seed);
     std::mt19937_64 random(seed);
@@ -72,7 +72,7 @@ TEST_CASE("an index finds the block of an address, also if block sizes differ mu
     }
 }
 
-TEST_CASE("a changed index is refused or safe to search") {
+TEST_CASE("a corrupt index is rejected or safe to search") {
     for (const bool with_addresses : {false, true}) {
         const std::string prefix(20, 'p');
         const BuiltIndex built({"", prefix + "a long separator", prefix + "a longer separator", prefix + "b", "q"},
@@ -93,7 +93,7 @@ TEST_CASE("a changed index is refused or safe to search") {
     }
 }
 
-TEST_CASE("separators that end outside the index are refused") {
+TEST_CASE("separators that end outside the index are rejected") {
     const std::string prefix(20, 'p');
     BuiltIndex built({"", prefix + "12345678 and more", prefix + "12345678 and more still", prefix + "2"});
     IndexView index;

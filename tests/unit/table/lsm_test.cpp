@@ -115,7 +115,7 @@ TEST_CASE("the parts of Lsm can be given in any order and result in the same typ
 }
 
 TEST_CASE("lazy compaction satisfies the laws") { check_laws<table::Lsm<>>(6); }
-TEST_CASE("lazy compaction satisfies the laws if a worker checks files ahead") {
+TEST_CASE("lazy compaction satisfies the laws when a worker verifies files in advance") {
     check_laws<table::Lsm<>, threads::Many>(3);
 }
 TEST_CASE("leveled compaction with cached reads satisfies the laws") {
@@ -125,7 +125,7 @@ TEST_CASE("tiered compaction with a Bloom filter satisfies the laws") {
     check_laws<table::Lsm<compaction::Tiered, filter::Bloom<10>>>(5);
 }
 
-TEST_CASE("keys that are written in order are never rewritten, and result in few runs") {
+TEST_CASE("sequentially written keys are never rewritten and form few runs") {
     TablesFixture<table::Lsm<>> fixture;
     std::uint64_t flushed = 0;
     for (std::uint64_t at = 0; at < 40; ++at) {
@@ -142,7 +142,7 @@ TEST_CASE("keys that are written in order are never rewritten, and result in few
     CHECK(!fixture.has(4000));
 }
 
-TEST_CASE("with random writes each policy keeps its limits of runs and of write amplification") {
+TEST_CASE("under random writes each policy stays within its limits on runs and write amplification") {
     const auto written_per_byte = []<class Lsm>(std::type_identity<Lsm>, std::size_t runs_max) {
         TablesFixture<Lsm> fixture;
         std::uint64_t flushed = 0;
@@ -172,7 +172,7 @@ TEST_CASE("with random writes each policy keeps its limits of runs and of write 
     CHECK(leveled <= 10);
 }
 
-TEST_CASE("compaction debt grows with flushed data, and compaction reduces it to zero") {
+TEST_CASE("compaction debt grows with flushed data and compaction reduces it to zero") {
     TablesFixture<table::Lsm<>> fixture;
     std::uint64_t debt = 0;
     for (int at = 0; at < 8; ++at) {
@@ -188,7 +188,7 @@ TEST_CASE("compaction debt grows with flushed data, and compaction reduces it to
     CHECK(fixture.tables->debt_bytes(*fixture.tables->current()) == 0);
 }
 
-TEST_CASE("a deleted key never comes back, whatever is merged on the way") {
+TEST_CASE("an erased key never reappears after any sequence of compactions") {
     TablesFixture<table::Lsm<>> fixture;
     for (int times = 0; times < 2; ++times) fixture.flush(0, 300);
     REQUIRE(fixture.compact(true)); // moves the old values to the last level
@@ -221,7 +221,7 @@ TEST_CASE("only the versions that a snapshot sees are kept for it") {
     CHECK(fixture.files_on_disk() == 0);
 }
 
-TEST_CASE("a compaction that is abandoned after any step leaves no files, and every step is short") {
+TEST_CASE("a compaction abandoned after any step leaves no files and every step is short") {
     TablesFixture<table::Lsm<>> fixture;
     for (int times = 0; times < 4; ++times) fixture.flush(0, 300);
     const std::size_t files = fixture.files_on_disk();
@@ -308,7 +308,7 @@ TEST_CASE("a compaction does not replace its inputs if the new file is damaged o
     for (std::uint64_t key = 0; key < 100; ++key) REQUIRE(fixture.has(key));
 }
 
-TEST_CASE("only newly written files are checked ahead, and damage is reported once") {
+TEST_CASE("only new files are verified in advance and corruption is reported once") {
     const auto slices = [](auto& tables) {
         int count = 1;
         while (tables.check_ahead(1_KiB).value()) ++count;
@@ -340,7 +340,7 @@ TEST_CASE("only newly written files are checked ahead, and damage is reported on
     CHECK_FALSE(fixture.tables->check_ahead(1_MiB).value());
 }
 
-TEST_CASE("files that a crash left behind are removed when allowed, and their numbers are never reused") {
+TEST_CASE("files orphaned by a crash are deleted when allowed and their numbers are never reused") {
     TablesFixture<table::Lsm<>> fixture;
     fixture.flush(0, 10);
     const auto files = fixture.tables->files(*fixture.tables->current());
@@ -362,7 +362,7 @@ TEST_CASE("files that a crash left behind are removed when allowed, and their nu
     CHECK(again->flush(source, {}).value().added.front().number > 77);
 }
 
-TEST_CASE("a manifest that contradicts the directory or itself is refused with the reason") {
+TEST_CASE("a manifest that contradicts the directory or itself is rejected with the reason") {
     TablesFixture<table::Lsm<>> fixture;
     fixture.flush(0, 10);
     fixture.flush(5, 10);
@@ -410,7 +410,7 @@ TEST_CASE("versions that were kept for snapshots are removed after the snapshots
     CHECK(fixture.stats().entries == 20);
 }
 
-TEST_CASE("after any failed call a flush or compaction leaves no files, and the next attempt succeeds") {
+TEST_CASE("after any failed call a flush or compaction leaves no files and the next attempt succeeds") {
     constexpr CallKind kinds[] = {CallKind::create, CallKind::open,  CallKind::read, CallKind::write,
                                   CallKind::sync,   CallKind::close, CallKind::map,  CallKind::sync_directory};
     std::size_t failed = 0;
@@ -448,7 +448,7 @@ TEST_CASE("after any failed call a flush or compaction leaves no files, and the 
     CHECK(failed > 40);
 }
 
-TEST_CASE("files that an edit names survive a power loss as soon as the edit is returned") {
+TEST_CASE("files named by an edit are durable as soon as the edit is returned") {
     TablesFixture<table::Lsm<>> fixture;
     using Tables = table::Lsm<>::Tables<threads::One>;
     const auto survives = [&](const TableEdit& edit) {
@@ -475,7 +475,7 @@ TEST_CASE("files that an edit names survive a power loss as soon as the edit is 
     CHECK(survives(job->edit()));
 }
 
-TEST_CASE("on a file system without hard links, checkpoints get synced copies") {
+TEST_CASE("checkpoints fall back to synced copies on a file system without hard links") {
     TablesFixture<table::Lsm<>> fixture;
     fixture.flush(0, 300);
     const auto files = fixture.tables->files(*fixture.tables->current());
@@ -488,7 +488,7 @@ TEST_CASE("on a file system without hard links, checkpoints get synced copies") 
     CHECK((*opened)->verify(*(*opened)->current()).has_value());
 }
 
-TEST_CASE("readers find every key while other threads flush, merge and remove runs") {
+TEST_CASE("readers find every key during concurrent flushes and compactions") {
     using Tables = table::Lsm<>::Tables<threads::Many>;
     constexpr std::uint64_t keys = 200;
     MemoryWorld world;

@@ -118,8 +118,7 @@ bool at(const kvilt::detail::Merge<Source>& merge, const Item& item) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("a merge returns all records in order, and backwards in reverse order", Source, VectorSource,
-                   LookAheadSource) {
+TEST_CASE_TEMPLATE("a merge returns all records in order in both directions", Source, VectorSource, LookAheadSource) {
     const std::uint64_t first = seed();
     for (std::uint64_t round = 0; round < 400; ++round) {
         std::mt19937_64 random(first + round);
@@ -175,7 +174,7 @@ TEST_CASE_TEMPLATE("a merge with random seeks in both directions agrees with a s
     }
 }
 
-TEST_CASE("an error in one source ends the merge, and a new seek starts again") {
+TEST_CASE("an error in one source ends the merge and a new seek restarts it") {
     std::mt19937_64 random(7);
     Sources sources(random, 3);
     for (auto& items : sources.each) items = {{"a", 1, 0}, {"b", 1, 0}, {"c", 1, 0}};

@@ -117,7 +117,7 @@ void forge_checksums(std::string& bytes) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("every flipped bit of a table file is detected", C, COMPOSITIONS) {
+TEST_CASE_TEMPLATE("every flipped bit of an SSTable is detected", C, COMPOSITIONS) {
     Fixture fixture;
     const Records records = few_records();
     const TableFile file =
@@ -137,7 +137,7 @@ TEST_CASE_TEMPLATE("every flipped bit of a table file is detected", C, COMPOSITI
 }
 
 TEST_CASE_TEMPLATE(
-    "damage after the blocks is detected at the first use, and the file is read again until it is correct", C,
+    "corruption after the data blocks is detected on first use and the file is reread until it is intact", C,
     COMPOSITIONS) {
     Fixture fixture;
     const Records records = few_records();
@@ -179,7 +179,7 @@ TEST_CASE_TEMPLATE(
     }
 }
 
-TEST_CASE("if many threads use a table file for the first time, only one checks it") {
+TEST_CASE("only one of many threads verifies an SSTable on first use") {
     using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
     Fixture fixture;
     const Records records = edge_case_records(seed_of_run(), 300, 1);
@@ -204,7 +204,7 @@ TEST_CASE("if many threads use a table file for the first time, only one checks 
     }
 }
 
-TEST_CASE_TEMPLATE("damage is detected whether or not blocks were checked ahead", Filter, filter::Locator,
+TEST_CASE_TEMPLATE("corruption is detected whether or not blocks were verified in advance", Filter, filter::Locator,
                    filter::Bloom<10>) {
     using Reader = table_file::TableReader<Filter, compression::None, reads::Mapped>;
     const std::uint64_t seed = seed_of_run();
@@ -240,7 +240,7 @@ TEST_CASE_TEMPLATE("damage is detected whether or not blocks were checked ahead"
     }
 }
 
-TEST_CASE("blocks that are not in memory are not checked ahead") {
+TEST_CASE("blocks that are not in memory are not verified in advance") {
     using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>(few_records());
@@ -254,7 +254,7 @@ TEST_CASE("blocks that are not in memory are not checked ahead") {
     CHECK_FALSE(reader->check_ahead(block, 1_MiB));
 }
 
-TEST_CASE_TEMPLATE("verify detects damage that happens after the file was opened", C, COMPOSITIONS) {
+TEST_CASE_TEMPLATE("verify detects corruption that happens after the file was opened", C, COMPOSITIONS) {
     Fixture fixture;
     const TableFile file =
         fixture.build<typename C::Filter, typename C::Compression>(few_records(), 12, {.block_bytes = 512});
@@ -269,7 +269,7 @@ TEST_CASE_TEMPLATE("verify detects damage that happens after the file was opened
     }
 }
 
-TEST_CASE_TEMPLATE("a truncated or extended table file is refused, even if the manifest has the same size", C,
+TEST_CASE_TEMPLATE("a truncated or extended SSTable is rejected even if the manifest records that size", C,
                    COMPOSITIONS) {
     Fixture fixture;
     const Records records = few_records();
@@ -333,7 +333,7 @@ TEST_CASE_TEMPLATE("swapped blocks and blocks of another file are detected", C, 
     CHECK(outcome<typename C::Reader>(fixture, file, records) == Outcome::wrong_but_reported);
 }
 
-TEST_CASE_TEMPLATE("forged table files never crash the reader", C, COMPOSITIONS) {
+TEST_CASE_TEMPLATE("forged SSTables never crash the reader", C, COMPOSITIONS) {
     const std::uint64_t seed = seed_of_run();
     INFO("KVILT_SEED=", seed);
     std::mt19937_64 random(seed);
@@ -358,7 +358,7 @@ TEST_CASE_TEMPLATE("forged table files never crash the reader", C, COMPOSITIONS)
     }
 }
 
-TEST_CASE("if an entry changes on disk after its block was checked, a scan ends with an error") {
+TEST_CASE("a scan fails if an entry changes on disk after its block was verified") {
     using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
     const TemporaryDirectory directory;
     Fixture fixture;
@@ -393,7 +393,7 @@ TEST_CASE("if an entry changes on disk after its block was checked, a scan ends 
     CHECK(walk([&] { cursor.previous(); }) == records.size() - 2);
 }
 
-TEST_CASE("random bytes are refused as a table file") {
+TEST_CASE("random bytes are rejected as an SSTable") {
     const std::uint64_t seed = seed_of_run();
     INFO("KVILT_SEED=", seed);
     std::mt19937_64 random(seed);

@@ -139,7 +139,7 @@ void check_all(const Records& records, std::uint64_t seed, const table_file::Tab
 
 } // namespace
 
-TEST_CASE_TEMPLATE("a table file returns exactly the records that were written", C, COMPOSITIONS) {
+TEST_CASE_TEMPLATE("an SSTable returns exactly the records that were written", C, COMPOSITIONS) {
     const std::uint64_t seed = seed_of_run();
     INFO("KVILT_SEED=", seed);
     check_all<C>(edge_case_records(seed, 1, 1), seed, {.block_bytes = block_bytes});
@@ -177,7 +177,7 @@ TEST_CASE("the wide locator finds values beyond the limit of the narrow one") {
     check_finds(*reader, records, 1);
 }
 
-TEST_CASE("a file can be read with another filter policy and another read policy") {
+TEST_CASE("a file can be read with a different filter policy and read policy") {
     const Records records = edge_case_records(3, 200, 2);
     Fixture fixture;
     const TableFile file = fixture.build<filter::Bloom<10>, compression::None>(records);
@@ -186,7 +186,7 @@ TEST_CASE("a file can be read with another filter policy and another read policy
     check_finds(*open_table<table_file::TableReader<filter::None, Lz4, reads::Cached>>(fixture, file), records, 1);
 }
 
-TEST_CASE("files of another store or another format version are refused") {
+TEST_CASE("files of another store or another format version are rejected") {
     Fixture fixture;
     const TableFile file = fixture.build<filter::None, Lz4>(edge_case_records(3, 20, 1));
     using Right = table_file::TableReader<filter::None, Lz4, reads::Cached>;
@@ -204,7 +204,7 @@ TEST_CASE("files of another store or another format version are refused") {
     CHECK(newer.error() == Errc::incompatible);
 }
 
-TEST_CASE("a file with another compression is refused, and the error names the cure") {
+TEST_CASE("a file with another compression is rejected and the error suggests a fix") {
     if constexpr (std::is_same_v<Lz4, Zstd> || std::is_same_v<Lz4, compression::None>) {
         MESSAGE("skipped: lz4 and zstd are not both installed");
     } else {
@@ -218,7 +218,7 @@ TEST_CASE("a file with another compression is refused, and the error names the c
     }
 }
 
-TEST_CASE("a file that is not the one in the manifest is refused") {
+TEST_CASE("a file that is not the one in the manifest is rejected") {
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>(edge_case_records(3, 20, 2));
     using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
@@ -245,7 +245,7 @@ TEST_CASE("a file that is not the one in the manifest is refused") {
     CHECK(Reader::open(fixture.context, missing, nullptr).error() == Errc::not_found);
 }
 
-TEST_CASE("a builder refuses invalid records and never overwrites a file") {
+TEST_CASE("a builder rejects invalid records and never overwrites a file") {
     Fixture fixture;
     using Builder = table_file::TableBuilder<filter::Locator, compression::None>;
     {
@@ -268,7 +268,7 @@ TEST_CASE("a builder refuses invalid records and never overwrites a file") {
     CHECK(Builder::create(fixture.context, 12, {.block_bytes = 100}).error() == Errc::invalid_option);
 }
 
-TEST_CASE("scans ask the kernel to read ahead, but rarely if all pages are in memory") {
+TEST_CASE("scans ask the kernel to read ahead but rarely if all pages are in memory") {
     using Reader = table_file::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
     Fixture fixture;
     Records records;
@@ -307,7 +307,7 @@ TEST_CASE("verify reads many blocks from the device at once") {
     CHECK(fixture.files.advised.will_need == 2 + 2); // for the footer, for filter and index, and twice for blocks
 }
 
-TEST_CASE("files are written in aligned pieces of 2 MiB and a remainder") {
+TEST_CASE("files are written in aligned 2 MiB chunks plus a remainder") {
     Records records;
     for (int i = 0; i < 40'000; ++i)
         records.push_back({.key = std::to_string(100'000 + i), .sequence = 1, .value = std::string(100, 'v')});
@@ -324,7 +324,7 @@ TEST_CASE("files are written in aligned pieces of 2 MiB and a remainder") {
     CHECK(fixture.files.writes.size() >= 5);
 }
 
-TEST_CASE("with direct I/O only whole pieces of blocks bypass the page cache, and the file is the same") {
+TEST_CASE("with direct I/O only whole chunks of blocks bypass the page cache and the file is identical") {
     Fixture fixture;
     table_file::DirectWriter writer;
     const auto build = [&](bool direct) {
@@ -349,7 +349,7 @@ TEST_CASE("with direct I/O only whole pieces of blocks bypass the page cache, an
     CHECK(data_bytes > 4_MiB);
 }
 
-TEST_CASE("an obsolete file is removed when its last reader ends") {
+TEST_CASE("an obsolete file is deleted when its last reader finishes") {
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>({{.key = "a", .sequence = 1}});
     using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;

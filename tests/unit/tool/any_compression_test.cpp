@@ -31,7 +31,7 @@ void check_read() {
 
 } // namespace
 
-TEST_CASE("tables with any compression are read") {
+TEST_CASE("the tool reads SSTables with any compression") {
 #ifdef KVILT_TOOL_LZ4
     check_read<compression::Lz4>();
 #endif

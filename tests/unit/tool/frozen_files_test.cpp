@@ -31,7 +31,7 @@ int commits_in(const S& store) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("beside a program that writes, the tool sees all commits up to one of them", S, Tree, Log) {
+TEST_CASE_TEMPLATE("the tool sees a prefix of the commits while another program is writing", S, Tree, Log) {
     const TemporaryDirectory place;
     const std::string directory = place.path() + "/store";
     const typename S::Options options{.memtable = {.bytes_max = 64_KiB}, .log = {.segment_bytes_max = 64_KiB}};

@@ -162,7 +162,7 @@ std::string refusal_of(const std::string& shape, const std::string& text) {
 
 } // namespace
 
-TEST_CASE("random values and keys are shown as they were written, and read back") {
+TEST_CASE("random values and keys round-trip through JSON") {
     samples::Random random(samples::seed());
     for (int n = 0; n < 2'000; ++n) {
         Everything value;
@@ -181,7 +181,7 @@ TEST_CASE("random values and keys are shown as they were written, and read back"
     }
 }
 
-TEST_CASE("special values have the JSON that the page says") {
+TEST_CASE("special values have the documented JSON form") {
     check_value(std::numeric_limits<std::int64_t>::min());
     check_value(std::numeric_limits<std::uint64_t>::max());
     check_value(Tree{"a", {{"b", {{"c", {}}}}, {"d", {}}}});
@@ -191,7 +191,7 @@ TEST_CASE("special values have the JSON that the page says") {
     CHECK(show(std::make_optional(std::optional<bool>())) == "[null]");
 }
 
-TEST_CASE("what is no JSON is refused") {
+TEST_CASE("malformed JSON is rejected") {
     for (const char* text : {"",        "nul",         "01",          "-",       "1.",       "1e",         ".5",
                              "+1",      "[1,]",        "[1",          "{\"a\"}", "{a:1}",    "{\"a\":1,}", "\"a",
                              "\"\\x\"", "\"\\ud800\"", "\"\\udc00\"", "\"\n\"",  "\"\xff\"", "1 2",        "tru"})
@@ -199,7 +199,7 @@ TEST_CASE("what is no JSON is refused") {
     CHECK(!Json::parse(std::string(1'000'000, '[')));
 }
 
-TEST_CASE("JSON of another type is refused with its place") {
+TEST_CASE("JSON of the wrong type is rejected with its location") {
     CHECK(refusal_of("i8", "128") == "must be an int8_t, and not 128");
     CHECK(refusal_of("u64", "-1") == "must be a uint64_t, and not -1");
     CHECK(refusal_of("u64", "18446744073709551616") == "must be a uint64_t, and not 18446744073709551616");
@@ -213,7 +213,7 @@ TEST_CASE("JSON of another type is refused with its place") {
     CHECK(refusal_of("optional(optional(i8))", "1") == "must be null or an array of one, and not 1");
 }
 
-TEST_CASE("damaged bytes of any shape are refused or shown, without harm") {
+TEST_CASE("corrupt bytes of any schema are rejected or printed safely") {
     samples::Random random(samples::seed());
     const auto tree = typed::SchemaTree::parse(typed::shape_of<Everything>()).value();
     std::size_t shown = 0;

@@ -57,7 +57,7 @@ std::string key_of(std::uint64_t number) {
 
 } // namespace
 
-TEST_CASE("a store with bulk loads answers as a map does") {
+TEST_CASE("a store with bulk loads matches std::map") {
     const std::uint64_t seed = from_environment("KVILT_SEED", 1);
     INFO("KVILT_SEED=", seed);
     sim::DeterministicRandom random(seed);
@@ -121,7 +121,7 @@ TEST_CASE("a store with bulk loads answers as a map does") {
     CHECK(loads > 20);
 }
 
-TEST_CASE("pairs that come in order fill one file after the other, until a pair breaks the order") {
+TEST_CASE("sorted entries fill one file after another until an entry is out of order") {
     MemoryWorld world;
     auto store = One::open("store", {}, world.environment()).value();
     const auto files = [&] { // of the load
@@ -140,7 +140,7 @@ TEST_CASE("pairs that come in order fill one file after the other, until a pair 
     store.verify().value();
 }
 
-TEST_CASE("loads that overlap in time are committed in any order") {
+TEST_CASE("concurrent loads can commit in any order") {
     MemoryWorld world;
     auto store = One::open("store", small<One>(), world.environment()).value();
     BulkLoad first(store, {.memory_bytes_max = 1000});
@@ -160,7 +160,7 @@ TEST_CASE("loads that overlap in time are committed in any order") {
     CHECK(content_of(store).size() == 150);
 }
 
-TEST_CASE("a transaction conflicts with what was loaded since it began") {
+TEST_CASE("a transaction conflicts with data loaded since it began") {
     MemoryWorld world;
     auto store = One::open("store", {}, world.environment()).value();
     store.put("read", "old").value();
@@ -188,7 +188,7 @@ TEST_CASE("many small loads do not pile up") {
     CHECK(store.get(key_of(99)).value() == "99");
 }
 
-TEST_CASE("a batch is part of a bulk load, if it only puts") {
+TEST_CASE("a batch can be part of a bulk load if it contains only puts") {
     MemoryWorld world;
     auto store = One::open("store", {}, world.environment()).value();
     Batch batch;
@@ -208,7 +208,7 @@ TEST_CASE("a batch is part of a bulk load, if it only puts") {
     CHECK(store.get("a").value() == "1");
 }
 
-TEST_CASE("a scan finds what was loaded where it had found only erased keys") {
+TEST_CASE("a scan finds loaded keys in a range where it had seen only tombstones") {
     MemoryWorld world;
     auto store = One::open("store", small<One>(), world.environment()).value();
     for (std::uint64_t n = 0; n < 600; ++n) store.put(key_of(n), "old").value();
@@ -220,7 +220,7 @@ TEST_CASE("a scan finds what was loaded where it had found only erased keys") {
     CHECK(content_of(store).size() == 101);
 }
 
-TEST_CASE("a crash leaves a whole bulk load or nothing of it") {
+TEST_CASE("a bulk load is atomic across a crash") {
     const auto before = [](auto& store) {
         for (std::uint64_t n = 0; n < 60; n += 2) store.put(key_of(n), "old").value();
         store.sync().value();
@@ -264,7 +264,7 @@ TEST_CASE("a crash leaves a whole bulk load or nothing of it") {
     CHECK(crashes.points() > 50);
 }
 
-TEST_CASE("if any call fails, the store is as before the bulk load or has all of it") {
+TEST_CASE("a bulk load is atomic under any I/O fault") {
     std::uint64_t faults = 0;
     for (std::size_t kind = 0; kind < call_kind_count; ++kind)
         for (std::uint64_t call = 1;; ++call) {
@@ -306,7 +306,7 @@ TEST_CASE("if any call fails, the store is as before the bulk load or has all of
     CHECK(faults > 30);
 }
 
-TEST_CASE("a bulk load that runs out of memory is there if commit() says so, and otherwise never appears") {
+TEST_CASE("a bulk load that runs out of memory is visible if and only if commit() succeeds") {
     int calls = 0;
     for (int at = 1; calls >= at - 1; ++at) {
         CAPTURE(at);
@@ -336,7 +336,7 @@ TEST_CASE("a bulk load that runs out of memory is there if commit() says so, and
     CHECK(calls > 40);
 }
 
-TEST_CASE("on a full device a bulk load fails, and leaves no files") {
+TEST_CASE("on a full disk a bulk load fails and leaves no files") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store = One::open("store", {}, world.environment()).value();
     store.put("a", "old").value();
@@ -356,7 +356,7 @@ TEST_CASE("on a full device a bulk load fails, and leaves no files") {
     CHECK(content_of(store) == Content{{"a", "old"}});
 }
 
-TEST_CASE("rows of maps and tables are loaded, and each shard gets its own") {
+TEST_CASE("map and table rows are loaded into the right shards") {
     using Readings = Table<Reading, ReadingKey>;
     using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
     MemoryWorld world;
@@ -394,7 +394,7 @@ TEST_CASE("rows of maps and tables are loaded, and each shard gets its own") {
     CHECK(indexed.by<&Reading::celsius>(20.0).count().value() == 300);
 }
 
-TEST_CASE("a table with indexes is loaded with all entries, if it has no rows") {
+TEST_CASE("an empty indexed table is loaded with all its index entries") {
     MemoryWorld world;
     auto store = One::open("store", small<One>(), world.environment()).value();
     const auto readings = Indexed::open(store, "readings").value();
@@ -423,7 +423,7 @@ TEST_CASE("a table with indexes is loaded with all entries, if it has no rows") 
     CHECK(writable.put({.sensor = "new", .second = 50}).error() == Errc::exists);
 }
 
-TEST_CASE("a large load in order, whose files threads write behind it, is whole or fails") {
+TEST_CASE("a large sorted load whose files are written by background threads is atomic") {
     const std::string value(64'000, 'v');
     ThreadExecutor threads;
     std::uint64_t faults = 0;
@@ -449,7 +449,7 @@ TEST_CASE("a large load in order, whose files threads write behind it, is whole 
     CHECK(faults > 8);
 }
 
-TEST_CASE("writers and readers go on beside bulk loads, and see each as a whole") {
+TEST_CASE("readers and writers continue during bulk loads and see each load atomically") {
     constexpr std::uint64_t keys = 300;
     constexpr int loads = 30;
     MemoryWorld world;
@@ -493,7 +493,7 @@ TEST_CASE("writers and readers go on beside bulk loads, and see each as a whole"
         REQUIRE(store.get("w" + std::to_string(n % 500)).value() == std::to_string(n));
 }
 
-TEST_CASE("a bulk load fails for good after put() has thrown") {
+TEST_CASE("a bulk load fails permanently after put() throws") {
     int thrown = 0;
     for (int at = 1; at <= 12; ++at) {
         CAPTURE(at);

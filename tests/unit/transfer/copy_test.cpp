@@ -109,7 +109,7 @@ struct MachineFailed {};
 
 } // namespace
 
-TEST_CASE("a copy has all pairs, maps, tables and deadlines, and goes to an empty store only") {
+TEST_CASE("a copy includes all collections and TTLs and requires an empty target") {
     MemoryWorld world;
     auto old = open<Old>(world, "old");
     Program program(old, seed());
@@ -130,7 +130,7 @@ TEST_CASE("a copy has all pairs, maps, tables and deadlines, and goes to an empt
     CHECK(LiveCopy(old, other).catch_up().error() == Errc::exists);
 }
 
-TEST_CASE("a live copy is equal at the end, whatever is written meanwhile and whichever machine fails") {
+TEST_CASE("a live copy converges despite concurrent writes and a failure of either machine") {
     for (std::uint64_t run = 0; run < 12; ++run) {
         const std::uint64_t run_seed = mix(seed(), run);
         CAPTURE(run);

@@ -205,7 +205,7 @@ void move_busy_store(From& from, To& to) {
 
 } // namespace
 
-TEST_CASE("a store that threads write to is moved without a change feed, although calls fail") {
+TEST_CASE("a store migrates without a change feed despite concurrent writes and failing calls") {
     Remote remote = Remote::open().value();
     Remote other = Remote::open().value();
     Sorted sorted;
@@ -216,7 +216,7 @@ TEST_CASE("a store that threads write to is moved without a change feed, althoug
     move_busy_store(sorted, other);
 }
 
-TEST_CASE("writes of a key that overlap in any way leave both stores equal, also with the copier") {
+TEST_CASE("any interleaving of writes to a key and the copier leaves both stores equal") {
     Remote from = Remote::open().value();
     Remote to = Remote::open().value();
     for (int n = 0; n < 500; ++n) from.put("old" + std::to_string(n), "1").value();
@@ -240,7 +240,7 @@ TEST_CASE("writes of a key that overlap in any way leave both stores equal, also
     for (std::uint64_t n = 0; n < 300; ++n) check_equal_after([&] { write_something(both, mix(seed() + 1, n)); });
 }
 
-TEST_CASE("maps, tables and deadlines move with the pairs, also to a ring and from one") {
+TEST_CASE("collections and TTLs migrate with the entries even to and from a ring") {
     MemoryWorld world;
     Ring ring = open_ring(world);
     Remote remote = Remote::open().value();
@@ -289,7 +289,7 @@ TEST_CASE("maps, tables and deadlines move with the pairs, also to a ring and fr
     CHECK(Orders::open(back, "orders").value().get("eve", 9).value()->cents == 5);
 }
 
-TEST_CASE("whatever a process leaves that ends between two writes, the next copy makes the stores equal") {
+TEST_CASE("the next copy reconciles the stores after a process dies between two writes") {
     Remote remote = Remote::open().value();
     Sorted sorted;
     {
@@ -305,7 +305,7 @@ TEST_CASE("whatever a process leaves that ends between two writes, the next copy
     CHECK(content(sorted) == content(remote));
 }
 
-TEST_CASE("what another process could not write to the new store is copied after both have stopped") {
+TEST_CASE("writes that another process failed to mirror are copied after both have stopped") {
     Remote from = Remote::open().value();
     Remote to = Remote::open().value();
     auto both = write_to_both(from, to).value();
@@ -320,7 +320,7 @@ TEST_CASE("what another process could not write to the new store is copied after
     CHECK(content(to) == content(from));
 }
 
-TEST_CASE("a key that an exception has kept from the new store is not forgotten") {
+TEST_CASE("a key that an exception kept from reaching the new store is not forgotten") {
     Remote from = Remote::open().value();
     Remote to = Remote::open().value();
     auto both = write_to_both(from, to).value();
@@ -337,7 +337,7 @@ TEST_CASE("a key that an exception has kept from the new store is not forgotten"
     CHECK(content(to) == content(from));
 }
 
-TEST_CASE("handles of a ring, a remote store and a DualStore survive a move, and fail once a store is gone") {
+TEST_CASE("handles of rings and of remote or dual stores survive a move and fail once a store is gone") {
     MemoryWorld world;
     auto first = std::make_unique<Ring>(open_ring(world));
     auto remote = Remote::open().value();
@@ -372,7 +372,7 @@ TEST_CASE("handles of a ring, a remote store and a DualStore survive a move, and
     CHECK(error_of(orders.get("ann", 1)) == Errc::closed);
 }
 
-TEST_CASE("close() is refused while a DualStore copies, and in view() of a remote store") {
+TEST_CASE("close() is rejected during a DualStore copy and inside view() of a remote store") {
     MemoryWorld world;
     Ring ring = open_ring(world);
     auto remote = Remote::open().value();

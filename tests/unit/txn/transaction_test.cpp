@@ -45,7 +45,7 @@ std::string ids_in(Rows rows) {
 
 } // namespace
 
-TEST_CASE("a transaction reads and writes several maps and keys at one moment") {
+TEST_CASE("a transaction reads and writes several maps and keys atomically") {
     InMemory bank;
     const auto accounts = Map<std::string, Account>::open(bank, "accounts").value();
     auto log = Map<int, std::string>::open(bank, "log").value();
@@ -70,7 +70,7 @@ TEST_CASE("a transaction reads and writes several maps and keys at one moment") 
     CHECK(bank.get<long>("count").value() == 2);
 }
 
-TEST_CASE("a function runs again if what it has read was changed, and only then") {
+TEST_CASE("a transaction retries if and only if its read set changed") {
     InMemory store;
     auto map = Map<std::string, int>::open(store, "map").value();
     map.put("read", 1).value();
@@ -114,7 +114,7 @@ TEST_CASE("a function runs again if what it has read was changed, and only then"
     CHECK(runs_of([](auto&) {}, [&] { store.put("new", "").value(); }) == 1);
 }
 
-TEST_CASE("a transaction that never finds its reads unchanged gives up with its own error") {
+TEST_CASE("a transaction that always conflicts gives up with a distinct error") {
     InMemory store;
     int runs = 0;
     const auto result = transact(store,
@@ -134,7 +134,7 @@ TEST_CASE("a transaction that never finds its reads unchanged gives up with its 
     CHECK(!store.get("written").value());
 }
 
-TEST_CASE("an error, an exception or a refused key writes nothing") {
+TEST_CASE("a transaction that fails or throws writes nothing") {
     InMemory store;
     const auto map = Map<std::uint8_t, int>::open(store, "map").value();
     const auto failed = transact(store, [](auto& t) -> Result<void> {
@@ -166,7 +166,7 @@ TEST_CASE("an error, an exception or a refused key writes nothing") {
     CHECK(transact(store, [](auto&) {}).error() == Errc::closed);
 }
 
-TEST_CASE("what would not be part of the transaction is refused while its function runs") {
+TEST_CASE("operations that would bypass a running transaction are rejected") {
     const auto check = [](auto store) {
         auto map = Map<int, int>::open(store, "map").value();
         auto orders = Orders::open(store, "orders").value();
@@ -230,7 +230,7 @@ TEST_CASE("a batch is applied if all keys have the expected values") {
     CHECK(store.get("b").value() == "2");
 }
 
-TEST_CASE("a long transaction beside many writes succeeds if they change nothing that it has read") {
+TEST_CASE("a long transaction succeeds despite many concurrent writes outside its read set") {
     const auto check = [](auto store) {
         constexpr bool ordered = decltype(store)::template has<Capability::ordered_keys>;
         for (int n = 0; n < 100; ++n) store.put("read" + std::to_string(n), n).value();
@@ -265,7 +265,7 @@ TEST_CASE("a long transaction beside many writes succeeds if they change nothing
     check(SharedTree::open("tree", {.log = small}, world.environment()).value());
 }
 
-TEST_CASE("transactions over shards lose no update, and see each other whole") {
+TEST_CASE("cross-shard transactions lose no update and are atomic to each other") {
     World world;
     auto bank = world.open<MergedTrees>({.partition = {.shards = 4}});
     constexpr int accounts = 8;
@@ -294,7 +294,7 @@ TEST_CASE("transactions over shards lose no update, and see each other whole") {
     CHECK(wrong == 0);
 }
 
-TEST_CASE("tables have transactions, also over shards without a common order") {
+TEST_CASE("tables support transactions even across unordered shards") {
     const auto check = [](auto store) {
         auto orders = Orders::open(store, "orders").value();
         for (const int id : {1, 3, 5}) orders.put({"ann", id, "open", 10}).value();
@@ -320,7 +320,7 @@ TEST_CASE("tables have transactions, also over shards without a common order") {
     check(world.open<HashedTrees>({.partition = {.shards = 3}}));
 }
 
-TEST_CASE("random reads, scans and writes in transactions are those of a std::map") {
+TEST_CASE("random operations in transactions match std::map") {
     const auto check = [](auto store) {
         sim::DeterministicRandom random(1);
         std::map<int, int> stored;
@@ -378,7 +378,7 @@ TEST_CASE("random reads, scans and writes in transactions are those of a std::ma
     check(world.open<MergedTrees>({.partition = {.shards = 3}}));
 }
 
-TEST_CASE("a function aborts with an error of its own, and the caller gets it back") {
+TEST_CASE("a transaction function can abort with its own error and the caller receives it") {
     enum class Refusal { no_funds };
     InMemory store;
     const auto pay = [&](bool covered) {
@@ -471,7 +471,7 @@ using Sessions = Table<Session, PrimaryKey<&Session::id>, kvilt::Index<&Session:
 
 } // namespace
 
-TEST_CASE("a transaction commits although another thread keeps changing what it reads") {
+TEST_CASE("a transaction commits even if another thread keeps changing its read set") {
     World world;
     auto store = world.open<MergedTrees>({.partition = {.shards = 4}});
     Batch batch;
@@ -479,7 +479,7 @@ TEST_CASE("a transaction commits although another thread keeps changing what it 
     store.apply(batch).value();
     bool batches = false;
     SUBCASE("by puts") {}
-    SUBCASE("by batches over shards") { batches = true; }
+    SUBCASE("by cross-shard batches") { batches = true; }
     const BusyWriter writer([&] { (batches ? store.apply(batch) : store.put(kvilt::key<int>(3), 0)).value(); });
     const auto add_up = [&](auto& t) {
         int count = 0;
@@ -509,7 +509,7 @@ TEST_CASE("a function that waits for another writer neither deadlocks nor overwr
     CHECK(store.get<int>("count").value() == 14);
 }
 
-TEST_CASE("waiting for a lease to run out does not count as work, from which the next lease is computed") {
+TEST_CASE("time spent waiting for a lease to expire does not lengthen the next lease") {
     constexpr std::chrono::milliseconds lease(20);
     engine::WriteGate<threads::Many> gate;
     const auto begin = engine::LeaseClock::now();
@@ -546,7 +546,7 @@ struct InterruptedEngine : engine::Engine<TreePolicies> {
 
 } // namespace
 
-TEST_CASE("a commit finishes although flushes keep freeing the log that it validates against") {
+TEST_CASE("a commit finishes even if flushes keep freeing the log it validates against") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     const auto options = detail::engine_options<SharedTree::Composition, TreePolicies>({});
     auto recovery = engine::Recovery<TreePolicies>::begin(options, "store", world.environment()).value();
@@ -562,7 +562,7 @@ TEST_CASE("a commit finishes although flushes keep freeing the log that it valid
         return attempt.commit(batch, reads, {}).value();
     };
     int lookups = 0;
-    SUBCASE("it succeeds by holding back the other thread that flushes") {
+    SUBCASE("it succeeds by holding back the flushing thread") {
         const BusyWriter writer([&] { node->write_and_free_log(); });
         node->interrupt = [&] { writer.await_write(); };
         bool committed = false;
@@ -578,7 +578,7 @@ TEST_CASE("a commit finishes although flushes keep freeing the log that it valid
     }
 }
 
-TEST_CASE("a transaction commits although one of the rows that it scans expires during every attempt") {
+TEST_CASE("a transaction commits even if a scanned row expires during every attempt") {
     ManualClock clock;
     Expiring store({.conflict = {.clock = &clock}});
     for (int key = 1; key <= 100; ++key)
@@ -615,7 +615,7 @@ TEST_CASE("a row that expires during a transaction keeps its index entries until
     CHECK(sessions.verify().value() == 0);
 }
 
-TEST_CASE("verify() within a transaction over shards counts each written row once") {
+TEST_CASE("verify() within a transaction across shards counts each written row once") {
     World world;
     auto store = world.open<MergedTrees>({.partition = {.shards = 4}});
     auto sessions = Sessions::open(store, "sessions").value();
@@ -630,7 +630,7 @@ TEST_CASE("verify() within a transaction over shards counts each written row onc
     CHECK(sessions.verify().value() == 0);
 }
 
-TEST_CASE("clear() over shards finds an entry that moves between them") {
+TEST_CASE("clear() across shards finds an entry that moves between them") {
     World world;
     auto store = world.open<MergedTrees>({.partition = {.shards = 16}});
     auto jobs = Map<int, int>::open(store, "jobs").value();
@@ -653,7 +653,7 @@ TEST_CASE("clear() over shards finds an entry that moves between them") {
 
 // ---- large transactions
 
-TEST_CASE("a read set does not grow when the same keys are read again and again") {
+TEST_CASE("a read set does not grow when the same keys are read repeatedly") {
     engine::ReadSet reads;
     reads.add("first");
     for (int n = 0; n < 20'000; ++n) reads.add(std::to_string(n % 10));
@@ -702,7 +702,7 @@ struct CountingNode {
 
 } // namespace
 
-TEST_CASE("taking the entries of a queue within a transaction has constant cost for each") {
+TEST_CASE("each queue pop within a transaction has constant cost") {
     constexpr std::size_t entries = 1'000;
     InMemory store;
     for (std::size_t n = 0; n < entries; ++n) store.put(kvilt::key<std::size_t>(n), "").value();
@@ -776,7 +776,7 @@ TEST_CASE("the read set of a cursor covers exactly the keys that its steps have 
     }
 }
 
-TEST_CASE("the cursors of a transaction follow the laws") {
+TEST_CASE("the cursors of a transaction satisfy the laws") {
     const auto check = [](auto store) {
         laws::CursorTest test{.seed = from_environment("KVILT_SEED", 1)};
         for (const std::string& key : laws::cursor_test_keys())
@@ -788,7 +788,7 @@ TEST_CASE("the cursors of a transaction follow the laws") {
     check(world.open<MergedTrees>({.partition = {.shards = 3}}));
 }
 
-TEST_CASE("scans that skip what a transaction has erased are those of a std::map") {
+TEST_CASE("scans that skip a transaction's own erases match std::map") {
     const std::uint64_t seed = from_environment("KVILT_SEED", 1);
     INFO("KVILT_SEED=", seed);
     const auto check = [&](auto store) {

@@ -23,7 +23,7 @@ std::string example() {
 
 } // namespace
 
-TEST_CASE("a packet is read as it was written") {
+TEST_CASE("a gossip packet round-trips") {
     const std::string bytes = example();
     CHECK(bytes.size() == 17);
     const auto packet = read_gossip_packet(bytes, ring, self).value();
@@ -39,7 +39,7 @@ TEST_CASE("a packet is read as it was written") {
     CHECK(packet.updates[1].state == PeerState{0, PeerStatus::alive});
 }
 
-TEST_CASE("a list of 1,000 nodes that nobody has suspected takes 11 bytes") {
+TEST_CASE("a list of a thousand never-suspected nodes takes 11 bytes") {
     GossipWriter writer({.kind = GossipKind::members, .from = {1}}, 500);
     writer.begin_members({0});
     CHECK(writer.add_run(1'000, {0, PeerStatus::alive}));
@@ -48,7 +48,7 @@ TEST_CASE("a list of 1,000 nodes that nobody has suspected takes 11 bytes") {
     CHECK(read_gossip_packet(bytes, ring, self).value().updates.size() == 1'000);
 }
 
-TEST_CASE("a packet with a damaged byte, of another ring or for another node is refused") {
+TEST_CASE("a packet that is corrupt or meant for another ring or node is rejected") {
     const std::string bytes = example();
     CHECK(!read_gossip_packet(bytes, ring + 1, self));
     CHECK(!read_gossip_packet(bytes, ring, NodeId{4}));
@@ -61,7 +61,7 @@ TEST_CASE("a packet with a damaged byte, of another ring or for another node is 
         CHECK(!read_gossip_packet(Bytes(bytes).substr(0, length), ring, self));
 }
 
-TEST_CASE("any bytes with a correct checksum leave a node that works") {
+TEST_CASE("arbitrary bytes with a valid checksum do not break a node") {
     const std::uint64_t seed = from_environment("KVILT_SEED", 1);
     MESSAGE("KVILT_SEED=" << seed);
     GossipRandom random(seed);

@@ -33,7 +33,7 @@ struct DetectorFixture {
 
 } // namespace
 
-TEST_CASE("phi is the likelihood of a pause if intervals have a normal distribution") {
+TEST_CASE("phi measures how unlikely a pause is under normally distributed intervals") {
     DetectorFixture fixture({.deviation_min = 1ms});
     fixture.hear(50, 10'000);
     CHECK(fixture.detector.phi(other) < 1e-6);
@@ -67,7 +67,7 @@ TEST_CASE("before the first heartbeat a node is suspected after the expected int
     CHECK(fixture.detector.suspects(other));
 }
 
-TEST_CASE("irregular nodes are suspected later, and only the last intervals count") {
+TEST_CASE("nodes with irregular heartbeats are suspected later and only recent intervals count") {
     DetectorFixture fixture({.phi_max = 20, .intervals_max = 16, .interval = 10ms, .deviation_min = 1ms});
     sim::DeterministicRandom random(1);
     for (int n = 0; n < 200; ++n) fixture.hear(1, 5'000 + random.below(10'000));

@@ -69,7 +69,7 @@ PeerUpdate update_of(NodeId node, std::uint64_t incarnation, PeerStatus status, 
 
 } // namespace
 
-TEST_CASE("a node believes the same whatever the order is in which it hears about another one") {
+TEST_CASE("a node's view of a peer does not depend on the order of updates") {
     std::vector<PeerUpdate> updates;
     for (std::uint64_t incarnation = 0; incarnation < 2; ++incarnation)
         for (const auto status : {PeerStatus::alive, PeerStatus::suspect, PeerStatus::dead})
@@ -86,7 +86,7 @@ TEST_CASE("a node believes the same whatever the order is in which it hears abou
     } while (std::next_permutation(order.begin(), order.end()));
 }
 
-TEST_CASE("a node that hears that it is suspect or dead refutes it by a higher incarnation") {
+TEST_CASE("a node refutes being suspect or dead with a higher incarnation") {
     OneNode node(3);
     for (const auto status : {PeerStatus::suspect, PeerStatus::dead, PeerStatus::left}) {
         const std::uint64_t before = node.incarnation();
@@ -106,7 +106,7 @@ TEST_CASE("a node that hears that it is suspect or dead refutes it by a higher i
     CHECK(ack.updates.at(0).state == node.protocol.state(self));
 }
 
-TEST_CASE("a node that does not answer is suspected, then dead, and a late answer of its own revives it") {
+TEST_CASE("an unresponsive node goes from suspect to dead and is revived by its own late reply") {
     OneNode node(2);
     const std::uint64_t pinged_us = (node.next_ping(), node.now_us);
     node.run_until(pinged_us + second - 1);
@@ -127,7 +127,7 @@ TEST_CASE("a node that does not answer is suspected, then dead, and a late answe
     CHECK(node.output.changes.size() == 3);
 }
 
-TEST_CASE("an ack that comes through another node prevents a suspicion, and the ack of another probe does not") {
+TEST_CASE("an indirect ack prevents suspicion but the ack of a different probe does not") {
     for (const bool right : {false, true}) {
         OneNode node(6);
         const auto [pinged, ping] = node.next_ping();
@@ -146,7 +146,7 @@ TEST_CASE("an ack that comes through another node prevents a suspicion, and the 
     }
 }
 
-TEST_CASE("a node probes for another one, and sends on the ack or says that it has none") {
+TEST_CASE("a node probes on behalf of a peer and forwards the ack or sends a nack") {
     OneNode node(4);
     const auto ask = [&] {
         GossipWriter request({.kind = GossipKind::ping_request, .from = target, .number = 77, .target = NodeId{2}},
@@ -173,7 +173,7 @@ TEST_CASE("a node probes for another one, and sends on the ack or says that it h
     CHECK(nacks == 1);
 }
 
-TEST_CASE("a node probes more slowly if not even its helpers answer, because then the fault is its own") {
+TEST_CASE("a node slows its probes when even its helpers are silent because the fault is likely local") {
     for (const std::size_t nacks : {0u, 3u}) {
         OneNode node(6);
         const GossipHeader ping = node.next_ping().second;
@@ -189,7 +189,7 @@ TEST_CASE("a node probes more slowly if not even its helpers answer, because the
     }
 }
 
-TEST_CASE("the more nodes suspect another one, the earlier it is declared dead") {
+TEST_CASE("the more nodes suspect a peer the sooner it is declared dead") {
     const SwimOptions options;
     CHECK(log10_thousandths(1) == 0);
     CHECK(log10_thousandths(2) == 301);
@@ -212,7 +212,7 @@ TEST_CASE("the more nodes suspect another one, the earlier it is declared dead")
     CHECK(seconds_until_death({2, 3, 4}) == 8'000);
 }
 
-TEST_CASE("a node that was paused blames no other node for what it did not hear") {
+TEST_CASE("a paused node does not suspect peers for messages it missed") {
     OneNode node(2);
     node.next_ping();
     node.run_until(node.now_us + 2 * second);
@@ -225,7 +225,7 @@ TEST_CASE("a node that was paused blames no other node for what it did not hear"
     CHECK(node.status(target) == PeerStatus::dead);
 }
 
-TEST_CASE("each node is probed in every round, and a new one in the present round") {
+TEST_CASE("every node is probed once per round and a new node in the current round") {
     GossipRandom random(3);
     PeerOrder order;
     constexpr std::uint32_t nodes = 50;
@@ -255,7 +255,7 @@ TEST_CASE("each node is probed in every round, and a new one in the present roun
     CHECK(order.draw(9, random, [](NodeId node) { return node.number < 5; }).size() == 5);
 }
 
-TEST_CASE("an update is sent a limited number of times, new ones first, in packets of limited size") {
+TEST_CASE("updates are retransmitted a bounded number of times and newest first in bounded packets") {
     const SwimOptions options;
     CHECK(options.transmissions_of(3) == 3);
     CHECK(options.transmissions_of(999) == 12);
@@ -283,7 +283,7 @@ TEST_CASE("an update is sent a limited number of times, new ones first, in packe
     for (const auto& [node, times] : sent) CHECK(times == 7);
 }
 
-TEST_CASE("who has the newest version of the ring's data is known from any of its packets") {
+TEST_CASE("every packet reveals whether its sender has the latest version of the ring's data") {
     OneNode node(3);
     CHECK(node.protocol.newest().node == no_node);
     const auto hear_version = [&](NodeId from, std::uint64_t version) {
@@ -305,7 +305,7 @@ TEST_CASE("who has the newest version of the ring's data is known from any of it
     CHECK(node.protocol.newest().version == 5);
 }
 
-TEST_CASE("a node that leaves says so, and one that was removed is not asked any more") {
+TEST_CASE("a leaving node announces it and a removed node is no longer probed") {
     OneNode node(3);
     node.hear_news(target, update_of(target, 0, PeerStatus::left));
     CHECK(node.status(target) == PeerStatus::left);
@@ -323,7 +323,7 @@ TEST_CASE("a node that leaves says so, and one that was removed is not asked any
     CHECK(!leaving.protocol.has_news());
 }
 
-TEST_CASE("a coordinator avoids nodes that are suspect, dead or have left") {
+TEST_CASE("a coordinator avoids nodes that gossip does not consider alive") {
     Swim<threads::Many> detector(self, {}, 1, 0);
     const std::vector<NodeId> contacts{target};
     detector.use([&](SwimProtocol& protocol) { protocol.join(contacts, 0); });

@@ -104,7 +104,7 @@ private:
 
 } // namespace
 
-TEST_CASE("single keys are linearizable despite restarts, crashes and network faults between requests") {
+TEST_CASE("single keys are linearizable despite node and network faults between requests") {
     const std::uint64_t chosen = from_environment("KVILT_SEED", 0);
     const std::uint64_t first = chosen == 0 ? 1 : chosen;
     const std::uint64_t seeds = chosen == 0 ? shortened(100) : 1;

@@ -152,7 +152,7 @@ TEST_CASE("the common prefix of two replicas is computed from their terms") {
     CHECK(a.text() == std::string("\1\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0", 16));
 }
 
-TEST_CASE("a vote survives power loss, and is not given twice in a term") {
+TEST_CASE("a vote survives power loss and is cast only once per term") {
     TestReplica replica(0);
     CHECK(replica->vote({3, NodeId{1}}, {}).value().done);
     replica.lose_power();
@@ -173,7 +173,7 @@ TEST_CASE("a replica does not vote for a candidate that lacks some of its writes
     CHECK(!replica.status().is_leader);
 }
 
-TEST_CASE("a leader does not continue its old term after a restart, because it may have lost writes of it") {
+TEST_CASE("a restarted leader does not resume its old term because it may have lost writes from it") {
     TestReplica replica(0);
     replica.elect(1);
     replica.put("a", "1");
@@ -185,7 +185,7 @@ TEST_CASE("a leader does not continue its old term after a restart, because it m
     CHECK(replica.put("a", "2").at == Position{2, 3});
 }
 
-TEST_CASE("a follower accepts writes without gaps, ignores duplicates, and refuses writes of old terms") {
+TEST_CASE("a follower accepts only contiguous writes; it ignores duplicates and rejects old terms") {
     TestReplica leader(0);
     TestReplica follower(1);
     leader.elect(1);
@@ -207,7 +207,7 @@ TEST_CASE("a follower accepts writes without gaps, ignores duplicates, and refus
     CHECK(follower.get("a") == "3");
 }
 
-TEST_CASE("a crash loses a log position and its cells together, or neither") {
+TEST_CASE("a log position and its cells are atomic across a crash") {
     TestReplica leader(0);
     TestReplica follower(1);
     leader.elect(1);
@@ -227,7 +227,7 @@ TEST_CASE("a crash loses a log position and its cells together, or neither") {
     CHECK(follower.status().position == (has ? made.at : made.before));
 }
 
-TEST_CASE("writes that only an old leader has are replaced by the new leader's, also by older ones, or removed") {
+TEST_CASE("writes held only by an old leader are removed or replaced by the new leader's even if those are older") {
     TestReplica old_leader(0);
     TestReplica leader(1);
     old_leader.elect(1);
@@ -283,7 +283,7 @@ TEST_CASE("a late catch-up message does not move a follower back") {
     CHECK(follower.status().position == now.position);
 }
 
-TEST_CASE("a replica with gaps can become leader, and its writes out of order become part of its own term") {
+TEST_CASE("a replica with gaps can become leader and adopts its out-of-order writes into its own term") {
     TestReplica leader(0, 1);
     TestReplica incomplete(1);
     TestReplica third(2);

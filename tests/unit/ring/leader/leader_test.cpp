@@ -43,7 +43,7 @@ NodeId first_leader(S& store, const std::string& of) {
 
 } // namespace
 
-TEST_CASE("without faults a write is on all three replicas, and it survives closing") {
+TEST_CASE("without faults a write reaches all three replicas and survives a close") {
     MemoryWorld world;
     {
         auto store = open<Leaders>(world);
@@ -79,7 +79,7 @@ TEST_CASE("a scan returns the leaders' data in order") {
     CHECK(seen == std::vector<std::string>(expected.rbegin(), expected.rend()));
 }
 
-TEST_CASE("when a leader stops or crashes, another replica leads and has all acknowledged writes") {
+TEST_CASE("when a leader stops or crashes another replica takes over with all acknowledged writes") {
     for (const bool orderly : {true, false}) {
         MemoryWorld world;
         auto store = open<Leaders>(world);
@@ -96,7 +96,7 @@ TEST_CASE("when a leader stops or crashes, another replica leads and has all ack
     }
 }
 
-TEST_CASE("with two of three replicas down, reads and writes are refused and have no effect") {
+TEST_CASE("reads and writes are rejected without effect when two of three replicas are down") {
     MemoryWorld world;
     auto store = open<Leaders>(world);
     store.put("k", "old").value();
@@ -111,7 +111,7 @@ TEST_CASE("with two of three replicas down, reads and writes are refused and hav
     CHECK(store.get("k").value() == "old");
 }
 
-TEST_CASE("an isolated leader acknowledges nothing, and becomes a follower after the network heals") {
+TEST_CASE("an isolated leader acknowledges nothing and becomes a follower after the network heals") {
     MemoryWorld world;
     auto store = open<Leaders>(world);
     store.put("k", "old").value();
@@ -154,7 +154,7 @@ TEST_CASE("writes that only an isolated old leader accepted are lost when a majo
     CHECK(store.get(k).value() == "together");
 }
 
-TEST_CASE("a dead leader can lose acknowledged writes with Ack::async, but not with Ack::majority and Ack::all") {
+TEST_CASE("a dead leader can lose acknowledged writes with Ack::async but not with Ack::majority and Ack::all") {
     const auto survives = [](Ack ack) {
         MemoryWorld world;
         auto store = open<Leaders>(world, ack);
@@ -176,7 +176,7 @@ TEST_CASE("a dead leader can lose acknowledged writes with Ack::async, but not w
     CHECK(survives(Ack::all) == std::pair(false, false));
 }
 
-TEST_CASE("with Ack::all a write needs every replica, and is refused while one is down") {
+TEST_CASE("with Ack::all a write needs every replica and is rejected while one is down") {
     MemoryWorld world;
     auto store = open<Leaders>(world, Ack::all);
     CHECK(store.put("k", "v").value().replicas == 3);
@@ -186,7 +186,7 @@ TEST_CASE("with Ack::all a write needs every replica, and is refused while one i
     CHECK(store.put("k", "w", {.level = ConsistencyLevel::quorum}).value().replicas == 2);
 }
 
-TEST_CASE("with two replicas the follower becomes leader by votes of all nodes") {
+TEST_CASE("with two replicas all nodes vote to promote the follower") {
     MemoryWorld world;
     auto store = open<LeaderPair>(world, Ack::async, 3);
     put_all(store, 0, 100);
@@ -228,7 +228,7 @@ TEST_CASE("a voter that has lost its disk does not vote twice in one term") {
         CHECK(store.via(replica).get("k", {.level = ConsistencyLevel::one}).value() == "newest");
 }
 
-TEST_CASE("of several writes with the same expected version one succeeds, and the others get a conflict") {
+TEST_CASE("one of several writes with the same expected version succeeds and the others get a conflict") {
     MemoryWorld world;
     auto store = open<Versioned>(world);
     store.put("counter", "0").value();
@@ -259,7 +259,7 @@ TEST_CASE("of several writes with the same expected version one succeeds, and th
     CHECK(store.get("counter").value() == "anew");
 }
 
-TEST_CASE("a tombstone is removed when all replicas have it, and the value never returns") {
+TEST_CASE("a tombstone is purged once all replicas have it and the value never reappears") {
     MemoryWorld world;
     auto store = open<Leaders>(world);
     put_all(store, 0, 50);
@@ -274,7 +274,7 @@ TEST_CASE("a tombstone is removed when all replicas have it, and the value never
             CHECK(store.via(replica).get(key(i), {.level = ConsistencyLevel::one}).value() == std::nullopt);
 }
 
-TEST_CASE("a node that lost its disk gets all data from the leaders, and can lead again") {
+TEST_CASE("a node that lost its disk gets all data from the leaders and can lead again") {
     MemoryWorld world;
     auto store = open<Leaders>(world);
     put_all(store, 0, 200);
@@ -319,7 +319,7 @@ TEST_CASE("a get does not wait for the device sync of a concurrent put") {
     CHECK(store.get(key(beside)).value() == value(1));
 }
 
-TEST_CASE("with conflict::Version, a write to a map or table needs the context of the current value") {
+TEST_CASE("conflict::Version requires the current context for writes to maps and tables") {
     MemoryWorld world;
     auto store = open<Versioned>(world);
     auto carts = Map<int, std::string>::open(store, "carts").value();

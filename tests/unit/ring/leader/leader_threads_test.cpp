@@ -14,7 +14,7 @@
 
 using namespace kvilt;
 
-TEST_CASE("threads write and read while leaders change, and no acknowledged write is missing in the end") {
+TEST_CASE("no acknowledged write is lost when threads read and write during leader changes") {
     MemoryWorld world;
     auto store =
         ring::Leaders::open("ring",

@@ -119,7 +119,7 @@ struct FullRing {
 
 } // namespace
 
-TEST_CASE("a disk that dies while its node runs can be replaced, and the ring fills the new one") {
+TEST_CASE("a disk that fails under a running node can be replaced and is refilled") {
     const MaintainOptions options{.rebuild_after = 10min};
     MemoryWorld world;
     Careful store = open(world);
@@ -135,7 +135,7 @@ TEST_CASE("a disk that dies while its node runs can be replaced, and the ring fi
     check_all(store);
 }
 
-TEST_CASE("files that are removed while their node runs are not replaced without a request") {
+TEST_CASE("files deleted under a running node are not rebuilt automatically") {
     MemoryWorld world;
     Careful store = open(world);
     put_all(store);
@@ -146,7 +146,7 @@ TEST_CASE("files that are removed while their node runs are not replaced without
     check_all(store);
 }
 
-TEST_CASE("health() counts the writes that a node could not store, and maintain() brings them") {
+TEST_CASE("health() counts the writes a node could not store and maintain() delivers them") {
     const auto writes_are_missing = [](Careful& store) {
         return problems(store).find("node 1 failed to store ") != std::string::npos;
     };
@@ -167,7 +167,7 @@ TEST_CASE("health() counts the writes that a node could not store, and maintain(
     check_all(store);
 }
 
-TEST_CASE("a node whose disk nobody replaces leaves the ring, and others get its replicas") {
+TEST_CASE("a node whose disk is never replaced leaves the ring and its replicas move elsewhere") {
     MemoryWorld world;
     Careful store = open(world);
     put_all(store);
@@ -185,7 +185,7 @@ TEST_CASE("a node whose disk nobody replaces leaves the ring, and others get its
     check_all(store);
 }
 
-TEST_CASE("a node with blocks that its disk cannot read any more is rebuilt") {
+TEST_CASE("a node with unreadable blocks is rebuilt") {
     const auto fail = [](MemoryWorld& world) {
         world.inject({.kind = CallKind::read, .for_ever = true, .path = "node-1/table-"});
     };
@@ -215,7 +215,7 @@ TEST_CASE("a node with blocks that its disk cannot read any more is rebuilt") {
     }
 }
 
-TEST_CASE("close() does not wait for a rebuild, which goes on when the ring is opened again") {
+TEST_CASE("close() does not wait for a rebuild and the rebuild resumes on reopen") {
     MemoryWorld world;
     Environment environment = world.environment();
     environment.executor = Environment::system().executor;
@@ -242,7 +242,7 @@ TEST_CASE("close() does not wait for a rebuild, which goes on when the ring is o
     check_all(store);
 }
 
-TEST_CASE("a node is replaced in a time that grows with the data, and not with the number of other nodes") {
+TEST_CASE("the time to replace a node grows with the data and not with the number of nodes") {
     constexpr Duration sync_time = 12ms;
     MemoryWorld world;
     Careful store = open(world, 20);
@@ -259,10 +259,10 @@ TEST_CASE("a node is replaced in a time that grows with the data, and not with t
     world.on_call({});
 }
 
-TEST_CASE("a ring whose disks are full moves to larger ones, and then accepts writes again") {
+TEST_CASE("a ring whose disks are full moves to larger ones and then accepts writes again") {
     FullRing full;
     CHECK(problems(*full.store).contains("node 0 is rejecting writes because its disk is full"));
-    SUBCASE("at once") {}
+    SUBCASE("immediately") {}
     SUBCASE("after a restart without close()") { full.open(); }
     SUBCASE("after a clean restart") {
         full.store->close().value();
@@ -279,7 +279,7 @@ TEST_CASE("a ring whose disks are full moves to larger ones, and then accepts wr
     CHECK(problems(*full.store) == "");
 }
 
-TEST_CASE("restarts do not use up the reserve of a full ring") {
+TEST_CASE("restarts do not consume the reserved space of a full ring") {
     for (const std::size_t memtable_bytes : {64_MiB, 64_KiB})
         for (const bool closes : {false, true}) {
             CAPTURE(memtable_bytes);
@@ -307,7 +307,7 @@ TEST_CASE("a ring of three nodes stays below 1 MiB if short-lived processes only
     }
 }
 
-TEST_CASE("a ring opens although the overdue compaction of a node meets damage, and rebuilds the node") {
+TEST_CASE("a ring opens and rebuilds a node whose overdue compaction hits corruption") {
     MemoryWorld world;
     {
         Careful store = open(world, 3);

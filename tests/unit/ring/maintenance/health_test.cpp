@@ -38,7 +38,7 @@ bool has(const std::string& text, const std::string& part) {
 
 } // namespace
 
-TEST_CASE("a ring without problems is healthy, also after it was closed and opened") {
+TEST_CASE("a ring without problems is healthy before and after a reopen") {
     MemoryWorld world;
     {
         auto store = open(world);
@@ -57,7 +57,7 @@ TEST_CASE("a ring without problems is healthy, also after it was closed and open
     CHECK(kinds(not_closed).empty());
 }
 
-TEST_CASE("health() says which node is down, for how long, and what it makes others keep") {
+TEST_CASE("health() reports a down node with its downtime and the data held for it") {
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 100);
@@ -78,7 +78,7 @@ TEST_CASE("health() says which node is down, for how long, and what it makes oth
     CHECK(kinds(store).empty());
 }
 
-TEST_CASE("health() says how many shards a lost disk concerns") {
+TEST_CASE("health() reports how many shards a lost disk affects") {
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 100);
@@ -93,7 +93,7 @@ TEST_CASE("health() says how many shards a lost disk concerns") {
     CHECK(kinds(store).empty());
 }
 
-TEST_CASE("health() names a node that accepts no writes, with the reason") {
+TEST_CASE("health() names a node that rejects writes and gives the reason") {
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 100);
@@ -107,7 +107,7 @@ TEST_CASE("health() names a node that accepts no writes, with the reason") {
     CHECK(kinds(store).empty());
 }
 
-TEST_CASE("health() names a node that has met damaged data, until its files were checked") {
+TEST_CASE("health() names a node that hit corruption until its files are scrubbed") {
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 2000);
@@ -123,7 +123,7 @@ TEST_CASE("health() names a node that has met damaged data, until its files were
     CHECK(kinds(store).empty());
 }
 
-TEST_CASE("a ring opens although a node cannot read its own records, and health() names the node") {
+TEST_CASE("a ring opens when a node cannot read its own metadata and health() names the node") {
     MemoryWorld world;
     {
         auto store = open(world);
@@ -141,7 +141,7 @@ TEST_CASE("a ring opens although a node cannot read its own records, and health(
     CHECK(kinds(store).empty());
 }
 
-TEST_CASE("health() names two nodes that are cut off from each other, and then what may differ") {
+TEST_CASE("health() names two partitioned nodes and then the replicas that may have diverged") {
     MemoryWorld world;
     auto store = open(world);
     store.cluster().cut(NodeId{1}, NodeId{4});
@@ -158,7 +158,7 @@ TEST_CASE("health() names two nodes that are cut off from each other, and then w
     CHECK(kinds(store).empty());
 }
 
-TEST_CASE("health() counts the writes for which a node had no room, until all nodes were compared") {
+TEST_CASE("health() counts writes that a full node missed until anti-entropy has covered all nodes") {
     MemoryWorld world;
     auto store = open(world, 0);
     put_all(store, 0, 100);
@@ -172,7 +172,7 @@ TEST_CASE("health() counts the writes for which a node had no room, until all no
     CHECK(kinds(store).empty());
 }
 
-TEST_CASE("health() doubts replicas after a power loss, until they were compared") {
+TEST_CASE("health() marks replicas dirty after power loss until anti-entropy has compared them") {
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 100);

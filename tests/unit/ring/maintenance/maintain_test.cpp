@@ -158,8 +158,8 @@ private:
 
 } // namespace
 
-TEST_CASE_TEMPLATE("with maintain() alone a ring becomes healthy again, and no acknowledged write is lost", Store,
-                   Strict, Leaders) {
+TEST_CASE_TEMPLATE("maintain() alone restores a ring to health without losing an acknowledged write", Store, Strict,
+                   Leaders) {
     const char* const given = std::getenv("KVILT_SEED");
     const std::uint64_t first = given == nullptr ? 1 : std::strtoull(given, nullptr, 10);
     for (std::uint64_t seed = first; seed < first + (given == nullptr ? 2 : 1); ++seed) {
@@ -168,7 +168,7 @@ TEST_CASE_TEMPLATE("with maintain() alone a ring becomes healthy again, and no a
     }
 }
 
-TEST_CASE("a node that has crashed starts again, but one that was stopped only if the operator wants it") {
+TEST_CASE("a crashed node restarts automatically but a stopped node only on request") {
     MemoryWorld world;
     auto store = Strict::open("ring", small<Strict>(), world.environment()).value();
     for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();
@@ -182,7 +182,7 @@ TEST_CASE("a node that has crashed starts again, but one that was stopped only i
     CHECK_FALSE(store.cluster().nodes()[3].is_up);
 }
 
-TEST_CASE("a lost disk is filled again only if the caller has said after which time") {
+TEST_CASE("a lost disk is rebuilt only if the caller has configured a delay") {
     MemoryWorld world;
     auto store = Strict::open("ring", small<Strict>(), world.environment()).value();
     for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();
@@ -201,7 +201,7 @@ TEST_CASE("a lost disk is filled again only if the caller has said after which t
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("maintain() divides long work, goes on where it was, and does nothing when nothing is due") {
+TEST_CASE("maintain() splits long work into resumable steps and does nothing when nothing is due") {
     MemoryWorld world;
     auto options = small<Strict>(3);
     options.replication.hint_bytes_max = 0;
@@ -229,7 +229,7 @@ TEST_CASE("maintain() divides long work, goes on where it was, and does nothing 
     CHECK(world.calls() == calls_before);
 }
 
-TEST_CASE("in a ring in memory, a crashed node gets its data from the others") {
+TEST_CASE("a crashed node of an in-memory ring recovers its data from its peers") {
     auto store = InMemory::open({.partition = {.nodes = 5}}).value();
     for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();
     store.cluster().crash(NodeId{1}).value();
@@ -241,7 +241,7 @@ TEST_CASE("in a ring in memory, a crashed node gets its data from the others") {
     for (int n = 0; n < 100; ++n) CHECK(store.get(key(n)).value() == value(n));
 }
 
-TEST_CASE("tombstones go when all replicas have them") {
+TEST_CASE("tombstones are purged once all replicas have them") {
     MemoryWorld world;
     auto store = Strict::open("ring", small<Strict>(), world.environment()).value();
     for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();

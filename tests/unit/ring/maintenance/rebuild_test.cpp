@@ -50,7 +50,7 @@ Store with_keys(MemoryWorld& world, std::size_t nodes) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("two lost disks can be rebuilt in any order, and no key with a remaining replica is lost", Store,
+TEST_CASE_TEMPLATE("two lost disks can be rebuilt in any order and no key with a remaining replica is lost", Store,
                    Slotted, LinearizableStore, Sloppy, Leaders) {
     for (const bool together : {false, true}) {
         MemoryWorld world;
@@ -81,7 +81,7 @@ TEST_CASE_TEMPLATE("two lost disks can be rebuilt in any order, and no key with 
     }
 }
 
-TEST_CASE_TEMPLATE("keys without a remaining replica are only given up if the operator requests it", Store, StrictPair,
+TEST_CASE_TEMPLATE("keys with no surviving replica are abandoned only at the operator's request", Store, StrictPair,
                    LeaderPair) {
     MemoryWorld world;
     auto store = with_keys<Store>(world, 4);
@@ -101,7 +101,7 @@ TEST_CASE_TEMPLATE("keys without a remaining replica are only given up if the op
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE_TEMPLATE("a lost disk that returns is accepted, unless its node was rebuilt meanwhile", Store, Slotted,
+TEST_CASE_TEMPLATE("a lost disk that returns is accepted unless its node was rebuilt meanwhile", Store, Slotted,
                    Leaders) {
     for (const bool rebuilt : {false, true}) {
         CAPTURE(rebuilt);
@@ -130,7 +130,7 @@ TEST_CASE_TEMPLATE("a lost disk that returns is accepted, unless its node was re
     }
 }
 
-TEST_CASE("a node that can still be started is not given up") {
+TEST_CASE("a node that can still start is not abandoned") {
     MemoryWorld world;
     auto store = with_keys<Slotted>(world, 5);
     store.cluster().stop(NodeId{0}).value();
@@ -141,7 +141,7 @@ TEST_CASE("a node that can still be started is not given up") {
     CHECK(found(store, keys) == keys);
 }
 
-TEST_CASE("a repair names the nodes that it could not reach, and fails if none is running") {
+TEST_CASE("a repair names the nodes that it could not reach and fails if none is running") {
     MemoryWorld world;
     auto store = Slotted::open("ring", small<Slotted>(4), world.environment()).value();
     store.cluster().crash(NodeId{1}).value();

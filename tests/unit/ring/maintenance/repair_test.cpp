@@ -36,7 +36,7 @@ Cost cost_of(int keys, int differing) {
 
 } // namespace
 
-TEST_CASE("one round of anti-entropy makes replicas equal, and its cost is proportional to the differences") {
+TEST_CASE("one round of anti-entropy makes replicas equal and its cost is proportional to the differences") {
     constexpr int keys = 5'000;
     std::vector<Cost> costs;
     for (const int differing : {0, 10, 100, 1000}) {
@@ -59,7 +59,7 @@ TEST_CASE("one round of anti-entropy makes replicas equal, and its cost is propo
     CHECK(bytes_for(1) < far_less_than_all);
 }
 
-TEST_CASE("digests survive a normal stop of a node, but not a crash") {
+TEST_CASE("digests survive a clean shutdown but not a crash") {
     using EnginePolicies = sim::RingOf<Strict>;
     sim::RingOptions<EnginePolicies> options;
     options.setting.partition.nodes = 3;

@@ -54,8 +54,8 @@ int absent(Store& store, int count) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("a node that was in the lost directory of the store is down until it is rebuilt", Store, Strict,
-                   ReadOne, Leaders, Siblings) {
+TEST_CASE_TEMPLATE("a node stored in the ring's lost directory is down until it is rebuilt", Store, Strict, ReadOne,
+                   Leaders, Siblings) {
     MemoryWorld world;
     const auto options = on_disks<Store>();
     {
@@ -80,7 +80,7 @@ TEST_CASE_TEMPLATE("a node that was in the lost directory of the store is down u
     CHECK(again.cluster().nodes()[0].is_up);
 }
 
-TEST_CASE("if no node is left, a new ring is created") {
+TEST_CASE("a new ring is created if no node is left") {
     MemoryWorld world;
     const auto options = on_disks<Strict>();
     Strict::open("ring", options, world.environment()).value().close().value();
@@ -93,7 +93,7 @@ TEST_CASE("if no node is left, a new ring is created") {
     for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
 }
 
-TEST_CASE("another number of replicas is refused, but other quorum sizes are accepted") {
+TEST_CASE("a different replication factor is rejected but different quorum sizes are accepted") {
     MemoryWorld world;
     const auto options = on_disks<Strict>();
     Strict::open("ring", options, world.environment()).value().close().value();
@@ -135,7 +135,7 @@ TEST_CASE("after a change of R and W no acknowledged write is missed") {
     CHECK(ReadOne::open("ring", on_disks<ReadOne>(), world.environment()).has_value());
 }
 
-TEST_CASE("directories that were exchanged, copied, or belong to another ring are refused") {
+TEST_CASE("swapped or copied directories and directories of another ring are rejected") {
     MemoryWorld world;
     const auto options = on_disks<Strict>();
     Strict::open("ring", options, world.environment()).value().close().value();
@@ -168,8 +168,8 @@ TEST_CASE("directories that were exchanged, copied, or belong to another ring ar
     store.cluster().rebuild(NodeId{2}).value();
 }
 
-TEST_CASE_TEMPLATE("a node that was restored from an old backup is rebuilt, and old values do not return", Store,
-                   Strict, Leaders, Siblings) {
+TEST_CASE_TEMPLATE("a node restored from an old backup is rebuilt and old values do not reappear", Store, Strict,
+                   Leaders, Siblings) {
     enum class End { orderly, kill, of_the_node };
     for (const bool copied_while_open : {false, true})
         for (const End end : {End::orderly, End::kill, End::of_the_node}) {
@@ -208,7 +208,7 @@ TEST_CASE_TEMPLATE("a node that was restored from an old backup is rebuilt, and 
         }
 }
 
-TEST_CASE("a ring of version 0.1.0 is accepted, and its nodes are recorded") {
+TEST_CASE("a ring written by version 0.1.0 opens and its nodes are recorded") {
     MemoryWorld world;
     const auto options = on_disks<Strict>();
     {

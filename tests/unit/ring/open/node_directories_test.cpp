@@ -49,7 +49,7 @@ void make_ring_with_external_node(const TemporaryDirectory& root) {
 
 } // namespace
 
-TEST_CASE("relative directories of nodes are resolved once, and a renamed ring keeps its nodes") {
+TEST_CASE("relative directories of nodes are resolved once and a renamed ring keeps its nodes") {
     const TemporaryDirectory root;
     kvilt::detail::PosixFileSystem files;
     files.create_directory(root / "elsewhere").value();
@@ -79,7 +79,7 @@ TEST_CASE("relative directories of nodes are resolved once, and a renamed ring k
     REQUIRE(::chdir("/") == 0);
 }
 
-TEST_CASE("a node that joins takes no directory of another one, whatever names the user has chosen") {
+TEST_CASE("a joining node never takes another node's directory regardless of user-chosen names") {
     const TemporaryDirectory root;
     auto store = Slotted::open(root / "ring", {.partition = {.nodes = 3}}).value();
     fill(store);
@@ -93,7 +93,7 @@ TEST_CASE("a node that joins takes no directory of another one, whatever names t
     check_complete(store);
 }
 
-TEST_CASE("a ring whose nodes have changed opens from any working directory, and a copy of it is a ring of its own") {
+TEST_CASE("a ring with changed membership opens from any working directory and its copy is independent") {
     const TemporaryDirectory root;
     kvilt::detail::PosixFileSystem files;
     files.create_directory(root / "elsewhere").value();
@@ -126,7 +126,7 @@ TEST_CASE("a ring whose nodes have changed opens from any working directory, and
     }
 }
 
-TEST_CASE("a rebuild removes only files of the node, which may be at the root of a disk") {
+TEST_CASE("a rebuild deletes only the node's files even at the root of a disk") {
     const TemporaryDirectory root;
     std::filesystem::create_directories(root / "disk/lost+found");
     std::filesystem::create_directories(root / "joined/lost+found");
@@ -143,10 +143,10 @@ TEST_CASE("a rebuild removes only files of the node, which may be at the root of
     CHECK(std::filesystem::exists(root / "disk/lost+found"));
 }
 
-TEST_CASE("a copy of a ring's directory does not use the original's nodes, however it leads to them") {
+TEST_CASE("a copy of a ring's directory never uses the original's nodes however it refers to them") {
     const TemporaryDirectory root;
     Slotted::Options options{.partition = {.nodes = 3}};
-    SUBCASE("by the table of members") { make_ring_with_external_node(root); }
+    SUBCASE("by the member table") { make_ring_with_external_node(root); }
     SUBCASE("by the options") { options.partition.nodes = {{}, {}, {.directory = root / "third"}}; }
     SUBCASE("by options that name a directory inside the original") {
         options.partition.nodes = {{}, {}, {.directory = root / "ring/disks/third"}};
@@ -165,7 +165,7 @@ TEST_CASE("a copy of a ring's directory does not use the original's nodes, howev
     check_opens_complete(root / "ring", options);
 }
 
-TEST_CASE("a ring keeps its external nodes under another name, and a copy is refused meanwhile") {
+TEST_CASE("a renamed ring keeps its external nodes while a copy is rejected") {
     const TemporaryDirectory root;
     make_ring_with_external_node(root);
     std::filesystem::create_directory_symlink(root / "ring", root / "link");
@@ -177,7 +177,7 @@ TEST_CASE("a ring keeps its external nodes under another name, and a copy is ref
     check_opens_complete(root / "renamed", {});
 }
 
-TEST_CASE("a ring that has moved to another file system opens after the step that the error names") {
+TEST_CASE("a ring moved to another file system opens after following the error's advice") {
     const TemporaryDirectory root;
     make_ring_with_external_node(root);
     copy_directory(root / "ring", root / "moved");
@@ -188,7 +188,7 @@ TEST_CASE("a ring that has moved to another file system opens after the step tha
     CHECK(std::filesystem::exists(root / "fourth/OWNER"));
 }
 
-TEST_CASE("a copy of a ring together with copies of its external nodes is a ring of its own") {
+TEST_CASE("a copy of a ring that includes copies of its external nodes is independent") {
     const TemporaryDirectory root;
     const auto options = [&](const std::string& site) {
         return Slotted::Options{.partition = {.nodes = {{}, {}, {.directory = root / site.c_str() + "/third"}}}};
@@ -202,7 +202,7 @@ TEST_CASE("a copy of a ring together with copies of its external nodes is a ring
     for (const std::string site : {"b", "a", "b"}) check_opens_complete(root / site.c_str() + "/ring", options(site));
 }
 
-TEST_CASE("if a copy has overtaken a ring, following the advice of health() loses no key") {
+TEST_CASE("following the advice of health() loses no key after a copy has overtaken a ring") {
     const TemporaryDirectory root;
     make_ring_with_external_node(root);
     copy_directory(root / "ring", root / "copy");
@@ -222,7 +222,7 @@ TEST_CASE("if a copy has overtaken a ring, following the advice of health() lose
     check_complete(store);
 }
 
-TEST_CASE("the directories of nodes stay small if short-lived processes only read the ring") {
+TEST_CASE("node directories stay small if short-lived processes only read the ring") {
     MemoryWorld world;
     for (int run = 0; run < 60; ++run) {
         auto store = Strict::open("ring", small<Strict>(3), world.environment()).value();

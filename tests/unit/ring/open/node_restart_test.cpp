@@ -69,8 +69,7 @@ private:
 
 } // namespace
 
-TEST_CASE("a node whose memory is full accepts erases and can restart, and "
-          "does not trust its digests from before") {
+TEST_CASE("a node with full memory accepts erases and restarts without trusting its old digests") {
     SingleNode node;
     node.write("first", "value").value();
     node.refresh();

@@ -41,7 +41,7 @@ bool has(const std::string& text, const std::string& part) { return text.find(pa
 
 } // namespace
 
-TEST_CASE("a disk that is not mounted gets no data, and its node goes on when it is mounted") {
+TEST_CASE("an unmounted disk receives no data and its node resumes once it is mounted") {
     MemoryWorld world;
     make(world);
     std::map<std::string, std::string> disk;
@@ -70,7 +70,7 @@ TEST_CASE("a disk that is not mounted gets no data, and its node goes on when it
     CHECK(store.cluster().health().empty());
 }
 
-TEST_CASE("a node that is only added to the options is refused, and the error names join()") {
+TEST_CASE("a node added only to the options is rejected and the error points to join()") {
     MemoryWorld world;
     make(world);
     const std::string why = refusal(world, on_disks({"a", "b", "c", "d"}));
@@ -80,7 +80,7 @@ TEST_CASE("a node that is only added to the options is refused, and the error na
     CHECK(refusal(world, on_disks()) == "opened");
 }
 
-TEST_CASE("disks that were mounted in each other's place are refused, also after a node has joined") {
+TEST_CASE("disks with swapped mount points are rejected even after a node has joined") {
     MemoryWorld world;
     make(world);
     {
@@ -95,7 +95,7 @@ TEST_CASE("disks that were mounted in each other's place are refused, also after
     CHECK(has(why, "mount the disks at their original paths"));
 }
 
-TEST_CASE("a ring opens on a full device, and erases make room") {
+TEST_CASE("a ring opens on a full disk and erases make room") {
     MemoryWorld world;
     Slotted::Options options = small<Slotted>(3);
     const std::string large(10'000, 'x');

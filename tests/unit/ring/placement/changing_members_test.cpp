@@ -349,11 +349,11 @@ std::string run(std::uint64_t from, std::uint64_t count, const Settings& setting
 
 } // namespace
 
-TEST_CASE("a read never misses an acknowledged write while nodes join, leave and die") {
+TEST_CASE("a read never misses an acknowledged write during membership changes and node deaths") {
     CHECK(run<replication::Quorum<3, 2, 2>>(seed(), 3) == "");
 }
 
-TEST_CASE("other quorums keep their promise, too") {
+TEST_CASE("other quorum configurations keep their guarantees during membership changes") {
     CHECK(run<replication::Quorum<3, 1, 3>>(seed(), 2) == "");
     CHECK(run<replication::Quorum<1, 1, 1>>(seed(), 2) == "");
 }

@@ -206,7 +206,7 @@ private:
 
 } // namespace
 
-TEST_CASE("a ring gets as many replicas as the program wants that opens it") {
+TEST_CASE("a ring adopts the replication factor of the program that opens it") {
     MemoryWorld world;
     Model model;
     use<3>(world, model, small<Copies<3>>(5));
@@ -215,7 +215,7 @@ TEST_CASE("a ring gets as many replicas as the program wants that opens it") {
     use<3>(world, model, small<Copies<3>>(5));
 }
 
-TEST_CASE("a write that only a majority has is not lost when other replicas are enough") {
+TEST_CASE("a write held only by a majority survives a change of replication factor") {
     MemoryWorld world;
     Model model;
     auto options = small<Copies<5>>(5);
@@ -227,7 +227,7 @@ TEST_CASE("a write that only a majority has is not lost when other replicas are 
     use<3>(world, model);
 }
 
-TEST_CASE("a ring with more replicas than before is usable at once, and maintenance makes the missing ones") {
+TEST_CASE("a ring is usable right after its replication factor grows and maintenance adds the missing replicas") {
     MemoryWorld world;
     Model model;
     use<3>(world, model, small<Copies<3>>(6));
@@ -249,7 +249,7 @@ TEST_CASE("a ring with more replicas than before is usable at once, and maintena
     CHECK(store.cluster().repair().value().purged_keys > 0);
 }
 
-TEST_CASE("a ring with too few nodes, or one that is down, keeps its replicas, and the error says what to do") {
+TEST_CASE("a ring with too few nodes or a node down keeps its replication factor and the error suggests a fix") {
     MemoryWorld world;
     Model model;
     const auto refused = [&](const std::string& why) {
@@ -282,7 +282,7 @@ TEST_CASE("a ring with too few nodes, or one that is down, keeps its replicas, a
     use<3>(world, model);
 }
 
-TEST_CASE("after a crash at any point of the change, the ring opens with either number of replicas") {
+TEST_CASE("after a crash at any point of the change the ring opens with either replication factor") {
     Model model;
     const auto check_with = [&]<std::size_t N>(std::integral_constant<std::size_t, N>, MemoryWorld& world,
                                                std::uint64_t draw) -> std::string {
@@ -335,7 +335,7 @@ TEST_CASE("after a crash at any point of the change, the ring opens with either 
     crash_during(one, five); // whose keys are not readable before two batches of moves
 }
 
-TEST_CASE("nothing is lost while replicas and nodes change at random, and power fails") {
+TEST_CASE("nothing is lost under random changes of replication factor and membership with power failures") {
     const std::uint64_t first = seed(), seeds = from_environment("KVILT_CAMPAIGN", 2);
     int changed = 0, refused = 0, power_losses = 0, lost_disks = 0, failures = 0;
     for (std::uint64_t seed = first; seed < first + seeds; ++seed) {

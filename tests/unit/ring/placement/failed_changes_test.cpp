@@ -37,7 +37,7 @@ bool join_with_fault(std::uint64_t sync, Act act) {
 
 } // namespace
 
-TEST_CASE("a node whose disk fails at any point of a change can be rebuilt, and then the change goes on") {
+TEST_CASE("a node whose disk fails at any point of a change can be rebuilt and the change resumes") {
     std::uint64_t sync = 1;
     const auto rebuild = [](Slotted& store, MemoryWorld& world) {
         store.cluster().crash(NodeId{2}).value();
@@ -54,7 +54,7 @@ TEST_CASE("a node whose disk fails at any point of a change can be rebuilt, and 
     CHECK(sync > 4);
 }
 
-TEST_CASE("after a disk was full for a while at any point of a change, the change goes on") {
+TEST_CASE("a change resumes after a disk was temporarily full at any point") {
     std::uint64_t sync = 1;
     bool outdated = false, interrupted = false; // whether health() has said so
     const auto resume = [&](Slotted& store, MemoryWorld& world) {
@@ -78,7 +78,7 @@ TEST_CASE("after a disk was full for a while at any point of a change, the chang
     CHECK(interrupted);
 }
 
-TEST_CASE("a node that cannot join leaves nothing behind, so that it can join later in the same directory") {
+TEST_CASE("a failed join leaves nothing behind so the node can retry in the same directory") {
     const auto joins_with_fault = [](CallKind kind, std::uint64_t call) {
         CAPTURE(std::string(name_of(kind)));
         CAPTURE(call);
@@ -117,7 +117,7 @@ TEST_CASE("a node keeps running if it cannot move to another directory") {
     CHECK(store.cluster().nodes().size() == 4);
 }
 
-TEST_CASE("writes that a node had no room for reach their replicas also after nodes have joined and left") {
+TEST_CASE("writes that a full node missed reach their replicas even after membership changes") {
     MemoryWorld world;
     Slotted::Options options = small<Slotted>(4);
     options.replication.hint_bytes_max = 0;
@@ -134,7 +134,7 @@ TEST_CASE("writes that a node had no room for reach their replicas also after no
     CHECK(cluster.health().empty());
 }
 
-TEST_CASE("a ring opens although the disk of one node is full, also after its members have changed") {
+TEST_CASE("a ring opens with one full disk even after membership changes") {
     for (const bool changes : {false, true})
         for (const CallKind kind : {CallKind::write, CallKind::sync}) {
             CAPTURE(changes);
@@ -156,7 +156,7 @@ TEST_CASE("a ring opens although the disk of one node is full, also after its me
         }
 }
 
-TEST_CASE("whoever watches the progress of a change may use the store, and change the ring again") {
+TEST_CASE("a progress callback may use the store and change the ring again") {
     MemoryWorld world;
     Slotted store = Slotted::open("ring", small<Slotted>(4), world.environment()).value();
     for (int n = 0; n < keys; ++n) store.put(key(n), value(n)).value();
@@ -190,7 +190,7 @@ TEST_CASE("whoever watches the progress of a change may use the store, and chang
     CHECK(cluster.differences().value() == 0);
 }
 
-TEST_CASE("a node cannot join below a directory that does not exist, because the disk may not be mounted") {
+TEST_CASE("a node cannot join under a missing directory because the disk may be unmounted") {
     MemoryWorld world;
     Slotted store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
     for (int n = 0; n < keys; ++n) store.put(key(n), value(n)).value();
@@ -204,7 +204,7 @@ TEST_CASE("a node cannot join below a directory that does not exist, because the
     CHECK(wrong(store) == "");
 }
 
-TEST_CASE("a ring opens without its own directory, although all nodes have left that it was made with") {
+TEST_CASE("a ring opens without its own directory even after all its original nodes have left") {
     MemoryWorld world;
     Slotted::Options options = small<Slotted>(3);
     options.partition.nodes = {{.directory = "a"}, {.directory = "b"}, {.directory = "c"}};

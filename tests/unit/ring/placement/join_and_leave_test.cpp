@@ -25,8 +25,8 @@ std::vector<std::uint32_t> numbers(const std::vector<NodeStatus>& nodes) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("keys stay readable and writable while nodes join and leave, and afterwards", Store, Slotted,
-                   ReadAll, SlottedLeaders) {
+TEST_CASE_TEMPLATE("keys stay readable and writable during and after joins and leaves", Store, Slotted, ReadAll,
+                   SlottedLeaders) {
     constexpr int keys = 700;
     MemoryWorld world;
     const auto options = small<Store>(4);
@@ -68,8 +68,7 @@ TEST_CASE_TEMPLATE("keys stay readable and writable while nodes join and leave, 
     CHECK(wrong(*store, model, keys) == "");
 }
 
-TEST_CASE_TEMPLATE("a dead node is removed, and writes that others have stored for it reach the nodes in its place",
-                   Store, Slotted, SlottedLeaders) {
+TEST_CASE_TEMPLATE("hints for a removed dead node reach the nodes that replace it", Store, Slotted, SlottedLeaders) {
     constexpr int keys = 300;
     MemoryWorld world;
     const auto options = small<Store>(5);
@@ -106,7 +105,8 @@ TEST_CASE_TEMPLATE("a dead node is removed, and writes that others have stored f
     CHECK(cluster.leave(NodeId{2}).error() == Errc::invalid_argument); // two nodes cannot hold three replicas
 }
 
-TEST_CASE_TEMPLATE("a node gets another disk, whether the former one is lost or not", Store, Slotted, SlottedLeaders) {
+TEST_CASE_TEMPLATE("a node can move to a new disk whether or not the old disk is lost", Store, Slotted,
+                   SlottedLeaders) {
     constexpr int keys = 300;
     MemoryWorld world;
     const auto options = small<Store>(4);
@@ -171,8 +171,8 @@ TEST_CASE_TEMPLATE("two lost nodes can be removed or replaced in any combination
     }
 }
 
-TEST_CASE_TEMPLATE("after a crash at any point of a change nothing is lost, and the change can be continued", Store,
-                   Slotted, SlottedLeaders) {
+TEST_CASE_TEMPLATE("a crash at any point of a change loses nothing and the change can be resumed", Store, Slotted,
+                   SlottedLeaders) {
     constexpr int keys = 60;
     typename Store::Options options = small<Store>(4);
     options.log.sync = Sync::every_write;
@@ -263,18 +263,18 @@ void check_threads_during_changes(const typename Store::Options& options) {
 
 } // namespace
 
-TEST_CASE_TEMPLATE("threads that read and write notice nothing while nodes join and leave", Store, ReadAll,
-                   SlottedLeaders, RangedLeaders) {
+TEST_CASE_TEMPLATE("joins and leaves are transparent to concurrent readers and writers", Store, ReadAll, SlottedLeaders,
+                   RangedLeaders) {
     check_threads_during_changes<Store>(small<Store>(3));
 }
 
-TEST_CASE("threads notice nothing while nodes join and leave, although their writes need all replicas") {
+TEST_CASE("joins and leaves are transparent to writers that need all replicas") {
     auto options = small<SlottedLeaders>(3);
     options.replication.ack = Ack::all;
     check_threads_during_changes<SlottedLeaders>(options);
 }
 
-TEST_CASE("threads that all need the same follower, which is far behind, do not interrupt one another") {
+TEST_CASE("threads that need the same lagging follower do not interrupt one another") {
     MemoryWorld before;
     std::unique_ptr<MemoryWorld> world;
     {
@@ -301,8 +301,7 @@ TEST_CASE("threads that all need the same follower, which is far behind, do not 
     CHECK(failed == 0);
 }
 
-TEST_CASE_TEMPLATE("if only one node knows of a change, the others follow it when that node starts", Store, Slotted,
-                   SlottedLeaders) {
+TEST_CASE_TEMPLATE("a change known to only one node spreads when that node starts", Store, Slotted, SlottedLeaders) {
     std::size_t refused = 0;
     for (std::uint64_t sync = 1;; ++sync) {
         MemoryWorld world;
@@ -321,7 +320,7 @@ TEST_CASE_TEMPLATE("if only one node knows of a change, the others follow it whe
     CHECK(refused > 2);
 }
 
-TEST_CASE("of two threads that let a node join, one may have to try again, and no node is lost") {
+TEST_CASE("when two threads add nodes concurrently one may have to retry and no node is lost") {
     constexpr int keys = 50;
     MemoryWorld world;
     ReadAll store = ReadAll::open("ring", small<ReadAll>(3), world.environment()).value();
@@ -344,7 +343,7 @@ TEST_CASE("of two threads that let a node join, one may have to try again, and n
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("a ring with leaders refuses a program that wants another number of replicas") {
+TEST_CASE("a leader-based ring rejects a change of replication factor") {
     MemoryWorld world;
     const auto refusal = [&] {
         using Five = LeadersOf<partition::Slots<64>, replication::LeaderFollower<5>>;
@@ -359,7 +358,7 @@ TEST_CASE("a ring with leaders refuses a program that wants another number of re
     }
 }
 
-TEST_CASE("only the share of a node is sent, and little else") {
+TEST_CASE("a membership change transfers little more than the node's share") {
     constexpr int keys = 1'000;
     constexpr std::size_t value_bytes = 4'096;
     MemoryWorld world({.file_bytes_max = 64_MiB});
@@ -379,7 +378,7 @@ TEST_CASE("only the share of a node is sent, and little else") {
     CHECK(is_ideal(store.cluster().remove(NodeId{2}).value(), 4));
 }
 
-TEST_CASE("a ring whose nodes never change has no record of its members") {
+TEST_CASE("a ring whose membership never changes stores no member table") {
     MemoryWorld world;
     const auto options = small<Slotted>(4);
     Slotted store = Slotted::open("ring", options, world.environment()).value();

@@ -56,7 +56,7 @@ std::size_t settle(MemberTable& table) {
 
 } // namespace
 
-TEST_CASE("the text of a table is as documented") {
+TEST_CASE("the text form of a member table is as documented") {
     const std::string text = small_table().text();
     const std::string one("\0\0\0\0\0\0\xf0\x3f", 8), two("\0\0\0\0\0\0\0\x40", 8);
     const std::string expected = std::string("\xac\x02\x07\x02\x04") + '\0' + one + "\x02/a" + std::string(2, '\0') +
@@ -72,7 +72,7 @@ TEST_CASE("the text of a table is as documented") {
     CHECK(read->splits == small_table().splits);
 }
 
-TEST_CASE("a malformed table is refused") {
+TEST_CASE("a malformed member table is rejected") {
     const std::string text = small_table().text();
     for (std::size_t bytes = 0; bytes < text.size(); ++bytes) CHECK(!MemberTable::read(text.substr(0, bytes)));
     CHECK(!MemberTable::read(text + '\0'));
@@ -100,7 +100,7 @@ TEST_CASE("a malformed table is refused") {
     CHECK(refused([](MemberTable& table) { table.members[0].spec.capacity = 0; }));
 }
 
-TEST_CASE("a join moves the share of the new node, and a leave that of the leaving one") {
+TEST_CASE("a join or a leave moves only that node's share") {
     for (const std::size_t copies : {1u, 2u, 3u})
         for (const std::size_t nodes : {3u, 4u, 5u, 9u}) {
             CAPTURE(copies);
@@ -122,7 +122,7 @@ TEST_CASE("a join moves the share of the new node, and a leave that of the leavi
         }
 }
 
-TEST_CASE("a node with twice the capacity gets twice as much, but never two replicas of a shard") {
+TEST_CASE("a node with twice the capacity gets twice as much but never two replicas of a shard") {
     MemberTable table = ring_of(4, 1'000, 2);
     REQUIRE(apply({.kind = MemberChange::Kind::specify, .node = {0}, .spec = {.capacity = 2}}, table));
     settle(table);
@@ -144,7 +144,7 @@ TEST_CASE("replicas stay on different sites") {
     CHECK(load(table, 4) == 200); // what nodes 0 and 2 have too much
 }
 
-TEST_CASE("with fewer replicas nothing moves, and with more each new one is copied once") {
+TEST_CASE("lowering the replication factor moves nothing and raising it copies each new replica once") {
     for (const std::size_t nodes : {5u, 8u}) {
         CAPTURE(nodes);
         MemberTable table = ring_of(nodes, 1'024, 5);
@@ -178,7 +178,7 @@ TEST_CASE("with fewer replicas nothing moves, and with more each new one is copi
     }
 }
 
-TEST_CASE("with fewer replicas each shard keeps them on different sites") {
+TEST_CASE("lowering the replication factor keeps each shard's replicas on different sites") {
     MemberTable table = ring_of(6, 600, 4);
     for (std::size_t node = 0; node < 6; ++node) table.members[node].spec.site = node % 2 == 0 ? "a" : "b";
     REQUIRE(apply({.kind = MemberChange::Kind::copies, .copies = 2}, table));
@@ -189,7 +189,7 @@ TEST_CASE("with fewer replicas each shard keeps them on different sites") {
     }
 }
 
-TEST_CASE("what a dead node was to receive goes back to its source") {
+TEST_CASE("shards that were moving to a dead node return to their sources") {
     MemberTable table = ring_of(3, 30, 2);
     REQUIRE(apply({.kind = MemberChange::Kind::join, .node = {3}}, table));
     begin_moves(table, 5);
@@ -202,7 +202,7 @@ TEST_CASE("what a dead node was to receive goes back to its source") {
         CHECK(table.moves[at] == ShardMove{before[at].shard, before[at].to, before[at].from});
 }
 
-TEST_CASE("a shard replaces its dead replica before one that leaves") {
+TEST_CASE("a shard replaces its dead replica before a leaving one") {
     MemberTable table = ring_of(5, 40, 3);
     table.members[1].state = MemberState::leaving;
     table.members[2].state = MemberState::dead;
@@ -212,7 +212,7 @@ TEST_CASE("a shard replaces its dead replica before one that leaves") {
         CHECK((move.from == NodeId{2} || !table.is_replica(move.shard, NodeId{2})));
 }
 
-TEST_CASE("a new shard begins on the nodes of the one that was split, and may move from there") {
+TEST_CASE("a new shard starts on the nodes of its parent and may move later") {
     using Kind = MemberChange::Kind;
     MemberTable table = ring_of(3, 2, 2);
     REQUIRE(apply({.kind = Kind::split, .splits = {{1, "a"}, {2, "b"}}}, table));
@@ -229,7 +229,7 @@ TEST_CASE("a new shard begins on the nodes of the one that was split, and may mo
     CHECK(apply({.kind = Kind::split, .splits = {{1, "a"}}}, table).error() == Errc::invalid_argument);
 }
 
-TEST_CASE("two nodes exchange shards one after the other, and nothing else moves") {
+TEST_CASE("two nodes swap shards one at a time and nothing else moves") {
     MemberTable table = ring_of(4, 8, 2);
     const MemberChange change{.kind = MemberChange::Kind::move, .moves = {{0, {0}, {2}}, {5, {2}, {0}}}};
     for (const ShardMove& move : change.moves) {
@@ -244,7 +244,7 @@ TEST_CASE("two nodes exchange shards one after the other, and nothing else moves
     CHECK(apply({.kind = MemberChange::Kind::move, .moves = {{8, {0}, {2}}}}, table).error() == Errc::invalid_argument);
 }
 
-TEST_CASE("nodes exchange few shards until each has its part of the load, and replicas stay in different racks") {
+TEST_CASE("load balancing swaps few shards and keeps replicas in different racks") {
     MemberTable table = ring_of(6, 256, 2);
     for (std::size_t node = 0; node < 6; ++node) table.members[node].spec.rack = node % 2 == 0 ? "a" : "b";
     table.members[5].spec.capacity = 2;
@@ -274,7 +274,7 @@ TEST_CASE("nodes exchange few shards until each has its part of the load, and re
     CHECK(one_hot_shard.next_exchange().empty()); // another node would be as busy
 }
 
-TEST_CASE("changes that cannot work are refused, and repeated ones succeed") {
+TEST_CASE("impossible changes are rejected and repeated changes are idempotent") {
     using Kind = MemberChange::Kind;
     MemberTable table = ring_of(3, 8, 2);
     CHECK(apply({.kind = Kind::leave, .node = {7}}, table).error() == Errc::invalid_argument);

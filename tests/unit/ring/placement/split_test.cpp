@@ -170,7 +170,7 @@ private:
 
 } // namespace
 
-TEST_CASE_TEMPLATE("scans, queries and repairs are right while shards are split and nodes change", Store, Ranged,
+TEST_CASE_TEMPLATE("scans and repairs stay correct during splits and membership changes", Store, Ranged,
                    RangedLeaders) {
     std::size_t splits = 0, interrupted_scans = 0;
     for (std::uint64_t run = 0; run < 3; ++run) {
@@ -184,7 +184,7 @@ TEST_CASE_TEMPLATE("scans, queries and repairs are right while shards are split 
     MESSAGE(splits, " splits, ", interrupted_scans, " in the middle of a scan");
 }
 
-TEST_CASE_TEMPLATE("after a crash at any point of a split nothing is lost, and the next one succeeds", Store, Ranged,
+TEST_CASE_TEMPLATE("a crash at any point of a split loses nothing and the next split succeeds", Store, Ranged,
                    RangedLeaders) {
     constexpr int keys = 80;
     typename Store::Options options = small<Store>(4);
@@ -218,8 +218,8 @@ TEST_CASE_TEMPLATE("after a crash at any point of a split nothing is lost, and t
     CHECK(crashes.violation() == "");
 }
 
-TEST_CASE_TEMPLATE("a hot prefix is split until all nodes get about the same, and then the ring is left alone", Store,
-                   Ranged, RangedLeaders) {
+TEST_CASE_TEMPLATE("a hot prefix is split until the load is balanced and then splitting stops", Store, Ranged,
+                   RangedLeaders) {
     constexpr int keys = 1'000;
     MemoryWorld world;
     Store store = Store::open("ring", small<Store>(5), world.environment()).value();
@@ -247,7 +247,7 @@ TEST_CASE_TEMPLATE("a hot prefix is split until all nodes get about the same, an
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("a shard that grows is split, and a single key never is") {
+TEST_CASE("a growing shard is split but a single key never is") {
     MemoryWorld world;
     Ranged store = Ranged::open("ring", small<Ranged>(4), world.environment()).value();
     Rebalancer<Ranged> rebalancer(store, {.bytes_per_shard = 10'000});
@@ -263,7 +263,7 @@ TEST_CASE("a shard that grows is split, and a single key never is") {
     CHECK(count == 400);
 }
 
-TEST_CASE_TEMPLATE("a node without shards leaves, or is removed", Store, Ranged, RangedLeaders) {
+TEST_CASE_TEMPLATE("a node without shards can leave or be removed", Store, Ranged, RangedLeaders) {
     MemoryWorld world;
     Store store = Store::open("ring", small<Store>(5), world.environment()).value();
     store.put("key", "value").value(); // one shard, on three nodes

@@ -23,7 +23,7 @@ struct Stamped {
 
 } // namespace
 
-TEST_CASE("replicas that have the joined cell are recognized, and so are those that have less") {
+TEST_CASE("a join identifies which replicas are up to date and which are stale") {
     const Stamped old(1, "old"), late(2, "late");
     JoinedCell joined;
     CHECK(joined.version() == JoinedCell::nothing);
@@ -37,7 +37,7 @@ TEST_CASE("replicas that have the joined cell are recognized, and so are those t
     CHECK(joined.cell()->value == "late");
 }
 
-TEST_CASE("of two cells with equal stamps and different values, the greater value is the join, in either order") {
+TEST_CASE("the greater value wins a join of cells with equal stamps in either order") {
     const Stamped a(1, "a"), b(1, "b");
     for (const bool a_first : {true, false}) {
         JoinedCell joined;

@@ -9,7 +9,7 @@ using manual_delivery::HeldMessage;
 using manual_delivery::ManualDeliveryRing;
 using manual_delivery::Ring;
 
-TEST_CASE("if a write succeeds and its duplicate is refused, the result is unknown") {
+TEST_CASE("the outcome is unknown if a write succeeds and its duplicate is rejected") {
     ManualDeliveryRing ring;
     Ring::Write write(ring[0].coordinator(), {.key = "key", .value = "value"});
     write.start();
@@ -48,7 +48,7 @@ TEST_CASE("a node ignores replies to requests from before its restart") {
     for (int n = 0; n < 100; ++n) CHECK(ring[0].coordinator().next_operation() != former);
 }
 
-TEST_CASE("a repair ignores replies to earlier steps, however many steps lie between") {
+TEST_CASE("a repair ignores replies to earlier steps however old they are") {
     ManualDeliveryRing ring;
     for (int n = 0; n < 3'000; ++n) REQUIRE(ring.put(0, "key " + std::to_string(n), "value"));
     ring.lose_disk(1);
@@ -91,7 +91,7 @@ TEST_CASE("a repair ignores answers that arrive after a fence") {
     CHECK(repair.result().error() == Errc::unavailable);
 }
 
-TEST_CASE("an old write does not survive a purge, even if some nodes knew a later fence before") {
+TEST_CASE("an old write does not survive a purge even if some nodes knew a later fence before") {
     ManualDeliveryRing ring(4);
     const ShardId shard = ring.placement().shard_of("key");
     const auto replicas = ring.placement().replicas(shard);
@@ -134,7 +134,7 @@ TEST_CASE("after a purge no node writes stamps below the purged ones") {
     }
 }
 
-TEST_CASE("a node with a new disk and clock writes stamps above the purged ones after it knows the fence") {
+TEST_CASE("a node with a new disk and clock writes stamps above the purged ones once it learns the fence") {
     for (const bool by_refusal : {false, true}) {
         ManualDeliveryRing ring;
         ring.clock(0).set_wall_time(ring.clock(0).wall_time() + 200ms);
@@ -181,7 +181,7 @@ TEST_CASE("a replaced disk does not reuse the incarnations of the old one") {
     CHECK(ring[1].metadata().incarnation() < std::uint32_t{1} << 31);
 }
 
-TEST_CASE("a restarted node is not refused because its times are ahead") {
+TEST_CASE("a restarted node is not rejected for timestamps that are ahead") {
     ManualDeliveryRing ring;
     REQUIRE(ring.put(0, "key", "value"));
     ring.crash(0);
@@ -189,7 +189,7 @@ TEST_CASE("a restarted node is not refused because its times are ahead") {
     CHECK(ring.at(1, "key") == "another");
 }
 
-TEST_CASE("a write that a lost disk had acknowledged is completed by another replica, except after a fence") {
+TEST_CASE("a write acknowledged by a lost disk is completed by another replica except after a fence") {
     for (const bool fenced : {false, true}) {
         ManualDeliveryRing ring;
         Ring::Write write(ring[0].coordinator(), {.key = "key", .value = "value"});

@@ -67,7 +67,7 @@ TEST_CASE("a key can be written with its context after each of many restarts") {
     }
 }
 
-TEST_CASE("fallback nodes accept a thousand writes of a key, and writes without context remain as siblings") {
+TEST_CASE("fallback nodes accept a thousand writes of a key and writes without context remain as siblings") {
     MemoryWorld world;
     Sloppy store = open(world);
     const auto replicas = store.cluster().owners("k");
@@ -81,7 +81,7 @@ TEST_CASE("fallback nodes accept a thousand writes of a key, and writes without 
     }
 }
 
-TEST_CASE("after a crash while a ring is made, opened or closed, it opens with all nodes and writes") {
+TEST_CASE("a ring reopens with all nodes and writes after a crash during startup or shutdown") {
     Sloppy::Options options{.log = {.sync = Sync::every_write, .segment_bytes_min = 4096}, .partition = {.nodes = 4}};
     bool written = false;
     const auto check = [&](const sim::CrashState& crash) -> std::string {

@@ -19,7 +19,7 @@ void check_all(const Strict& store, int from, int to, int shift = 0) {
 
 } // namespace
 
-TEST_CASE("every key has three replicas, a write returns how many have it, and all data survive closing") {
+TEST_CASE("every key has three replicas; a write returns its replica count; data survives a close") {
     MemoryWorld world;
     {
         auto store = open(world);
@@ -42,7 +42,7 @@ TEST_CASE("every key has three replicas, a write returns how many have it, and a
     check_all(again, 0, 300);
 }
 
-TEST_CASE("a ring with another number of nodes is refused with a readable difference") {
+TEST_CASE("opening a ring with a different node count fails with a readable diff") {
     MemoryWorld world;
     open(world).close().value();
     const auto other = Strict::open("ring", small<Strict>(4), world.environment());
@@ -51,7 +51,7 @@ TEST_CASE("a ring with another number of nodes is refused with a readable differ
     CHECK(other.error().message().find("partition layout") != std::string::npos);
 }
 
-TEST_CASE("reads and writes continue while a node is stopped, and it catches up after its start") {
+TEST_CASE("reads and writes continue while a node is stopped and it catches up on restart") {
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 200);
@@ -70,7 +70,7 @@ TEST_CASE("reads and writes continue while a node is stopped, and it catches up 
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("with two of three replicas down a write is refused at once and has no effect") {
+TEST_CASE("with two of three replicas down a write is rejected immediately and has no effect") {
     MemoryWorld world;
     auto store = open(world);
     store.put("k", "old").value();
@@ -88,7 +88,7 @@ TEST_CASE("with two of three replicas down a write is refused at once and has no
     CHECK(store.get("k").value() == "middle");
 }
 
-TEST_CASE("in a partitioned network the majority continues, and the minority refuses reads and writes") {
+TEST_CASE("in a network partition the majority continues and the minority rejects reads and writes") {
     MemoryWorld world;
     auto store = open(world);
     store.put("k", "before").value();
@@ -106,7 +106,7 @@ TEST_CASE("in a partitioned network the majority continues, and the minority ref
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("replicas that cannot answer get no request, and the write is refused") {
+TEST_CASE("a write is rejected without sending requests to replicas that cannot respond") {
     MemoryWorld world;
     auto store = open(world);
     const auto replicas = store.cluster().owners("k");
@@ -118,7 +118,7 @@ TEST_CASE("replicas that cannot answer get no request, and the write is refused"
     CHECK(store.get("k").value() == "old");
 }
 
-TEST_CASE("a level is either fulfilled or refused, but never weakened") {
+TEST_CASE("a consistency level is met or the request fails; it is never downgraded") {
     MemoryWorld world;
     auto store = open(world);
     CHECK(store.put("k", "v", {.level = ConsistencyLevel::all}).value().replicas == 3);
@@ -136,7 +136,7 @@ TEST_CASE("a level is either fulfilled or refused, but never weakened") {
     CHECK(store.get("k", level::one).value() == "x");
 }
 
-TEST_CASE("a read repairs replicas with older data") {
+TEST_CASE("read repair updates stale replicas") {
     MemoryWorld world;
     auto store = open(world);
     const auto replicas = store.cluster().owners("k");
@@ -151,7 +151,7 @@ TEST_CASE("a read repairs replicas with older data") {
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("an erased key stays erased after any restart, and its tombstones are removed when every replica has them") {
+TEST_CASE("an erased key stays erased after any restart and its tombstones are removed when every replica has them") {
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 50);
@@ -173,7 +173,7 @@ TEST_CASE("an erased key stays erased after any restart, and its tombstones are 
     CHECK(again.get(key(20)).value() == std::nullopt);
 }
 
-TEST_CASE("a node that lost its disk does not answer until it is rebuilt, and then has all its data") {
+TEST_CASE("a node that lost its disk does not answer until it is rebuilt and then has all its data") {
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 200);
@@ -190,7 +190,7 @@ TEST_CASE("a node that lost its disk does not answer until it is rebuilt, and th
     for (int i = 0; i < 200; ++i) REQUIRE(store.get(key(i), level::one).value() == value(i));
 }
 
-TEST_CASE("a ring opens although the disk of a node is missing, and reports why the node is down") {
+TEST_CASE("a ring opens with a missing disk and reports why the node is down") {
     MemoryWorld world;
     {
         auto store = open(world);
@@ -267,7 +267,7 @@ TEST_CASE("a node that cannot read its own metadata does not start and must be r
     check_all(store, 0, 200);
 }
 
-TEST_CASE("a too large key, a write to a read-only ring and an unknown node are refused with the reason") {
+TEST_CASE("invalid requests to a ring are rejected with a reason") {
     MemoryWorld world;
     auto store = open(world);
     CHECK(store.put(std::string(key_bytes_max + 1, 'k'), "v").error() == Errc::invalid_argument);

@@ -63,12 +63,12 @@ void check_placement(double tolerated) {
 
 } // namespace
 
-TEST_CASE("each site has three replicas of each key, in different racks, and its nodes have about equal shares") {
+TEST_CASE("each site keeps three replicas of a key in different racks and balances its nodes") {
     check_placement<partition::Slots<>>(0.15);
     check_placement<partition::Ring<128>>(0.15);
 }
 
-TEST_CASE("both sites read and write while they are cut off from each other, and become equal afterwards") {
+TEST_CASE("both sites serve reads and writes while partitioned and converge afterwards") {
     MemoryWorld world;
     auto store = open(world);
     auto here = store.via(bern[0]), there = store.via(oslo[0]);
@@ -99,7 +99,7 @@ TEST_CASE("both sites read and write while they are cut off from each other, and
     CHECK(here.get("k").value() == "new");
 }
 
-TEST_CASE("a site needs a majority of its own replicas, whatever the other one has") {
+TEST_CASE("a site needs a majority of its own replicas regardless of the other site") {
     MemoryWorld world;
     auto store = open(world, "oslo");
     const auto owners = owners_at(bern, store, "k");
@@ -119,7 +119,7 @@ TEST_CASE("a site needs a majority of its own replicas, whatever the other one h
     CHECK(store.get("k", level::all).error() == Errc::unavailable);
 }
 
-TEST_CASE("a read at quorum sees what any site has acknowledged, and every site sees a write at quorum") {
+TEST_CASE("a read at quorum sees what any site has acknowledged and every site sees a write at quorum") {
     MemoryWorld world;
     auto store = open(world);
     const auto here = owners_at(bern, store, "k"), there = owners_at(oslo, store, "k");
@@ -136,7 +136,7 @@ TEST_CASE("a read at quorum sees what any site has acknowledged, and every site 
     CHECK(store.via(there[0]).get("k").value() == "for all");
 }
 
-TEST_CASE("a site that has lost all its disks is filled from the other one") {
+TEST_CASE("a site that has lost all its disks is rebuilt from the other site") {
     MemoryWorld world;
     auto store = open(world);
     for (int i = 0; i < 100; ++i) store.via(oslo[0]).put(key(i), value(i)).value();
@@ -157,7 +157,7 @@ TEST_CASE("a site that has lost all its disks is filled from the other one") {
     CHECK(keys == 101);
 }
 
-TEST_CASE("a store whose nodes are not at the right sites is refused with a sentence that says what is missing") {
+TEST_CASE("a store with nodes at the wrong sites is rejected and the error says what is missing") {
     const auto why = [](const NodeList& nodes, const std::string& site = {}) {
         Sites::Options options;
         options.partition.nodes = nodes;

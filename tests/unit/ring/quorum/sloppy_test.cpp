@@ -17,7 +17,7 @@ std::set<std::string> values_of(const Sloppy& store, const std::string& key) {
 
 } // namespace
 
-TEST_CASE("a write with context replaces what was read, one without makes a sibling, and an erase removes all values") {
+TEST_CASE("a write with context replaces the values read; one without creates a sibling; an erase removes all") {
     MemoryWorld world;
     auto store = open(world);
     store.put("cart", "eggs").value();
@@ -36,7 +36,7 @@ TEST_CASE("a write with context replaces what was read, one without makes a sibl
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("a thousand interleaved racing writes leave at most two siblings") {
+TEST_CASE("a thousand interleaved racing writes to a ring leave at most two siblings") {
     MemoryWorld world;
     auto store = open(world);
     std::string contexts[2]; // the context that each client read before the other one wrote
@@ -49,7 +49,7 @@ TEST_CASE("a thousand interleaved racing writes leave at most two siblings") {
     }
 }
 
-TEST_CASE("both sides of a partition accept writes, and healing loses only values that a client replaced") {
+TEST_CASE("both sides of a partition accept writes and healing loses only values that a client replaced") {
     MemoryWorld world;
     auto store = open(world);
     store.put("k", "before").value();
@@ -75,7 +75,7 @@ TEST_CASE("both sides of a partition accept writes, and healing loses only value
     for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.hints == 0);
 }
 
-TEST_CASE("if all replicas of a key are down, fallback nodes take its writes and lose none") {
+TEST_CASE("fallback nodes accept and keep the writes of a key whose replicas are all down") {
     MemoryWorld world;
     auto store = open(world);
     const auto replicas = store.cluster().owners("k");
@@ -97,7 +97,7 @@ TEST_CASE("if all replicas of a key are down, fallback nodes take its writes and
     CHECK(again.get("k").value() == "one");
 }
 
-TEST_CASE("the size of hints is limited: dropped hints are counted, and repair replaces them") {
+TEST_CASE("hint storage is bounded: dropped hints are counted and repair makes up for them") {
     MemoryWorld world;
     auto options = small<Sloppy>();
     options.replication.hint_bytes_max = 2000;
@@ -119,7 +119,7 @@ TEST_CASE("the size of hints is limited: dropped hints are counted, and repair r
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE_TEMPLATE("a hint is kept until it is delivered, however long that takes", Store, Sloppy,
+TEST_CASE_TEMPLATE("a hint is kept until it is delivered however long that takes", Store, Sloppy,
                    Of<replication::Quorum<2, 1, 2, Mode::sloppy>>) {
     MemoryWorld world;
     auto store = Store::open("ring", small<Store>(6), world.environment()).value();

@@ -27,7 +27,7 @@ bool valid(const Operations& operations) {
 
 } // namespace
 
-TEST_CASE("a value that expires may vanish once, and does not return") {
+TEST_CASE("an expiring value may vanish once and must not reappear") {
     const Operation put = expiring(versioned(20, write(0, 1, 0, 10)));
     CHECK(valid({put, versioned(20, read(1, 1, 20, 30)), versioned(21, read(1, no_value, 40, 50))}));
     CHECK(valid({put, read(1, no_value, 20, 30)})); // its tombstone was purged
@@ -37,7 +37,7 @@ TEST_CASE("a value that expires may vanish once, and does not return") {
     CHECK(!valid({versioned(20, write(0, 1, 0, 10)), read(1, no_value, 20, 30)})); // it has no deadline
 }
 
-TEST_CASE("a value that expires does not take a later one with it, nor bring an earlier one back") {
+TEST_CASE("an expiring value neither removes a later value nor restores an earlier one") {
     const Operation first = versioned(20, write(0, 1, 0, 10));
     const Operation second = versioned(40, write(0, 2, 20, 30));
     CHECK(valid({expiring(first), second, versioned(40, read(1, 2, 40, 50))}));

@@ -115,7 +115,7 @@ Campaign judge(Bug bug, bool swaps, std::size_t histories) {
 
 } // namespace
 
-TEST_CASE("the linearizability checker agrees with a search through all orders") {
+TEST_CASE("the linearizability checker agrees with brute-force search") {
     MESSAGE("KVILT_SEED=", seed());
     sim::LinearizabilityChecker<> checker;
     std::size_t bad = 0;

@@ -53,13 +53,13 @@ TEST_CASE("a read that overlaps a write may return the old or the new value") {
     CHECK(good({write(0, 1, 0, 10), read(1, no_value, 10, 20)})); // equal times overlap
 }
 
-TEST_CASE("reading the new value and later the old one, during one write, is not linearizable") {
+TEST_CASE("a new-old inversion during a write is not linearizable") {
     CHECK(good({write(0, 1, 0, 10), write(0, 2, 20, 90), read(1, 1, 30, 40), read(2, 2, 50, 60)}));
     CHECK(bad({write(0, 1, 0, 10), write(0, 2, 20, 90), read(1, 2, 30, 40), read(2, 1, 50, 60)}));
     CHECK(good({write(0, 1, 0, 10), write(0, 2, 20, 90), read(1, 2, 30, 55), read(2, 1, 50, 60)}));
 }
 
-TEST_CASE("a write without answer may take effect late or never, but cannot disappear again") {
+TEST_CASE("an unanswered write may take effect late or never but cannot be undone") {
     const Operation lost = unknown(write(0, 2, 20, 30));
     CHECK(good({write(0, 1, 0, 10), lost, read(1, 1, 40, 50), read(1, 1, 60, 70)}));
     CHECK(good({write(0, 1, 0, 10), lost, read(1, 1, 40, 50), read(1, 2, 60, 70)}));
@@ -77,7 +77,7 @@ TEST_CASE("all readers must see concurrent writes in the same order") {
     CHECK(bad({one, two, read(2, 1, 10, 20), read(2, 2, 30, 40), read(3, 2, 10, 20), read(3, 1, 30, 40)}));
 }
 
-TEST_CASE("of two compare-and-sets with the same expected value only one succeeds") {
+TEST_CASE("only one of two compare-and-sets with the same expected value succeeds") {
     const Operation first = write(0, 1, 0, 10);
     CHECK(good({first, swap(1, 1, 2, 20, 40), not_swapped(swap(2, 1, 3, 20, 40)), read(0, 2, 50, 60)}));
     CHECK(bad({first, swap(1, 1, 2, 20, 40), swap(2, 1, 3, 20, 40)}));
@@ -108,7 +108,7 @@ TEST_CASE("an exhausted budget is its own verdict and does not count as success"
     CHECK(bad(operations));
 }
 
-TEST_CASE("a violation names the answer that does not fit, and a possible order of the operations before it") {
+TEST_CASE("a violation names the offending response and a valid order of the preceding operations") {
     sim::LinearizabilityChecker<> checker;
     CHECK(checker({write(0, 1, 0, 10), write(0, 2, 20, 90), read(1, 2, 30, 40), read(2, 1, 50, 60), read(2, 1, 70, 80),
                    write(3, 7, 100, 110)}) ==
@@ -141,13 +141,13 @@ TEST_CASE("a user-defined object is checked with its own model") {
     CHECK(checker({write(0, 1, 0, 50), lost, read(2, 101, 60, 70), read(2, 1, 80, 90)}) != "");
 }
 
-TEST_CASE("an invalid history is refused with the reason") {
+TEST_CASE("an invalid history is rejected with the reason") {
     sim::LinearizabilityChecker<> checker;
     CHECK(checker({write(0, no_value, 0, 10)}).ends_with("value 0 stands for absence"));
     CHECK(checker({write(0, 1, 10, 0)}).ends_with("it ends before it starts"));
 }
 
-TEST_CASE("each key is checked separately, and the message names the key") {
+TEST_CASE("each key is checked separately and the message names the key") {
     sim::Recorder recorder;
     const auto put = [&](const char* key, std::uint32_t client, ValueId value, std::uint64_t now_us) {
         return recorder.begin(key, {.client = client, .kind = Operation::Kind::write, .value = value}, now_us);

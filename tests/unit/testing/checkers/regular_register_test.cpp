@@ -40,19 +40,19 @@ TEST_CASE("a value cannot be read before its write begins") {
     CHECK(!regular({failed(write(0, 7, 0, 10)), read(1, 7, 20, 30)}));
 }
 
-TEST_CASE("reading new and then old values during a write is regular, and so are two orders of two writes") {
+TEST_CASE("a new-old inversion during a write is regular and so are two orders of two writes") {
     CHECK(regular({write(0, 1, 0, 10), write(0, 2, 20, 90), read(1, 2, 30, 40), read(2, 1, 50, 60)}));
     CHECK(regular({write(0, 1, 0, 100), write(1, 2, 0, 100), read(2, 1, 110, 120), read(3, 2, 110, 120)}));
 }
 
-TEST_CASE("a write without answer replaces nothing, and may be read at any time") {
+TEST_CASE("an unanswered write replaces nothing and may be read at any time") {
     const Operation lost = unknown(write(0, 2, 20, 30));
     CHECK(regular({write(0, 1, 0, 10), lost, read(1, 1, 40, 50), read(1, 2, 60, 70), read(1, 1, 80, 90)}));
     CHECK(!regular({write(0, 1, 0, 10), lost, write(0, 3, 40, 50), read(1, 1, 60, 70)}));
     CHECK(regular({write(0, 1, 0, 10), lost, write(0, 3, 40, 50), read(1, 2, 60, 70)})); // it may take effect that late
 }
 
-TEST_CASE("if versions are recorded, they decide which write is newer") {
+TEST_CASE("recorded versions decide which write is newer") {
     const Operation one = versioned(10, write(0, 1, 0, 100));
     const Operation two = versioned(20, write(1, 2, 0, 100));
     CHECK(regular({one, two, versioned(20, read(2, 2, 110, 120))}));
@@ -74,7 +74,7 @@ TEST_CASE("if versions are recorded, they decide which write is newer") {
     CHECK(!regular({one, versioned(15, erase(0, 120, 130)), versioned(12, read(2, no_value, 140, 150))}));
 }
 
-TEST_CASE("versions that contradict the order in time, or are used twice, are detected") {
+TEST_CASE("versions that contradict real-time order or are reused are detected") {
     const Operation one = versioned(10, write(0, 1, 0, 10));
     CHECK(sim::check_versions({one, versioned(11, write(1, 2, 20, 30))}) == "");
     CHECK(sim::check_versions({one, versioned(9, write(1, 2, 5, 30))}) == ""); // overlapping
@@ -91,7 +91,7 @@ TEST_CASE("versions that contradict the order in time, or are used twice, are de
     CHECK(sim::check_versions({write(0, 1, 0, 10), erase(0, 20, 30)}) == ""); // no versions recorded
 }
 
-TEST_CASE("histories that cannot be checked are refused with the reason") {
+TEST_CASE("histories that cannot be checked are rejected with the reason") {
     const Operations twice{write(0, 1, 0, 10), write(0, 1, 20, 30)};
     const std::string refusal = "value 1 is written twice, which this check cannot judge";
     CHECK(sim::check_regular(twice) == refusal);
@@ -99,7 +99,7 @@ TEST_CASE("histories that cannot be checked are refused with the reason") {
     CHECK(regular({failed(write(0, 1, 0, 10)), write(0, 1, 20, 30), read(0, 1, 40, 50)})); // a retry
 }
 
-TEST_CASE("reading new and then old values violates a session only if one client does it") {
+TEST_CASE("a new-old inversion violates a session only within one client") {
     const Operation old = versioned(1, write(0, 1, 0, 10));
     const Operation fresh = versioned(2, write(0, 2, 20, 90));
     CHECK(keeps_session({old, fresh, read(1, 2, 30, 40), read(2, 1, 50, 60)}));

@@ -17,20 +17,20 @@ CommittedTransaction transaction(std::vector<CommittedTransaction::Read> reads,
 
 } // namespace
 
-TEST_CASE("transactions that could have run one after the other are serializable") {
+TEST_CASE("transactions equivalent to a serial order are serializable") {
     CHECK(check_serializability({}) == "");
     CHECK(check_serializability({transaction({{1, 0}}, {{1, 10, 0}}), transaction({{1, 10}, {2, 0}}, {{1, 11, 10}}),
                                  transaction({{1, 0}}, {{3, 12, 0}})}) == "");
 }
 
-TEST_CASE("the shortest cycle is named") {
+TEST_CASE("the shortest cycle is reported") {
     CHECK(check_serializability({transaction({{1, 0}}, {{1, 10, 0}}), transaction({{1, 10}, {2, 0}}, {{1, 11, 10}}),
                                  transaction({{1, 0}, {2, 0}}, {{2, 12, 0}})}) ==
           "not serializable: T0 wrote key 1 before it was read by T1; T1 read key 2 before it was written by T2; "
           "T2 read key 1 before it was written by T0");
 }
 
-TEST_CASE("a lost update, write skew, a phantom, a dirty and a stale read are found") {
+TEST_CASE("the checker catches each classic isolation anomaly") {
     CHECK(check_serializability({transaction({{1, 0}}, {{1, 10, 0}}), transaction({{1, 0}}, {{1, 11, 0}})}) ==
           "lost update: T0 and T1 have both replaced version 0 of key 1");
     CHECK(check_serializability(

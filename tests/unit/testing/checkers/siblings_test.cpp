@@ -71,7 +71,7 @@ TEST_CASE("an acknowledged value stays until a client that has seen it replaces 
           ""); // an erase without context covers nothing
 }
 
-TEST_CASE("a write without answer may have taken effect or not") {
+TEST_CASE("an unanswered write may or may not have taken effect") {
     const auto one = with_values(write(0, 1, 0, 10), {});
     const auto lost = with_values(unknown(write(0, 2, 20, 30)), {1});
     CHECK(check_lost_updates({one, lost}, {1}) == "");
@@ -133,7 +133,7 @@ TEST_CASE("an erase of a single value covers what was written before it") {
     CHECK(check_resurrection({under_way, versioned(4, erase(0, 20, 30)), read(1, 2, 40, 50)}) == "");
 }
 
-TEST_CASE("a correct replica with contexts passes, and replicas with bugs are detected") {
+TEST_CASE("a correct replica with contexts passes and replicas with bugs are detected") {
     MESSAGE("KVILT_SEED=", seed());
     const std::size_t runs = 2'000;
     std::size_t dropped = 0;

@@ -54,7 +54,7 @@ std::size_t call_all(MemoryWorld& world, std::vector<CallKind>& failed) {
 
 } // namespace
 
-TEST_CASE("exactly the k-th call fails, for any kind of call") {
+TEST_CASE("exactly the k-th call fails regardless of its kind") {
     std::vector<CallKind> none;
     MemoryWorld whole;
     CHECK(call_all(whole, none) == 0);
@@ -77,7 +77,7 @@ TEST_CASE("exactly the k-th call fails, for any kind of call") {
     }
 }
 
-TEST_CASE("a fault can happen once, always, or only for some paths") {
+TEST_CASE("a fault can be transient or permanent or limited to some paths") {
     MemoryWorld world;
     const auto file = create(world, "log");
     const auto other = create(world, "table");
@@ -98,7 +98,7 @@ TEST_CASE("a fault can happen once, always, or only for some paths") {
     CHECK(world.contents("log").value() == "z");
 }
 
-TEST_CASE("a failed call changes nothing, except a torn write") {
+TEST_CASE("a failed call changes nothing except a torn write") {
     MemoryWorld world;
     const auto file = create(world, "f");
     world.inject({.kind = CallKind::write, .bytes_done = 3});
@@ -118,7 +118,7 @@ TEST_CASE("a failed call changes nothing, except a torn write") {
     CHECK_FALSE(world.crash(CrashChoice::nothing_unsynced())->files().exists("f").value());
 }
 
-TEST_CASE("a hook sees each call before and after, and may crash the world there") {
+TEST_CASE("a hook runs before and after each call and may crash the world there") {
     MemoryWorld world;
     const auto file = create(world, "f");
     world.files().sync_directory("/").value();
@@ -148,7 +148,7 @@ TEST_CASE("a hook sees each call before and after, and may crash the world there
     CHECK(survived == std::vector<std::string>{"", "", "", synced, synced, synced});
 }
 
-TEST_CASE("an exception in a hook reaches the caller, and the call has no effect") {
+TEST_CASE("an exception in a hook reaches the caller and the call has no effect") {
     MemoryWorld world;
     const auto file = create(world, "f");
     world.on_call([](const Call& call) {
@@ -160,7 +160,7 @@ TEST_CASE("an exception in a hook reaches the caller, and the call has no effect
     CHECK(file->write_at(0, "x"));
 }
 
-TEST_CASE("a full disk refuses writes, keeps its data, and accepts writes again when there is space") {
+TEST_CASE("a full disk keeps its data and rejects writes until there is space") {
     MemoryWorld world({.capacity_bytes = 4 * 4096});
     auto first = create(world, "first");
     first->reserve(2 * 4096).value();
@@ -184,7 +184,7 @@ TEST_CASE("a full disk refuses writes, keeps its data, and accepts writes again 
     CHECK(world.used_bytes() == 4 * 4096);
 }
 
-TEST_CASE("the space of a removed file is freed when its last user closes it, and the capacity can change") {
+TEST_CASE("the space of a removed file is freed when its last user closes it and the capacity can change") {
     MemoryWorld world({.capacity_bytes = 2 * 4096});
     auto first = create(world, "first");
     first->write_at(0, std::string(2 * 4096, 'a')).value();
@@ -222,7 +222,7 @@ TEST_CASE("files have a maximum length") {
     CHECK(file->resize(2_MiB).error().os_code == EFBIG);
 }
 
-TEST_CASE("threads write, sync, list and crash at the same time") {
+TEST_CASE("file operations and crashes are thread-safe") {
     MemoryWorld world;
     const auto file = create(world, "f");
     file->reserve(64_KiB).value();

@@ -82,7 +82,7 @@ TEST_CASE("a power loss keeps synced data and loses unsynced data") {
           Outcomes{"=kept", "=lost", "=lost, and longer", "=kept" + std::string(12, '\0')});
 }
 
-TEST_CASE("the name of a file can be lost although its bytes are synced, and vice versa") {
+TEST_CASE("the name of a file can be lost although its bytes are synced and vice versa") {
     WorldFixture on;
     const auto file = on.create("db/f", "bytes");
     file->sync().value();
@@ -94,7 +94,7 @@ TEST_CASE("the name of a file can be lost although its bytes are synced, and vic
     CHECK(seen(*on.after_power_loss(), "db/g") == "=");
 }
 
-TEST_CASE("after a power loss an unsynced rename has happened completely or not at all") {
+TEST_CASE("an unsynced rename is atomic across power loss") {
     WorldFixture on;
     on.create_synced("db/old", "old");
     on.create_synced("db/new", "new");
@@ -105,7 +105,7 @@ TEST_CASE("after a power loss an unsynced rename has happened completely or not 
     CHECK(all_outcomes(on.world, both) == Outcomes{"=new"});
 }
 
-TEST_CASE("unsynced changes of names are lost independently, or from the end as with a journal") {
+TEST_CASE("unsynced directory changes are lost independently or as a suffix like a journal") {
     WorldFixture on;
     on.create_synced("db/a", "a");
     on.world.files().remove("db/a").value();
@@ -172,7 +172,7 @@ TEST_CASE("after a power loss an unsynced length is the old or the new one") {
     CHECK(seen(*on.after_power_loss(), "db/f") == "=0123" + std::string(6, '\0'));
 }
 
-TEST_CASE("after a power loss there are no old bytes behind the surviving length") {
+TEST_CASE("after power loss no stale bytes remain past the surviving length") {
     WorldFixture on;
     const auto file = on.create_synced("db/f", "kept");
     file->write_at(0, "lost, and longer").value();
@@ -183,7 +183,7 @@ TEST_CASE("after a power loss there are no old bytes behind the surviving length
     CHECK(seen(*next, "db/f") == std::string("=lost\0\0", 7));
 }
 
-TEST_CASE("the kernel may write back a state between two syncs") {
+TEST_CASE("the kernel may write back an intermediate state between two syncs") {
     WorldFixture on;
     const auto file = on.create_synced("db/f", "old");
     file->write_at(0, "between").value();
@@ -208,7 +208,7 @@ TEST_CASE("the kernel may write back a state between two syncs") {
     CHECK(seen(*on.after_power_loss(), "db/g") == "");
 }
 
-TEST_CASE("after a crash each sector is an old or a new one, for random histories") {
+TEST_CASE("after a crash in a random history each sector is either old or new") {
     MESSAGE("KVILT_SEED=", test_seed());
     for (std::uint64_t round = 0; round < 30; ++round) {
         std::uint64_t drawn = 0;
@@ -262,7 +262,7 @@ TEST_CASE("after a crash each sector is an old or a new one, for random historie
     }
 }
 
-TEST_CASE("after a failed sync dirty data can still be read, but later syncs do not make them durable") {
+TEST_CASE("after a failed sync dirty data is still readable but later syncs do not make it durable") {
     WorldFixture on;
     const auto file = on.create_synced("db/f", std::string(3 * 4096, 'o'));
     file->write_at(0, "X").value();
@@ -281,7 +281,7 @@ TEST_CASE("after a failed sync dirty data can still be read, but later syncs do 
     CHECK(look(*on.after_power_loss()) == "ooZ");
     CHECK(all_outcomes(on.world, look) == Outcomes{"ooZ", "XoZ", "oYZ", "XYZ"});
 
-    SUBCASE("another process can also read them, but not make them durable") {
+    SUBCASE("another process can read the data but not make it durable") {
         const auto next = on.world.kill();
         CHECK(look(*next) == "XYZ");
         next->files().open("db/f", OpenMode::write).value()->sync().value();
@@ -303,7 +303,7 @@ TEST_CASE("after a failed sync dirty data can still be read, but later syncs do 
         file->sync().value();
         CHECK(look(*on.after_power_loss()) == "XYZ");
     }
-    SUBCASE("reading, mapping and advise(will_need) do not") {
+    SUBCASE("reads and mappings and advise(will_need) leave the pages clean") {
         const auto mapping = file->map(MapMode::read).value();
         mapping->advise(Mapping::Advice::will_write, 0, mapping->bytes());
         mapping->advise(Mapping::Advice::will_need, 0, mapping->bytes());
@@ -329,7 +329,7 @@ TEST_CASE("killing a process loses no data and makes none durable") {
     CHECK(seen(*last, "db/g") == "");
 }
 
-TEST_CASE("copies of a world are independent, and open files of the old one do no harm") {
+TEST_CASE("copies of a world are independent and files left open in the old world are harmless") {
     auto world = std::make_unique<MemoryWorld>();
     world->files().create_directory("db").value();
     auto file = world->files().open("db/f", OpenMode::create).value();
@@ -354,7 +354,7 @@ TEST_CASE("copies of a world are independent, and open files of the old one do n
     lock.reset();
 }
 
-TEST_CASE("damage on the device affects both visible and durable data") {
+TEST_CASE("corruption on the device affects both visible and durable data") {
     WorldFixture on;
     const auto file = on.create_synced("db/f", "abc");
     file->write_at(1, "X").value();
@@ -374,7 +374,7 @@ TEST_CASE("damage on the device affects both visible and durable data") {
     CHECK(on.world.contents("db").error() == Errc::io);
 }
 
-TEST_CASE("different seeds give different crashes, and the same seed gives the same") {
+TEST_CASE("different seeds give different crashes and the same seed gives the same") {
     MemoryWorld one({.seed = 1});
     MemoryWorld same({.seed = 1});
     MemoryWorld other({.seed = 2});
@@ -386,7 +386,7 @@ TEST_CASE("different seeds give different crashes, and the same seed gives the s
     CHECK(one.kill()->environment().clock->wall_time() == one.environment().clock->wall_time());
 }
 
-TEST_CASE("unwritten parts of a file are zero, also after mappings of destroyed worlds") {
+TEST_CASE("unwritten parts of a file are zero even after mappings of destroyed worlds") {
     constexpr std::size_t bytes = 3 * memory::page_bytes + 100;
     const auto file_of = [](MemoryWorld& world) {
         auto file = world.files().open("file", OpenMode::create).value();

@@ -11,7 +11,7 @@
 using namespace kvilt;
 using sim::EventQueue;
 
-TEST_CASE("events happen in the order of their times, and with equal times in the order of insertion") {
+TEST_CASE("events run in time order and ties run in insertion order") {
     EventQueue queue;
     std::string order;
     const auto note = [&](char name) { return [&order, name] { order += name; }; };
@@ -27,7 +27,7 @@ TEST_CASE("events happen in the order of their times, and with equal times in th
     CHECK(!queue.run_one());
 }
 
-TEST_CASE("events can add events; one that is due at once happens after all others that are due") {
+TEST_CASE("events can schedule events and one that is due now runs after all others that are due") {
     EventQueue queue;
     std::string order;
     queue.at(10, [&] {
@@ -41,7 +41,7 @@ TEST_CASE("events can add events; one that is due at once happens after all othe
     CHECK(queue.now_us() == 11);
 }
 
-TEST_CASE("a cancelled event does not happen, and can only be cancelled once") {
+TEST_CASE("a cancelled event does not run and can be cancelled only once") {
     EventQueue queue;
     int happened = 0;
     const EventQueue::Timer first = queue.at(10, [&] { happened += 1; });
@@ -56,7 +56,7 @@ TEST_CASE("a cancelled event does not happen, and can only be cancelled once") {
     CHECK(!queue.cancel({}));
 }
 
-TEST_CASE("a run ends at its time or its number of events") {
+TEST_CASE("a run ends at its time limit or event limit") {
     EventQueue queue;
     int ticks = 0;
     std::function<void()> tick = [&] {
@@ -85,7 +85,7 @@ TEST_CASE("setting a node's clock changes only its wall clock") {
     CHECK(clock.wall_time() == WallTime(1'000'050us));
 }
 
-TEST_CASE("the hash of events is the same on all platforms, and differs for different events") {
+TEST_CASE("the hash of events is the same on all platforms and differs for different events") {
     sim::EventHash hash;
     CHECK(hash.value() == 0);
     hash.add(10, 1, {2, 3}, "bytes");
@@ -115,7 +115,7 @@ TEST_CASE("the hash of events is the same on all platforms, and differs for diff
     CHECK(other.value() != hash.value()); // the order matters
 }
 
-TEST_CASE("random numbers stay in their bounds, and one in k of a heavy tail is over k times its scale") {
+TEST_CASE("random numbers stay in bounds and one in k heavy-tailed samples exceeds k times the scale") {
     sim::DeterministicRandom random(7);
     std::size_t over_ten = 0;
     std::size_t over_thousand = 0;

@@ -25,7 +25,7 @@ std::uint64_t hash_of(const Faults& faults) {
 
 } // namespace
 
-TEST_CASE("a seed decides the schedule of faults, on every compiler") {
+TEST_CASE("a seed yields the same fault schedule on every compiler") {
     const auto hash_of_seed = [](std::uint64_t schedule_seed) {
         return hash_of(sim::Nemesis({.seed = schedule_seed, .nodes = 5, .faults = 30}).schedule());
     };
@@ -79,7 +79,7 @@ TEST_CASE("a schedule can be printed") {
                 "clock jump node 0 by -40, from 8 us\n");
 }
 
-TEST_CASE("changes of members are drawn in their bounds, and can be printed") {
+TEST_CASE("membership changes are drawn within bounds and can be printed") {
     MESSAGE("KVILT_SEED=", seed());
     std::set<Fault::Kind> seen;
     for (std::uint64_t n = 0; n < 100; ++n) {
@@ -134,7 +134,7 @@ TEST_CASE("after all steps of a schedule the network is healthy again") {
     }
 }
 
-TEST_CASE("a split cuts all links between its group and the rest, in both directions, and no others") {
+TEST_CASE("a split cuts exactly the links between its group and the rest in both directions") {
     sim::EventQueue queue;
     sim::NetworkModel model({.nodes = 4});
     sim::Network network(queue, model);
@@ -160,7 +160,7 @@ TEST_CASE("shrinking finds the smallest failing set of steps") {
     CHECK(sim::shrink(steps, [](const std::vector<int>&) { return true; }).steps.empty());
 }
 
-TEST_CASE("shrinking keeps the order, and every remaining step is needed, also if steps depend on each other") {
+TEST_CASE("shrinking preserves order and keeps only necessary steps even if steps depend on each other") {
     MESSAGE("KVILT_SEED=", seed());
     for (std::uint64_t round = 0; round < 200; ++round) {
         // Fails if a sum of products of neighbors is odd. Leaving out one step changes the neighbors of others.
@@ -191,7 +191,7 @@ TEST_CASE("a step that can only be removed after a later one is also removed") {
     CHECK(sim::shrink(std::vector<int>{1, 5, 9}, fails).steps == std::vector<int>{9});
 }
 
-TEST_CASE("shrinking that runs out of tries reports it, and its result still fails") {
+TEST_CASE("shrinking reports when it runs out of attempts and its result still fails") {
     std::vector<int> steps(100, 1);
     const auto fails = [](const std::vector<int>& left) { return left.size() >= 60; };
     const auto shrunk = sim::shrink(steps, fails, 5);

@@ -32,13 +32,13 @@ std::uint64_t hash_of(std::uint64_t model_seed) {
 
 } // namespace
 
-TEST_CASE("the seed decides the fate of every message, with every compiler") {
+TEST_CASE("a seed yields the same fate for every message on every compiler") {
     CHECK(hash_of(1) == hash_of(1));
     CHECK(hash_of(1) != hash_of(2));
     CHECK(hash_of(1) == 15'280'607'259'237'970'959U);
 }
 
-TEST_CASE("most delays are short, a few are long, and all stay in their bounds") {
+TEST_CASE("delays are bounded and mostly short with a long tail") {
     MESSAGE("KVILT_SEED=", seed());
     NetworkModel model({.seed = seed()});
     const sim::LinkOptions& options = model.link(a, b);
@@ -70,7 +70,7 @@ TEST_CASE("losses and duplicates are as frequent as requested") {
     CHECK(model.send(a, a).size() == 1);       // messages to the node itself are never lost
 }
 
-TEST_CASE("a cut affects one direction of one link, and cuts are counted") {
+TEST_CASE("a cut affects one direction of one link and cuts are counted") {
     NetworkModel model({.seed = 1});
     NetworkModel whole({.seed = 1});
     model.cut(a, b);

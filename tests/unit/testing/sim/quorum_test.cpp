@@ -62,7 +62,7 @@ Campaign judge(QuorumRegister::Options options, std::size_t runs, bool faults) {
 
 } // namespace
 
-TEST_CASE("intersecting quorums are regular, but not linearizable without write-back") {
+TEST_CASE("intersecting quorums are regular but not linearizable without write-back") {
     MESSAGE("KVILT_SEED=", seed());
     const Campaign campaign = judge({}, 4'000, false);
     CHECK(campaign.unlinearizable > 0);
@@ -76,14 +76,14 @@ TEST_CASE("quorums that do not intersect are not even regular") {
     CHECK(campaign.unlinearizable > 10);
 }
 
-TEST_CASE("writers whose clocks differ are not linearizable even with write-back") {
+TEST_CASE("writers with skewed clocks are not linearizable even with write-back") {
     MESSAGE("KVILT_SEED=", seed());
     const Campaign campaign = judge({.write_back = true, .skew_us = 40'000}, 500, false);
     CHECK(campaign.unlinearizable > 50);
     CHECK(campaign.misordered > 50);
 }
 
-TEST_CASE("quorums with version read and write-back are linearizable under losses, cuts, pauses and crashes") {
+TEST_CASE("quorums with version read and write-back are linearizable under all faults") {
     MESSAGE("KVILT_SEED=", seed());
     const QuorumRegister::Options atomic{.write_back = true, .version_read = true, .skew_us = 40'000};
     CHECK(judge(atomic, 2'000, false).first == "");
@@ -95,14 +95,14 @@ TEST_CASE("quorums with version read and write-back are linearizable under losse
     CHECK(campaign.unanswered > 1'000);
 }
 
-TEST_CASE("a client that uses a version twice, because its last write got no answer, is detected") {
+TEST_CASE("the checker catches a client that reuses a version after an unanswered write") {
     MESSAGE("KVILT_SEED=", seed());
     QuorumRegister::Options options{.write_back = true, .version_read = true, .versions_by_client = true};
     options.loss_ppm = 30'000;
     CHECK(judge(options, 2'000, true).misordered > 0);
 }
 
-TEST_CASE("a failing simulation is reduced to the faults that it needs") {
+TEST_CASE("a failing simulation shrinks to the faults it needs") {
     MESSAGE("KVILT_SEED=", seed());
     // Without duplicates and losses, and with reads from all replicas, only faults that take a replica away leave reads
     // unanswered.
