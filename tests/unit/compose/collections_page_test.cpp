@@ -34,7 +34,7 @@ struct StoreKind {
     const char* store;
     Facts parts; // all but the conflict policy
     Facts conflict;
-    Facts expiring; // the conflict policy that takes its place, if values can expire
+    Facts expiring; // the conflict policy that replaces it for TTL support
     bool holds_crdts = false;
 };
 
@@ -63,7 +63,7 @@ std::string row_of(const StoreKind& kind) {
 
 } // namespace
 
-TEST_CASE("the page says which calls of maps and tables work in which store") {
+TEST_CASE("the collections page lists which map and table operations each store supports") {
     using partition::Ring, partition::ScatterGather, partition::Single;
     using Art = memtable::Art<>;
     const Facts overwrite = facts_of<conflict::Overwrite>();
@@ -72,29 +72,29 @@ TEST_CASE("the page says which calls of maps and tables work in which store") {
     const Facts expiring_last_write = facts_of<conflict::ExpiringLastWriteWins<>>();
     const Facts crdts = facts_of<conflict::Crdt>();
     const StoreKind kinds[] = {
-        {"one engine", parts_of<Art, log::Mapped, Single, replication::None>(), overwrite, expiring},
-        {"the same with `memtable::Hash`", parts_of<memtable::Hash<>, log::Mapped, Single, replication::None>(),
+        {"single engine", parts_of<Art, log::Mapped, Single, replication::None>(), overwrite, expiring},
+        {"single engine with `memtable::Hash`", parts_of<memtable::Hash<>, log::Mapped, Single, replication::None>(),
          overwrite, expiring},
         {"`memtable::Cache`", parts_of<memtable::Cache<>, log::None, Single, replication::None>(), overwrite, expiring},
-        {"shards, with `partition::Range` or `ScatterGather`",
+        {"sharded with `partition::Range` or `ScatterGather`",
          parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::None>(), overwrite, expiring},
-        {"shards, with another partition", parts_of<Art, log::Mapped, Ring<>, replication::None>(), overwrite,
+        {"sharded with any other partition policy", parts_of<Art, log::Mapped, Ring<>, replication::None>(), overwrite,
          expiring},
-        {"replicas, with `partition::Range` or `ScatterGather`",
+        {"replicated with `partition::Range` or `ScatterGather`",
          parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::Quorum<>>(), last_write, expiring_last_write},
-        {"replicas, with another partition", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), last_write,
-         expiring_last_write},
-        {"replicas, with `conflict::Crdt`", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), crdts, crdts,
+        {"replicated with any other partition policy", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(),
+         last_write, expiring_last_write},
+        {"replicated with `conflict::Crdt`", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), crdts, crdts,
          true},
     };
-    std::string table = "| store | maps | their scans | tables | queries | scans of tables | indexes | "
-                        "many erased at once | transactions | values that expire |\n"
+    std::string table = "| Store | Maps | Map scans | Tables | Queries | Table scans | Indexes | "
+                        "Erase by query | Transactions | TTL |\n"
                         "| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n";
     for (const StoreKind& kind : kinds) table += row_of(kind);
 
     std::ostringstream page;
     page << std::ifstream(KVILT_SOURCE_DIR "/docs/reference/collections.md").rdbuf();
-    // Two rows follow about stores on other machines, whose headers need other libraries: see tests/remote.
+    // The rows for etcd and Redis are not generated, because their headers need other libraries. See tests/remote.
     CHECK_MESSAGE(page.str().find("\n\n" + table + "| [on etcd]") != std::string::npos,
                   "docs/reference/collections.md should contain this table:\n"
                       << table);
