@@ -1,21 +1,21 @@
-# Every test is found by its place:
-#   quick/*_test.cpp            every policy and preset, briefly: the core of the quick suite
-#   unit/<area>/**/*_test.cpp   mirrors include/kvilt/; one executable and one test per area, but see `unit_groups`
-#   conformance/                one suite for all front ends; unit/front, unit/ring and remote/ run it
-#   golden/                     stores of each format version, and an independent reader of them
-#   compositions/**/*_test.cpp  one executable for each first word of their names, one test each
-#   simulation/**/*_test.cpp    the same
-#   remote/**/*_test.cpp        the same, with real servers; what needs a component is left out where that is missing
-#   fuzz/*_fuzz.cpp             libFuzzer targets; the test replays the corpus of each
-#   refusals/**/*.cpp           must not compile, and must say why
-#   tidy/                       checks of the source text, and the target `lint`
-#   coverage/                   the target `coverage`
-#   objects/                    what a composition compiles to
-#   instructions/               what a call takes
-#   compile_cost/               what a program with a store takes to compile
-#   package/                    kvilt as its users install it
-#   tool/                       the tool kvilt, on golden stores and as its page shows it: see examples/tool/
-# With KVILT_TESTS_TOGETHER, the tests keep their names but share fewer executables: see `joined`.
+# CMake finds every test by its location:
+#   quick/*_test.cpp            smoke tests of every policy and preset; the core of the quick suite
+#   unit/<area>/**/*_test.cpp   mirrors include/kvilt/; one executable and one test per area (but see `unit_groups`)
+#   conformance/                one suite for all front ends, run by unit/front, unit/ring and remote/
+#   golden/                     stores in each format version, and an independent reader
+#   compositions/**/*_test.cpp  one executable per first word of the file name, and one test per file
+#   simulation/**/*_test.cpp    crash, fault and ring simulations, grouped like compositions/
+#   remote/**/*_test.cpp        tests with real servers, grouped likewise; skipped if their component is missing
+#   fuzz/*_fuzz.cpp             libFuzzer targets, each with a test that replays its corpus
+#   refusals/**/*.cpp           code that must fail to compile with a given diagnostic
+#   tidy/                       checks of the source text, and the `lint` target
+#   coverage/                   the `coverage` target
+#   objects/                    checks of the generated object code
+#   instructions/               instruction counts per operation
+#   compile_cost/               the cost of compiling a program that uses a store
+#   package/                    installation and packaging
+#   tool/                       the kvilt tool (examples/tool/), run on golden stores and on its documented sessions
+# With KVILT_TESTS_TOGETHER, the tests keep their names but share fewer executables. See `joined`.
 find_package(doctest REQUIRED)
 
 add_library(kvilt_test_main OBJECT main.cpp)
@@ -271,7 +271,7 @@ mark_as_advanced(KVILT_SECOND_COMPILER)
 if(KVILT_SECOND_COMPILER AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     list(APPEND compilers ${KVILT_SECOND_COMPILER})
 endif()
-option(KVILT_REFUSALS_IN_TURNS "Give each source that must not compile to one compiler only: every eighth to g++" OFF)
+option(KVILT_REFUSALS_IN_TURNS "Give each source that must not compile to one compiler only: every 16th to g++" OFF)
 set(refusals_dir ${CMAKE_CURRENT_BINARY_DIR}/refusals)
 function(kvilt_refusal name compiler source)
     cmake_path(GET compiler FILENAME compiler_name)

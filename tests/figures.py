@@ -1,4 +1,4 @@
-"""Compares measured figures with those of a file, for tests of what something costs."""
+"""Compares measured costs with the expected figures in a file."""
 import pathlib
 import sys
 

@@ -1,4 +1,4 @@
-// What is asked of random tests from outside: docs/design/testing.md, "Campaigns".
+// Reads the environment variables that control randomized tests. See docs/design/testing.md.
 #pragma once
 
 #include <algorithm>

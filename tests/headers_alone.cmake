@@ -1,7 +1,8 @@
-# The target `headers_alone`: each header compiles alone, without warnings. One compiler is enough to see that.
+# The `headers_alone` target checks that each header compiles on its own without warnings. One compiler is enough for
+# this.
 #
-# Most of the time would go to headers that others include, too. Those that a header includes itself, also through
-# others of ours, may be compiled ahead of it: it would not compile without them either. This happens with these sets.
+# Most of the time would be spent on commonly included headers. A header that is included anyway, directly or
+# indirectly, can be precompiled without hiding a missing include. The sets below are precompiled.
 set(common algorithm string vector)
 set(more ${common} expected functional memory)
 set(tables ${more} kvilt/table/concept.hpp)

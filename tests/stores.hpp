@@ -1,6 +1,6 @@
-// The local store types that tests share. Every further combination of memtable, log, table and conflict policy is a
-// new engine, which takes about five seconds to compile in each unit that uses it. So a test picks a type from this
-// list unless the difference is its subject. docs/decisions/0064-separate-compilation.md
+// The local store types that tests share. Each new combination of memtable, log, table and conflict policy is a new
+// engine, which takes about five seconds to compile in every translation unit that uses it. Pick a type from this list
+// unless the test is about the difference. See docs/decisions/0064-separate-compilation.md.
 #pragma once
 
 #include <kvilt/expiry.hpp>

@@ -1,5 +1,5 @@
-# Test files of one executable have most of their templates in common. Compiled together, each in a namespace of its
-# own, they take a third of the time that they take apart; but an edit compiles all of them anew.
+# The test files of an executable share most of their templates. Compiling them as one translation unit, each in its own
+# namespace, takes a third of the time, but any edit then recompiles them all.
 option(KVILT_TESTS_TOGETHER "Compile a test executable's files together: faster, if all are compiled" OFF)
 
 # The largest unit needs about 8 GB with g++, and two units are compiled at the same time. But a unit of fifteen files

@@ -1,6 +1,6 @@
-// Randomized upgrade stories: versions of one program open a table in any order, fail, crash, and run side by side.
-// A model knows every acknowledged field. After each step, no field may be lost and no index may disagree.
-// docs/design/testing.md
+// Randomized upgrade scenarios, in which versions of one program open a table in any order, fail, crash and run side by
+// side. A model tracks every acknowledged field. After each step, no field may be lost and every index must match the
+// rows. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/table.hpp>

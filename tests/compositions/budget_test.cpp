@@ -1,5 +1,5 @@
-// The memory budget of a store. A store with tables always stays within it; a store without tables refuses writes that
-// do not fit, until keys are erased.
+// Tests the memory budget. A store with SSTables always stays within it. A store without SSTables rejects writes that
+// do not fit until keys are erased.
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>

@@ -1,5 +1,5 @@
-// How long the tests of whole stores run, and how to replay a failure. Environment variables: KVILT_SEED runs only this
-// seed; KVILT_CAMPAIGN is the number of seeds, or `long` for the full sizes.
+// Controls how long the whole-store tests run and how a failure is replayed. KVILT_SEED runs a single seed.
+// KVILT_CAMPAIGN sets the number of seeds, or selects the full sizes if it is `long`.
 #pragma once
 
 #include <cstdint>

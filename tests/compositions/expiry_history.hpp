@@ -1,5 +1,5 @@
-// Random writes with deadlines, beside a model that knows what must have expired. The clock is moved forwards and back,
-// and the store is closed, killed or loses power.
+// Runs random writes with TTLs against a model that tracks which values must have expired. The clock jumps in both
+// directions, and the store is closed, is killed or loses power.
 #pragma once
 
 #include <kvilt/expiry.hpp>

@@ -1,5 +1,5 @@
-// Values with deadlines are absent from then on: on every path, in every composition, also after crashes and with a
-// clock that was set back.
+// Checks that an expired value never reappears on any read path in any composition, even after a crash or after the
+// clock is set back.
 #include <doctest/doctest.h>
 
 #include "campaign.hpp"

@@ -1,4 +1,4 @@
-// The limits of sizes: a value of 1 GiB, keys of 64 KiB, a batch of ten thousand records.
+// Tests very large inputs: a 1 GiB value, 64 KiB keys and a batch of ten thousand records.
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>

@@ -1,5 +1,5 @@
-// The store types that complete ../stores.hpp to a pairwise cover of the policy matrix. The random history runs on each
-// row; the other tests of whole stores choose among the same types, so that no further engine is compiled.
+// Store types that, together with ../stores.hpp, cover all pairs of policies. The random history runs on every row.
+// Other whole-store tests pick from these types to avoid compiling additional engines.
 //
 //   memtable  log       threads  SSTables                        partition     type
 //   Art       None      One      -                               Single        ArtInMemory

@@ -1,5 +1,5 @@
-// The store that a well-known course builds in three phases, here as one alias. Contains the four tests of the course,
-// and tests that three common bugs of such stores are absent.
+// Tests presets::SimpleKv, the store that a well-known course builds in three phases. The file contains the course's
+// four tests, and checks for three bugs that are common in such stores.
 #include <kvilt/presets.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

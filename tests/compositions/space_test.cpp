@@ -1,6 +1,6 @@
-// Stores without tables take at most twice their live data, in memory and on disk, with records, index and tombstones.
-// Live data are the keys, values and record headers that a get would find. A fixed amount comes on top, for the active
-// segment, background cleaning and the manifest. docs/guides/disk_space.md
+// Checks that a store without SSTables uses at most twice its live data, in memory and on disk, counting records, index
+// and tombstones. Live data means the keys, values and record headers that a get would find. The bound allows a fixed
+// overhead for the active segment, background cleaning and the manifest. See docs/guides/disk_space.md.
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/log/mapped.hpp>

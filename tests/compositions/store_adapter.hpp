@@ -1,4 +1,4 @@
-// One interface for stores of all compositions, so that the compiler sees the history runner only once.
+// Wraps any composition in a common interface, so that the history runner is compiled only once.
 #pragma once
 
 #include <kvilt/compose/describe.hpp>

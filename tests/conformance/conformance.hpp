@@ -1,5 +1,5 @@
-// The conformance suite: what every front end promises on every backend, written once.
-// docs/design/backend.md
+// The conformance suite, which checks the guarantees that every front end gives on every backend. See
+// docs/design/backend.md.
 #pragma once
 
 #include "collections.hpp"

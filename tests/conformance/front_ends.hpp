@@ -1,7 +1,8 @@
-// Fixtures of the conformance suite: each opens a store and presents one front end of it.
+// Fixtures for the conformance suite. Each fixture opens a store and exposes one of its front ends.
 //
-// writer() is where a test writes, reader() the front end under test as of now, and in() binds a collection of `store`
-// to reader(). Except for a snapshot, writer() and reader() are the same object.
+// A test writes through writer() and reads through reader(), which returns the front end under test in its current
+// state. in() binds a collection of `store` to reader(). writer() and reader() are the same object, except for
+// snapshots.
 #pragma once
 
 #include <kvilt/front/snapshot.hpp>

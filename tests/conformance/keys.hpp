@@ -1,4 +1,4 @@
-// Conformance tests: how every front end treats single keys.
+// Conformance tests for single-key operations.
 #pragma once
 
 #include <kvilt/codec/key_codec.hpp>

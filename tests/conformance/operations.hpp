@@ -1,4 +1,4 @@
-// The operations of the front end, what each needs from a backend, and the reasons why a front end may lack one.
+// Lists the front-end operations, the backend capabilities they require, and the reasons why a front end may lack one.
 #pragma once
 
 #include <kvilt/core/policy.hpp>

@@ -1,4 +1,4 @@
-// Conformance tests: scans, and calls that read or write many keys at one moment.
+// Conformance tests for scans and for atomic multi-key reads and writes.
 #pragma once
 
 #include <kvilt/core/range.hpp>

@@ -1,4 +1,4 @@
-// Runs the conformance tests on one front end, and compares what it offers with its row of the table in
+// Runs the conformance tests on one front end, and compares its supported operations with its row in
 // docs/design/backend.md.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Fuzzes the lists of files in backups.
+// Fuzzes the file lists of backups.
 #include "stores.hpp"
 
 int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

@@ -1,5 +1,5 @@
-// Fuzzes the catalogue, the schemas in it, and rows and index entries: edits the stored values, then reads, writes,
-// upgrades and drops the collections with older and newer types.
+// Fuzzes the catalogue, its schemas, rows and index entries. The target edits the stored values, and then reads,
+// writes, upgrades and drops the collections using older and newer types.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>

@@ -1,5 +1,6 @@
-// Makes every checksum the same constant, so that forged bytes reach the parsers behind the checksums. The library
-// itself has no such switch. It must come before all headers of kvilt, so fuzz.cmake passes it to the compiler.
+// Replaces every checksum with a constant, so that forged bytes reach the parsers behind the checksums. The library
+// itself has no such switch. This header must precede all kvilt headers, so fuzz.cmake passes it on the compiler's
+// command line.
 #pragma once
 
 #define XXH_INLINE_ALL

@@ -1,10 +1,12 @@
-"""Reads a kvilt store, checks every checksum, and prints each pair: key, tab, value. Written from docs/formats/ alone.
+"""Reads a kvilt store, checks every checksum, and prints each entry as key, tab, value.
 
-reader.py <directory>              prints the pairs
-reader.py <directory> <expected>   compares the pairs with a file and reports the first difference
+This reader was written from docs/formats/ alone.
 
-The store must be closed to other programs and uncompressed; the reader changes nothing. It recovers an undamaged store
-whose process was killed: a log ends at its first invalid frame.
+reader.py <directory>              prints the entries
+reader.py <directory> <expected>   compares the entries with a file and reports the first difference
+
+The store must be uncompressed and not in use by another program. The reader changes nothing. It can recover an intact
+store whose process was killed, by ending each log at its first invalid frame.
 """
 
 import struct

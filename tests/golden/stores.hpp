@@ -1,4 +1,4 @@
-// The golden stores: what is written to make each of them, and what it must hold.
+// Defines the golden stores: the writes that create each store, and the contents it must have.
 #pragma once
 
 #include <kvilt/codec/key_codec.hpp>

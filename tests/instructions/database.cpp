@@ -1,4 +1,5 @@
-// The same calls of a map on a DefaultStore, directly and through a Database. compare.py limits the difference.
+// Makes identical map calls on a DefaultStore, both directly and through a Database. compare.py limits the difference
+// in instruction counts.
 #include <kvilt/database.hpp>
 #include <kvilt/map.hpp>
 

@@ -1,4 +1,4 @@
-// Does fixed work on several compositions, in phases whose instructions callgrind counts: see compare.py.
+// Runs a fixed workload on several compositions while callgrind counts the instructions of each phase. See compare.py.
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/memtable/hash.hpp>

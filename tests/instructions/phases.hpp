@@ -1,4 +1,4 @@
-// The work whose instructions are counted, in phases that callgrind tells apart: see compare.py.
+// The workload for instruction counting, divided into phases that callgrind measures separately. See compare.py.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>

@@ -1,4 +1,4 @@
-// Rings in memory whose nodes never change.
+// Instruction count workloads for in-memory rings with fixed membership.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

@@ -1,4 +1,5 @@
-# The object file OBJECT mentions none of what its composition did not choose. Undefined symbols count too.
+# Checks that the object file OBJECT has no symbols, defined or undefined, from policies that its composition does not
+# use.
 execute_process(COMMAND ${NM} -C ${OBJECT} OUTPUT_VARIABLE symbols RESULT_VARIABLE failed)
 if(failed OR NOT symbols MATCHES "use_cache")
     message(FATAL_ERROR "nm cannot read ${OBJECT}")

@@ -1,4 +1,4 @@
-// Compiled to an object file whose symbols are looked at: see check.cmake.
+// Compiled to an object file whose symbols check.cmake inspects.
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/store.hpp>
 

@@ -1,4 +1,4 @@
-# Every function of the object file OBJECT whose name begins with fetch_ fetches.
+# Checks that every function in the object file OBJECT whose name starts with fetch_ contains a prefetch instruction.
 execute_process(COMMAND ${OBJDUMP} -d --no-show-raw-insn ${OBJECT} OUTPUT_VARIABLE code RESULT_VARIABLE failed)
 string(REGEX MATCHALL "<fetch_[a-z_]+>:\n[^<]*(<fetch_[a-z_]+\\+[^<]*)*" functions "${code}")
 list(LENGTH functions count)

@@ -1,4 +1,4 @@
-// Compiled to an object file whose instructions are looked at: see prefetches.cmake. What is to be fetched ahead is.
+// Compiled to an object file that prefetches.cmake disassembles, to check that the compiler has kept the prefetches.
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/filter_locator.hpp>

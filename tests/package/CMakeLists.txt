@@ -1,8 +1,8 @@
-# A project that uses kvilt. USE says how:
-#   installed    the package that was installed, by a program without exceptions
-#   components   the same with the components' libraries, by a CMake that knows no file sets, and by pkg-config
-#   compiled     the same with kvilt::compiled, by a program that also has a header-only file
-#   fetched      a copy of the source, by a project that has its own Boost
+# A consumer project. USE selects how it uses kvilt:
+#   installed    the installed package, in a program without exceptions
+#   components   the installed package with component libraries, through a CMake without file sets and pkg-config
+#   compiled     the installed kvilt::compiled, in a program that also has a header-only file
+#   fetched      a copy of the source, in a project that has its own Boost
 cmake_minimum_required(VERSION 3.20)
 project(consumer LANGUAGES CXX)
 

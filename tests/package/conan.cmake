@@ -1,6 +1,6 @@
-# The recipe for Conan's index packages an archive of this source, and programs use it header-only and compiled. No
-# network is used: stand_in.py replaces the packages that kvilt requires.
-#   cmake -D CONAN=<conan> -D OUT=<directory> -P conan.cmake
+# Packages this source with the ConanCenter recipe, and builds header-only and compiled programs against it. The test
+# needs no network, because stand_in.py replaces kvilt's dependencies.
+# cmake -D CONAN=<conan> -D OUT=<directory> -P conan.cmake
 cmake_minimum_required(VERSION 3.23)
 set(ENV{CONAN_HOME} ${OUT}/home)
 cmake_path(SET root NORMALIZE ${CMAKE_CURRENT_LIST_DIR}/../..)

@@ -1,4 +1,4 @@
-// A store on disk in a program without exceptions: each call returns a Result.
+// Uses an on-disk store in a program built without exceptions, where every call returns a Result.
 #include <kvilt/kvilt.hpp>
 
 #include <cstdio>

@@ -1,4 +1,4 @@
-// A file on kvilt::compiled and a header-only file in one program share the library's process-wide state.
+// Checks that a file linked with kvilt::compiled and a header-only file share the library's process-wide state.
 #include <kvilt/database.hpp>
 #include <kvilt/env/posix.hpp>
 

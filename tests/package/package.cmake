@@ -1,4 +1,4 @@
-# kvilt as other projects take it: installed, and as a copy of the source.
+# Tests that other projects can use kvilt, both as an installed package and as a copy of the source.
 if(NOT KVILT_INSTALL)
     return()
 endif()

@@ -1,6 +1,6 @@
-# Writes what the indexes of Conan and vcpkg want for the release of this version, into OUT/conan and OUT/vcpkg:
+# Writes the Conan and vcpkg registry files for this release to OUT/conan and OUT/vcpkg:
 #   cmake -D OUT=ports -P tests/package/ports.cmake
-# ARCHIVE names the source archive, if it is not the one that the project's address offers for the tag.
+# ARCHIVE overrides the source archive, which defaults to the download for this version's tag.
 cmake_minimum_required(VERSION 3.23)
 cmake_path(GET CMAKE_CURRENT_LIST_DIR PARENT_PATH tests)
 cmake_path(GET tests PARENT_PATH root)

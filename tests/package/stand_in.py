@@ -1,4 +1,4 @@
-# Stands in for a package of Conan's index: the system has its headers and libraries.
+# Stands in for a ConanCenter package whose headers and libraries are installed on the system.
 from conan import ConanFile
 
 

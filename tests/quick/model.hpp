@@ -1,5 +1,5 @@
-// A short random workload that any store must answer like a std::map. It uses few operations, so that each
-// composition compiles quickly; tests/compositions has the thorough version.
+// A short random workload that compares a store with a std::map. It uses few operations so that each composition
+// compiles quickly. The thorough version is in tests/compositions.
 #pragma once
 
 #include <kvilt/kvilt.hpp>

@@ -1,4 +1,4 @@
-// Every replicated preset, replication policy and conflict policy for rings, and a short ring simulation.
+// Smoke tests for every replicated preset, replication policy and ring conflict policy, plus a short ring simulation.
 #include <kvilt/expiry.hpp>
 #include <kvilt/ring/crdt.hpp>
 #include <kvilt/ring/multi_leader.hpp>

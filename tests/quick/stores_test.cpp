@@ -1,4 +1,4 @@
-// Every policy and preset without replication, each in at least one composition, and a short crash simulation.
+// Smoke tests that use every unreplicated policy and preset at least once, plus a short crash simulation.
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/log/with_history.hpp>

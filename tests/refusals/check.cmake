@@ -1,7 +1,7 @@
-# A source that must not compile, and must say why in the words of its first line, "// expect: <text>".
+# Checks that SOURCE fails to compile with the diagnostic given on its first line, "// expect: <text>".
 # cmake -D COMPILER=<compiler> -D SOURCE=<source> -D INCLUDE=<directory> -D HEADERS=<header> -P check.cmake
-# HEADERS is included first: it has been compiled ahead, with all that the sources include.
-# OPTIONS, if given, are further options of the compiler.
+# HEADERS is a precompiled header that is included first. It contains everything that the sources include.
+# OPTIONS optionally adds compiler flags.
 file(READ ${SOURCE} text)
 if(NOT text MATCHES "^// expect: ([^\n]+)")
     message(FATAL_ERROR "${SOURCE} does not begin with \"// expect: <text>\"")

@@ -1,4 +1,5 @@
-// The promise of remote::Etcd, whatever fails. KVILT_CAMPAIGN sets the number of runs, KVILT_SEED the first of them.
+// Checks the guarantees of remote::Etcd under server faults. KVILT_CAMPAIGN sets the number of runs, and KVILT_SEED the
+// first seed.
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/etcd.hpp>

@@ -1,4 +1,4 @@
-// The tests of faults find what they look for, also without servers: in a store that simulates what they do.
+// Checks that the fault tests catch planted bugs. A simulated store replaces the real servers.
 #include <kvilt/testing/checkers/linearizability.hpp>
 
 #include <doctest/doctest.h>

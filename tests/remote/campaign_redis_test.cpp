@@ -1,5 +1,5 @@
-// What remote::Redis promises, and what a failover may cost. KVILT_CAMPAIGN sets the number of runs, KVILT_SEED the
-// first of them.
+// Checks the guarantees of remote::Redis, including which writes a failover may lose. KVILT_CAMPAIGN sets the number of
+// runs, and KVILT_SEED the first seed.
 #include <kvilt/redis.hpp>
 
 #include <doctest/doctest.h>

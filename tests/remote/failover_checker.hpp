@@ -1,4 +1,4 @@
-// Judges the history of one key on servers whose replicas lag behind, as those of Redis Cluster do.
+// Checks the history of one key on asynchronously replicated servers, such as a Redis Cluster.
 #pragma once
 
 #include <kvilt/testing/checkers/linearizability.hpp>

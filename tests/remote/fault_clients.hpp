@@ -1,4 +1,4 @@
-// Threads that use a store while its servers fail, with a record of what they were answered.
+// Client threads that use a store while its servers fail, and record the responses.
 #pragma once
 
 #include <kvilt/core/result.hpp>

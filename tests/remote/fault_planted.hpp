@@ -1,4 +1,4 @@
-// Clients with a bug that the checkers must find.
+// Clients with planted bugs that the checkers must catch.
 #pragma once
 
 #include <kvilt/core/consistency_level.hpp>

@@ -1,4 +1,4 @@
-// Checks that stores whose prefixes start alike are isolated, on every engine.
+// Checks that stores with similar prefixes are isolated from each other on every remote backend.
 #pragma once
 
 #include <kvilt/detail/transfer/copy_rows.hpp>

@@ -1,4 +1,4 @@
-// A network in which a test can cut the connections between its servers. No other process notices.
+// A private network in which a test can cut connections between its servers without affecting other processes.
 #pragma once
 
 #include "server_process.hpp"

@@ -1,4 +1,4 @@
-// Kills, pauses and cuts off servers of a cluster, one after the other.
+// Kills, pauses and partitions the servers of a cluster, one at a time.
 #pragma once
 
 #include <kvilt/testing/sim/random.hpp>

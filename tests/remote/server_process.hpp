@@ -1,4 +1,4 @@
-// Real servers that a test starts, pauses and kills. Whatever ends the test, its servers end too.
+// Starts, pauses and kills real server processes. The servers exit with the test, however it ends.
 #pragma once
 
 #include <chrono>

@@ -1,4 +1,4 @@
-// One request to a server of a test, over a connection of its own: for what the client under test must not do itself.
+// Sends one request to a test server over a separate connection, bypassing the client under test.
 #pragma once
 
 #include "server_process.hpp"

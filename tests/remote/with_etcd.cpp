@@ -1,4 +1,5 @@
-// Runs a program with the address of an etcd server as its argument: with_etcd PROGRAM. The server ends with it.
+// Starts an etcd server and runs a program with its address as the argument: with_etcd PROGRAM. The server stops when
+// the program exits.
 #include "etcd/etcd_servers.hpp"
 
 int main(int, char** arguments) {

@@ -1,6 +1,6 @@
-// Runs campaigns and prints how to replay a failure. Environment variables: KVILT_SEED, run only this seed;
-// KVILT_CRASH_POINT, test only this crash point; KVILT_CAMPAIGN, number of seeds; KVILT_CRASH_EVERY, test one of so
-// many crash points or failing calls.
+// Runs simulations and prints how to replay a failure. KVILT_SEED runs a single seed, KVILT_CRASH_POINT runs a single
+// crash point, and KVILT_CAMPAIGN sets the number of seeds. KVILT_CRASH_EVERY=n tests one in n crash points or failing
+// calls.
 #pragma once
 
 #include <kvilt/testing/sim/nemesis.hpp> // not used: checks that both headers with a Fault compile together

@@ -1,4 +1,4 @@
-// Lets a store crash at each point of its work, and checks what is left.
+// Crashes a store at every point of an operation and checks the recovered state.
 #pragma once
 
 #include <kvilt/testing/sim/crash_tester.hpp>

@@ -1,5 +1,5 @@
-// Power is lost, or the process dies, while values expire, and the clock is set back before the store is opened again.
-// No value that had expired comes back, nor one that it had replaced.
+// Simulates power loss and process crashes while values expire, and sets the clock back before reopening the store.
+// Neither an expired value nor a value that it replaced may reappear.
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 

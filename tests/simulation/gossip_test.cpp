@@ -1,5 +1,5 @@
-// Simulates the membership protocol of whole rings under faults, and plants bugs in it. KVILT_SEED replays one seed,
-// KVILT_CAMPAIGN sets their number.
+// Simulates the gossip protocol under faults, with and without planted bugs. KVILT_SEED replays one seed, and
+// KVILT_CAMPAIGN sets the number of seeds.
 #include <kvilt/testing/sim/nemesis.hpp>
 #include <kvilt/testing/sim/swim_nodes.hpp>
 

@@ -1,5 +1,5 @@
-// A store and a copy that follows its changes, each on a machine of its own. Both machines fail again and again, also
-// in the middle of a call. Then both stores must agree. KVILT_CAMPAIGN=50 makes it a thousand crashes in each test.
+// Runs a store and a change feed replica on separate machines. Both machines crash repeatedly, sometimes in the middle
+// of a call, and the stores must agree at the end. KVILT_CAMPAIGN=50 gives a thousand crashes per test.
 #include <kvilt/changes.hpp>
 #include <kvilt/kvilt.hpp>
 

@@ -1,4 +1,4 @@
-// Real processes: a child writes and reports each acknowledgement through a pipe until it is killed.
+// Kills a real child process that writes to a store and reports each acknowledgement through a pipe.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/sim/workload.hpp>
 

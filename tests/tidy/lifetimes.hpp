@@ -1,4 +1,4 @@
-// Two lifetime bugs that neither the compilers nor clang-tidy 19 report.
+// Detects two lifetime bugs that neither the compilers nor clang-tidy 19 report.
 #pragma once
 
 #include "tidy.hpp"

@@ -1,5 +1,5 @@
-// The rules of docs/CONTRIBUTING.md that a program can check. Each function takes the text of a file and returns what
-// is wrong in it, so that a test can also give it a text that breaks the rule.
+// Implements the rules of docs/CONTRIBUTING.md that can be checked automatically. Each function takes the text of a
+// file and returns its violations, so a test can also call it on text that breaks the rule.
 #pragma once
 
 #include <algorithm>

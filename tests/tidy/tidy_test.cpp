@@ -1,4 +1,5 @@
-// Checks the rules of docs/CONTRIBUTING.md, first each rule on a text that breaks it, then the whole repository.
+// Checks the rules of docs/CONTRIBUTING.md. Each rule is tested on text that breaks it, and then applied to the
+// repository.
 #include <doctest/doctest.h>
 
 #include "lifetimes.hpp"

@@ -1,4 +1,4 @@
-"""Writes rows with the tool kvilt into stores that programs have left, and checks that rows and indexes agree.
+"""Imports rows into existing stores with the kvilt tool, and checks that rows and indexes agree.
 
 import.py <the tool> <the first example> <the example jobs> <tests/golden>
 """

@@ -1,6 +1,5 @@
-"""Types what docs/reference/tool.md shows, and compares what the tool says. The store is the one that the first example
-leaves;
-with an index of packages, that of the demo.
+"""Runs the commands shown in docs/reference/tool.md and compares their output with the page. The store is written by
+the first example, or by the demo if a package index is given.
 
 page.py <the tool> <the first example> <docs/reference/tool.md>
 page.py <the tool> <the demo> <docs/reference/tool.md> <an index of packages>

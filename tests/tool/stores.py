@@ -1,5 +1,5 @@
-"""Reads the golden stores with the tool kvilt, and compares what it shows with what the stores hold. Nothing in their
-directories may change, not even the time of a file.
+"""Reads the golden stores with the kvilt tool and compares the output with their known contents. Nothing in their
+directories may change, not even a timestamp.
 
 stores.py <the tool> <tests/golden>
 """

@@ -1,4 +1,5 @@
-// The error code of a call, or none if it succeeds. Unlike Result::error(), these are safe on success.
+// Returns the error code of a call, or nothing if it succeeded. Unlike Result::error(), these helpers are safe to call
+// on success.
 #pragma once
 
 #include <kvilt/core/result.hpp>

@@ -1,4 +1,4 @@
-// The seed of a random test: KVILT_SEED, or always the same.
+// Returns the seed for a randomized test: KVILT_SEED if it is set, and otherwise a fixed default.
 #pragma once
 
 #include "../from_environment.hpp"

@@ -1,4 +1,4 @@
-// Random changes of two maps and of the keys of the store itself, beside std::maps that must always be equal to them.
+// Applies random changes to two maps and to the store's own keys, and compares them with std::map models.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/testing/memory_world.hpp>

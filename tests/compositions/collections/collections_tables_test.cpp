@@ -1,4 +1,4 @@
-// Random changes of a table, beside a std::map that must always be equal to it, with queries of all kinds.
+// Applies random changes and queries to a table, and compares the results with a std::map model.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>

@@ -1,5 +1,5 @@
-// Transactions of several clients, whose steps are mixed at random in one thread, are serializable. For more than the
-// short form: KVILT_CAMPAIGN is the number of runs, or `long`.
+// Interleaves the transactions of several clients at random on one thread and checks that they are serializable. For a
+// longer test, set KVILT_CAMPAIGN to a number of runs or to `long`.
 #include <doctest/doctest.h>
 
 #include "../matrix.hpp"

@@ -1,4 +1,4 @@
-// Random transactions on a few keys, whose reads and writes are recorded for sim::check_serializability().
+// Runs random transactions on a few keys and records their reads and writes for sim::check_serializability().
 #pragma once
 
 #include <kvilt/kvilt.hpp>

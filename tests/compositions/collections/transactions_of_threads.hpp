@@ -1,4 +1,4 @@
-// Lets threads run random transactions on one store, and checks that these were serializable.
+// Runs random transactions from several threads on one store and checks that they are serializable.
 #pragma once
 
 #include "transactions.hpp"

@@ -1,6 +1,5 @@
-// Runs one random history on a store of any composition and compares each answer with a std::map. All executables use
-// the same seeds, so all compositions must give the same digest of answers; the digest of the first seed is stated
-// here.
+// Runs a random history on a store and compares every result with a std::map. All executables use the same seeds, so
+// every composition must produce the same digest of results. The digest for the first seed is hard-coded here.
 #pragma once
 
 #include <kvilt/env/posix.hpp>

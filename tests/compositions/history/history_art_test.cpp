@@ -1,4 +1,4 @@
-// The random history on stores with radix trees and tables.
+// Runs the random history on stores with radix trees and SSTables.
 #include <kvilt/kvilt.hpp>
 #if __has_include(<lz4.h>)
 #include <kvilt/table/compression_lz4.hpp>

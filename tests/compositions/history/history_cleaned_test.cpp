@@ -1,4 +1,4 @@
-// The random history on stores without tables, whose log segments are cleaned all the time.
+// Runs the random history on stores without SSTables, under constant log cleaning.
 #include <kvilt/kvilt.hpp>
 
 #include "../matrix.hpp"

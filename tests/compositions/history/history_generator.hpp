@@ -1,4 +1,4 @@
-// Generates a random history from a seed: random numbers, keys, values and ranges.
+// Generates the keys, values and ranges of a random history from a seed.
 #pragma once
 
 #include <kvilt/core/range.hpp>

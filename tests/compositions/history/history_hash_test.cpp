@@ -1,4 +1,4 @@
-// The random history on stores with hash tables, which are sorted when they are flushed to tables.
+// Runs the random history on stores with hash memtables, which are sorted when they are flushed to SSTables.
 #include <kvilt/kvilt.hpp>
 
 #include "../matrix.hpp"

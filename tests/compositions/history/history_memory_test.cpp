@@ -1,4 +1,4 @@
-// The random history on stores in memory, where cleaning keeps the number of segments small. One of them uses the
+// Runs the random history on in-memory stores, where cleaning keeps the number of segments small. One store uses the
 // reference memtable.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/memtable/reference.hpp>

@@ -1,4 +1,4 @@
-// The random history on real files, with the system's clock, threads and randomness.
+// Runs the random history on real files, with the system's clock, threads and random source.
 #include <kvilt/kvilt.hpp>
 
 #include "../matrix.hpp"

@@ -1,4 +1,4 @@
-// The random history on stores with several shards on one node: rings, slots and ranges.
+// Runs the random history on stores that place several shards on one node, using hash rings, slots and ranges.
 #include <kvilt/kvilt.hpp>
 
 #include "../matrix.hpp"

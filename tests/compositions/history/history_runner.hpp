@@ -1,4 +1,4 @@
-// Runs a random history on a store and on a std::map, and compares every answer.
+// Runs a random history on both a store and a std::map, and compares every result.
 #pragma once
 
 #include "../store_adapter.hpp"

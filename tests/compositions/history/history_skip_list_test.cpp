@@ -1,4 +1,4 @@
-// The random history on stores with tables under skip lists.
+// Runs the random history on stores with skip lists and SSTables.
 #include <kvilt/kvilt.hpp>
 
 #include "history.hpp"

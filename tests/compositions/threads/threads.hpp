@@ -1,4 +1,4 @@
-// Runs writers, readers and maintenance calls on one store at the same time, and checks that no thread sees a wrong
+// Runs writers, readers and maintenance calls concurrently on one store, and checks that no thread sees an inconsistent
 // state.
 #pragma once
 

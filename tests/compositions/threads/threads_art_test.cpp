@@ -1,4 +1,4 @@
-// Many threads on a radix tree over a mapped log and tables.
+// Concurrency tests for a radix tree with a mapped WAL and SSTables.
 #include <kvilt/kvilt.hpp>
 
 #include "../../stores.hpp"

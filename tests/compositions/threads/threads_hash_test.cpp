@@ -1,4 +1,4 @@
-// Many threads on stores without tables, whose log segments are cleaned.
+// Concurrency tests for stores without SSTables during log cleaning.
 #include <kvilt/kvilt.hpp>
 
 #include "../../stores.hpp"

@@ -1,4 +1,4 @@
-// Many threads on a skip list in memory, whose segments are cleaned.
+// Concurrency tests for an in-memory skip list during log cleaning.
 #include <kvilt/kvilt.hpp>
 
 #include "../../stores.hpp"

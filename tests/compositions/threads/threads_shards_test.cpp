@@ -1,4 +1,4 @@
-// Many threads on several shards: they see batches over several shards completely.
+// Checks that concurrent readers see cross-shard batches atomically.
 #include <kvilt/kvilt.hpp>
 
 #include "../../stores.hpp"

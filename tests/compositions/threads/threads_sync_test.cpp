@@ -1,4 +1,4 @@
-// Group commit: writers that wait for the device at the same time share its syncs.
+// Tests group commit: writers that wait for the disk at the same time share a sync.
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>

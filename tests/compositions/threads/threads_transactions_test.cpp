@@ -1,5 +1,5 @@
-// Transactions of several threads are serializable. For more than the short form: KVILT_CAMPAIGN is the number of runs,
-// or `long` for 10,000 of each kind.
+// Checks that concurrent transactions are serializable. For a longer test, set KVILT_CAMPAIGN to a number of runs, or
+// to `long` for 10,000 runs of each kind.
 #include <kvilt/env/thread_executor.hpp>
 
 #include <doctest/doctest.h>

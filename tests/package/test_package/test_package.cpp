@@ -1,4 +1,4 @@
-// Needs kvilt's headers, xxHash, Boost and the libraries of the components; compiles in a moment.
+// A small program that needs kvilt's headers, xxHash, Boost and the component libraries.
 #include <kvilt/core/storage/checksum.hpp>
 
 #include <boost/hana/version.hpp>

@@ -1,5 +1,5 @@
 // expect: log.commit(
-// The concept of a slot refuses a policy that lacks a function.
+// A slot's concept rejects a policy that lacks a required function.
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/log/none.hpp>

@@ -1,5 +1,5 @@
 // expect: on_disk
-// A store in memory has no directory, so only open() without a directory exists.
+// An in-memory store has no directory, so its open() takes no path.
 #include <kvilt/store.hpp>
 
 using namespace kvilt;

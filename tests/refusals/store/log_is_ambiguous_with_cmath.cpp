@@ -1,6 +1,5 @@
 // expect: is ambiguous
-// Documented in docs/reference/errors.md: if a file uses the names of both kvilt and <cmath> without a prefix, it must
-// write std::log.
+// A file that uses unqualified names from both kvilt and <cmath> must write std::log. See docs/reference/errors.md.
 #include <kvilt/log/none.hpp>
 
 #include <cmath>

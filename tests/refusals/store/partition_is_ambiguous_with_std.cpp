@@ -1,6 +1,5 @@
 // expect: is ambiguous
-// Documented in docs/reference/errors.md: if a file uses the names of both kvilt and std without a prefix, it must
-// write std::partition.
+// A file that uses unqualified names from both kvilt and std must write std::partition. See docs/reference/errors.md.
 #include <kvilt/partition/single.hpp>
 
 #include <algorithm>

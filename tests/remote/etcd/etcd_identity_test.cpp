@@ -1,4 +1,4 @@
-// A store on etcd whose surroundings change: restored and unrelated clusters, forks, and neighbouring stores.
+// Tests an etcd store against restored and unrelated clusters, forks and neighbouring stores.
 #include <kvilt/etcd.hpp>
 #include <kvilt/map.hpp>
 

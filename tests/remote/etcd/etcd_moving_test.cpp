@@ -1,4 +1,4 @@
-// Moving a busy store to etcd and back.
+// Migrates a busy store to etcd and back.
 #include <kvilt/copy.hpp>
 #include <kvilt/dual_store.hpp>
 #include <kvilt/etcd.hpp>

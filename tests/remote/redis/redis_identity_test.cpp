@@ -1,4 +1,4 @@
-// A store on Redis whose surroundings change: unrelated servers, new nodes, restricted users and neighbouring stores.
+// Tests a Redis store against unrelated servers, new nodes, restricted users and neighbouring stores.
 #include <kvilt/redis.hpp>
 
 #include <doctest/doctest.h>

@@ -1,4 +1,4 @@
-// Moving a busy store to a Redis Cluster and back. KVILT_MOVED_PAIRS=1000000 says how many pairs it has.
+// Migrates a busy store to a Redis Cluster and back. KVILT_MOVED_PAIRS sets the number of entries.
 #include <kvilt/copy.hpp>
 #include <kvilt/dual_store.hpp>
 #include <kvilt/expiry.hpp>

@@ -1,4 +1,4 @@
-// What a client of Redis does without a server.
+// Tests the Redis client without a real server.
 #include <kvilt/detail/remote/endpoint.hpp>
 #include <kvilt/redis.hpp>
 

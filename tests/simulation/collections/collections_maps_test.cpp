@@ -1,5 +1,5 @@
-// Power is lost, or the process dies, while maps are created, filled and dropped. Afterwards every map has the pairs of
-// one creation, of one type, and no pair is left without a map.
+// Simulates power loss and process crashes while maps are created, filled and dropped. After recovery, each map must
+// hold only entries written since its creation, all of one type, and no entry may be orphaned.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 

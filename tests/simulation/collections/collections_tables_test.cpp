@@ -1,5 +1,5 @@
-// Power is lost, or the process dies, while the rows of a table change and while an index is built or dropped. A row
-// and its entries are never apart.
+// Simulates power loss and process crashes while rows change and while an index is built or dropped. Rows and their
+// index entries must stay consistent.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/table.hpp>
 

@@ -1,5 +1,5 @@
-// Power is lost, or the process dies, while transactions move money between accounts. Afterwards each transaction is
-// there as a whole or not at all, and so is every other one whose result it has read.
+// Simulates power loss and process crashes while transactions transfer money between accounts. Each transaction must be
+// recovered atomically, together with every transaction whose writes it read.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/testing/sim/random.hpp>

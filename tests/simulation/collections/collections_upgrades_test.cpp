@@ -1,4 +1,4 @@
-// Upgrade stories in a local store with one or three shards, with power losses and killed processes.
+// Runs upgrade scenarios on a local store with one or three shards, with power loss and killed processes.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

@@ -1,5 +1,6 @@
-// Runs campaigns of simulated rings and prints how to replay a failure. Environment variables: KVILT_SEED, run only
-// this seed; KVILT_CAMPAIGN, number of seeds; KVILT_CRASH_EVERY, run one of so many seeds where no violation is
+// Runs ring simulations and prints how to replay a failure. KVILT_SEED runs a single seed, and KVILT_CAMPAIGN sets the
+// number of seeds. KVILT_CRASH_EVERY=n runs one in n seeds if no violation is expected, and otherwise stops at the
+// first violation. KVILT_STORM multiplies the length of the long runs with many faults.
 // expected, and stop at the first violation where one is; KVILT_STORM, how many times longer the long runs with many
 // faults are.
 #pragma once

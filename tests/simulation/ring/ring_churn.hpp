@@ -1,4 +1,4 @@
-// Rings whose members change amid all faults.
+// Simulates membership changes under all faults.
 #pragma once
 
 #include <kvilt/partition/slots.hpp>

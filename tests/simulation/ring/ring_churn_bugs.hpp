@@ -1,4 +1,4 @@
-// Bugs that tests inject into rings whose members change.
+// Bugs that tests plant in membership changes.
 #pragma once
 
 #include "ring_churn.hpp"

@@ -1,4 +1,4 @@
-// Campaigns must find known bugs in changes of the members of a ring with leaders.
+// Checks that the simulation catches bugs planted in the membership changes of a leader-based ring.
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/replication/leader_follower.hpp>
 

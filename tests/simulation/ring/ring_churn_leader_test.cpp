@@ -1,4 +1,4 @@
-// Nodes join, leave, die and are replaced in rings with leaders, amid all faults.
+// Simulates a leader-based ring whose nodes join, leave, die and are replaced under all faults.
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/replication/leader_follower.hpp>
 

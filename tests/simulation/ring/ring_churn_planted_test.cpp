@@ -1,4 +1,4 @@
-// Campaigns must find known bugs in changes of a ring's members.
+// Checks that the simulation catches bugs planted in membership changes.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 

@@ -1,4 +1,5 @@
-// Nodes join, leave, die and are replaced amid all faults: the clients notice nothing but failed requests.
+// Simulates nodes that join, leave, die and are replaced under all faults. Clients may see failed requests, but no
+// other effect.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 

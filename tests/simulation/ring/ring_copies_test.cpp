@@ -1,5 +1,5 @@
-// Rings are opened with another number of replicas. The new ones are made amid all faults, while clients use the ring
-// and its members change.
+// Reopens simulated rings with a different replication factor. The new replicas are built under all faults, while
+// clients use the ring and its membership changes.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 

@@ -1,4 +1,4 @@
-// Values that expire on rings whose clocks differ: what one read has found expired, no later read returns.
+// Simulates TTLs on rings with clock skew. Once a read has seen a value expire, no later read may return it.
 #include <kvilt/conflict/expiring_last_write_wins.hpp>
 
 #include "ring_campaign.hpp"

@@ -1,4 +1,4 @@
-// Five replicas, reads from two and writes to four: two equal answers are not enough.
+// Shows that with five replicas, R = 2 and W = 4, a read cannot trust two matching replies.
 #include <kvilt/conflict/last_write_wins.hpp>
 
 #include "ring_campaign.hpp"

@@ -1,4 +1,4 @@
-// Rings with leaders: whatever fails, and whichever node is the leader, there is one order of the writes of each key.
+// Checks that a leader-based ring keeps a single order of writes per key through faults and leader changes.
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/conflict/version.hpp>
 #include <kvilt/replication/leader_follower.hpp>

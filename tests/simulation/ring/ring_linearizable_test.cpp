@@ -1,4 +1,4 @@
-// A linearizable ring under all faults, and the same over a log that acknowledges too early.
+// Simulates a linearizable ring under all faults, with a correct WAL and with a WAL that acknowledges too early.
 #include <kvilt/conflict/last_write_wins.hpp>
 
 #include "ring_campaign.hpp"

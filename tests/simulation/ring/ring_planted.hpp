@@ -1,5 +1,5 @@
-// Policies and operations with bugs that can be switched on, to check that the campaigns find them. Without a bug they
-// behave like the real ones.
+// Policies and operations with bugs that a test can switch on, to check that the simulation catches them. With the bugs
+// off, they behave like the real implementations.
 #pragma once
 
 #include <kvilt/conflict/last_write_wins.hpp>

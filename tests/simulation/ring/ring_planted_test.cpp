@@ -1,4 +1,4 @@
-// Campaigns must find known bugs: policies, messages and operators with one bug each.
+// Checks that the simulation catches bugs planted in policies, messages and operators, one bug at a time.
 #include "ring_campaign.hpp"
 
 using namespace kvilt;

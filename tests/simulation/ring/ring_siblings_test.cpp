@@ -1,4 +1,4 @@
-// Vector clocks on a ring: no acknowledged value vanishes, and erased values stay away.
+// Simulates vector clocks on a ring. No acknowledged value may be lost, and no erased value may reappear.
 #include "ring_campaign.hpp"
 
 using namespace kvilt;

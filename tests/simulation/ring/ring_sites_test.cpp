@@ -1,4 +1,4 @@
-// Rings with two sites that are cut off from each other for long, or of which one is lost with all its disks.
+// Simulates two-site rings through long partitions and through the loss of a whole site with its disks.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/ring/multi_leader.hpp>
 

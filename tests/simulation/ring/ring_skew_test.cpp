@@ -1,4 +1,4 @@
-// Strict quorums whose coordinators have clocks of their own: the last writer does not win.
+// Simulates strict quorums whose coordinators have skewed clocks, so that the last writer may not win.
 #include <kvilt/conflict/last_write_wins.hpp>
 
 #include "ring_campaign.hpp"

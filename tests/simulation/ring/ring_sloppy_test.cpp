@@ -1,4 +1,4 @@
-// Sloppy quorums: always writable, no promise for reads, equal replicas in the end.
+// Simulates sloppy quorums, which are always writable and eventually consistent but give reads no guarantee.
 #include <kvilt/conflict/last_write_wins.hpp>
 
 #include "ring_campaign.hpp"

@@ -1,4 +1,4 @@
-// Shards are split amid all faults, while nodes join, leave, die and are replaced.
+// Simulates shard splits under all faults while nodes join, leave, die and are replaced.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/conflict/vector_clock.hpp>

@@ -1,4 +1,4 @@
-// Strict quorums without the linearizable mode: what each step towards it achieves.
+// Shows what strict quorums guarantee at each step towards the linearizable mode.
 #include <kvilt/conflict/last_write_wins.hpp>
 
 #include "ring_campaign.hpp"

@@ -1,4 +1,4 @@
-// A linearizable ring whose nodes flush and compact all the time.
+// Simulates a linearizable ring whose nodes flush and compact constantly.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/table/lsm.hpp>
 

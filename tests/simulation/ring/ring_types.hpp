@@ -1,6 +1,6 @@
-// The ring types of the simulations. Each distinct cluster::RingParts takes about eight seconds to compile, so
-// compositions that differ only in what a ring reads at run time share one, whose policies delegate to the real ones.
-// For a given seed it sends the same messages as the composition that it stands for.
+// The ring types used by the simulations. Each distinct cluster::RingParts takes about eight seconds to compile, so
+// compositions that differ only in run-time settings share one type whose policies delegate to the real ones. For a
+// given seed, that type sends exactly the messages that the real composition would send.
 #pragma once
 
 #include <kvilt/log/written.hpp>

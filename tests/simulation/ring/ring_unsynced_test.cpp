@@ -1,4 +1,4 @@
-// Reads during the device sync of a write, and power losses at that moment.
+// Simulates reads and power loss while a write is being synced.
 #include <kvilt/conflict/last_write_wins.hpp>
 
 #include "ring_campaign.hpp"

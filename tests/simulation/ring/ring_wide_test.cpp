@@ -1,5 +1,5 @@
-// Other numbers of replicas and replies, nodes with different weights, several lost disks, and clocks that are set
-// again. KVILT_STORM makes the runs longer.
+// Simulates other replication factors and quorum sizes, weighted nodes, several lost disks and clock resets.
+// KVILT_STORM makes the runs longer.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/conflict/vector_clock.hpp>

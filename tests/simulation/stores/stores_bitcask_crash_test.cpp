@@ -1,4 +1,4 @@
-// Stores without tables: the log is cleaned while power is lost and processes die.
+// Simulates power loss and process crashes during log cleaning in stores without SSTables.
 #include <kvilt/kvilt.hpp>
 
 #include "../campaign.hpp"

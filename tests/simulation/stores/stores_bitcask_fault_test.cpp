@@ -1,4 +1,4 @@
-// Stores without tables while calls to the environment fail.
+// Injects I/O faults into stores without SSTables.
 #include <kvilt/kvilt.hpp>
 
 #include "../campaign.hpp"

@@ -1,4 +1,5 @@
-// An unordered memtable with tables and a buffered log; tables without a log; a background worker.
+// Crash tests for a hash memtable with SSTables and a buffered WAL, for SSTables without a WAL, and for a background
+// worker.
 #include <kvilt/kvilt.hpp>
 
 #include "../campaign.hpp"

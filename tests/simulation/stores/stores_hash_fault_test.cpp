@@ -1,4 +1,4 @@
-// A buffered log, and tables without a log, while calls to the environment fail.
+// Injects I/O faults into a store with a buffered WAL and into a store with SSTables but no WAL.
 #include <kvilt/kvilt.hpp>
 
 #include "../campaign.hpp"

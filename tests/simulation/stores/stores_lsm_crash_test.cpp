@@ -1,4 +1,4 @@
-// Ordered stores with tables: a power loss or the death of the process at every call and commit.
+// Simulates power loss and process crashes at every call and commit of an LSM store.
 #include <kvilt/kvilt.hpp>
 
 #include "../campaign.hpp"

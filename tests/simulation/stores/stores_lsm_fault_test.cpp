@@ -1,4 +1,4 @@
-// Stores with tables while calls to the environment fail.
+// Injects I/O faults into LSM stores.
 #include <kvilt/kvilt.hpp>
 
 #include "../campaign.hpp"

@@ -1,4 +1,5 @@
-// Shards: each keeps a prefix of its own commits, and a batch over several shards survives in all of them or in none.
+// Crash tests for sharded stores. Each shard must recover a prefix of its commits, and a cross-shard batch must survive
+// on all of its shards or on none.
 #include <kvilt/kvilt.hpp>
 
 #include "../campaign.hpp"

@@ -1,4 +1,4 @@
-// Shards while calls to the environment fail.
+// Injects I/O faults into sharded stores.
 #include <kvilt/kvilt.hpp>
 
 #include "../campaign.hpp"

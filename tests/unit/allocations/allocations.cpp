@@ -1,5 +1,5 @@
-// Replaces operator new and calloc: counts allocations and fails the one that a test has chosen. A double free ends the
-// program.
+// Replaces operator new and calloc to count allocations and to fail the allocation that a test selects. A double free
+// aborts the program.
 #include "allocations.hpp"
 
 #include <cstdint>

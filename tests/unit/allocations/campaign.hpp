@@ -1,4 +1,4 @@
-// Lets each allocation of every call to a store fail, and then goes on with the store. See docs/design/testing.md.
+// Fails each allocation of every store call in turn, and then keeps using the store. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/sim/store_harness.hpp>

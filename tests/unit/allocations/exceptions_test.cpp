@@ -1,4 +1,4 @@
-// An exception during a flush or compaction must cost neither data nor the store.
+// Checks that an exception during a flush or compaction loses no data and leaves the store usable.
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>

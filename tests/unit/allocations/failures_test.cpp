@@ -1,4 +1,5 @@
-// Stores with each memtable and each log, with and without SSTables, shards and threads, when memory runs out.
+// Injects allocation failures into stores with each memtable and log policy, with and without SSTables, shards and
+// threads.
 #include <kvilt/memtable/reference.hpp>
 
 #include "../../stores.hpp"

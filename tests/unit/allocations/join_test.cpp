@@ -1,4 +1,4 @@
-// Joins of cells must not allocate if their buffer is large enough.
+// Joining cells must not allocate if the buffer is large enough.
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/testing/laws/conflict.hpp>
 

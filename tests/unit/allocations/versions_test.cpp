@@ -1,4 +1,4 @@
-// A snapshot must stay valid when there is no memory to keep an old value for it.
+// A snapshot must stay valid when there is no memory to preserve an old value for it.
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>

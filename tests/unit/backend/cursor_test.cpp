@@ -1,4 +1,4 @@
-// CursorBase follows the cursor laws, and the laws catch cursors that do not.
+// Checks that CursorBase satisfies the cursor laws, and that the laws catch broken cursors.
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
 

@@ -1,4 +1,4 @@
-// Backups: each restores what the store had, shares what has not changed, and survives crashes and damage.
+// Checks that backups restore the captured state, share unchanged files, and survive crashes and corruption.
 #include <kvilt/backup.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/testing/memory_world.hpp>

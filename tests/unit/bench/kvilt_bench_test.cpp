@@ -1,4 +1,4 @@
-// Tests what the figures of kvilt_bench are based on: the histogram of latencies and the distributions of keys.
+// Tests the latency histogram and the key distributions that kvilt_bench relies on.
 #include <doctest/doctest.h>
 
 #include "../../../bench/kvilt_bench/distributions.hpp"

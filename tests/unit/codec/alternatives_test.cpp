@@ -1,4 +1,4 @@
-// A stored alternative of a variant is read as the same alternative, or not at all.
+// Checks that a stored variant alternative is either read as that same alternative or rejected.
 #include <kvilt/detail/codec/alternatives.hpp>
 #include <kvilt/detail/codec/schema_resolution.hpp>
 #include <kvilt/kvilt.hpp>

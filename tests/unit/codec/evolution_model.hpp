@@ -1,5 +1,5 @@
-// Types and values that a test makes at random, and the rules of schema evolution as they are written in
-// docs/formats/typed.md, applied to values in memory instead of bytes.
+// Random types and values, and a model of the schema evolution rules in docs/formats/typed.md. The model works on
+// in-memory values instead of bytes.
 #pragma once
 
 #include <kvilt/detail/codec/alternatives.hpp>

@@ -1,5 +1,5 @@
-// Schema evolution: values of older types are read with newer ones. Random types and values are compared with a model
-// of the rules. KVILT_EVOLUTIONS says how many values; a million takes some minutes.
+// Tests schema evolution by reading random values of older types as newer types and comparing the results with a model.
+// KVILT_EVOLUTIONS sets the number of values; a million takes a few minutes.
 #include <kvilt/detail/codec/schema_resolution.hpp>
 #include <kvilt/detail/codec/value_type.hpp>
 

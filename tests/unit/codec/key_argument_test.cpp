@@ -1,4 +1,4 @@
-// Arguments stand for the keys with the same value.
+// Tests how arguments of other types convert to keys.
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/codec/schema_text.hpp>

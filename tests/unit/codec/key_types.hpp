@@ -1,5 +1,5 @@
-// The types and codecs of key_codec_test.cpp and key_argument_test.cpp.
-// They are in a header because a test file that specializes a template cannot be compiled together with others.
+// Types and codecs for key_codec_test.cpp and key_argument_test.cpp. They live in a header because a test file that
+// specializes a template cannot share a translation unit with other test files.
 #pragma once
 
 #include <kvilt/codec/key_codec.hpp>

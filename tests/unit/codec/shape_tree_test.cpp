@@ -1,4 +1,4 @@
-// The texts of shapes, which come from a disk.
+// Tests the parser for stored schemas, which are untrusted input.
 #include <kvilt/detail/codec/schema_resolution.hpp>
 #include <kvilt/detail/codec/value_type.hpp>
 

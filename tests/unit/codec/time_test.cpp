@@ -1,4 +1,4 @@
-// Durations and points in time as keys and values.
+// Tests durations and time points as keys and values.
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>

@@ -1,4 +1,4 @@
-// Bounds, limits, keys and values whose types differ from those of the collection.
+// Tests bounds, limits, keys and values whose types differ from the collection's types.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>

@@ -1,4 +1,4 @@
-// The cursors that maps and indexes put around the cursor of a backend follow the cursor laws.
+// Checks that map and index cursors, which wrap a backend cursor, satisfy the cursor laws.
 #include <kvilt/detail/collections/index_cursor.hpp>
 #include <kvilt/detail/collections/row_cursor.hpp>
 #include <kvilt/detail/collections/store_traits.hpp>

@@ -1,4 +1,4 @@
-// Maps and tables of which one process has several objects, with other types or indexes.
+// Tests a process that holds several handles to one map or table, with different types or indexes.
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>

@@ -1,4 +1,4 @@
-// Secondary indexes of tables: what they find, when they are built and dropped, and what verify() sees.
+// Tests secondary indexes: queries, building and dropping, and verify().
 #include <kvilt/env/manual_clock.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/store.hpp>

@@ -1,4 +1,4 @@
-// Maps: their names and types, keys of other types, ranges, threads, and what a process may do with them.
+// Tests maps: names and types, key conversions, ranges, concurrency, read-only stores and forks.
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/testing/memory_world.hpp>

@@ -1,4 +1,4 @@
-// Maps whose rows were written with older types of their values.
+// Tests maps whose rows were written with older schemas.
 #include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>

@@ -1,4 +1,4 @@
-// The row type and the tables that the tests of collections and transactions share, so that they are compiled once.
+// The row type and tables that the collection and transaction tests share, so that they are compiled only once.
 #pragma once
 
 #include <kvilt/table.hpp>

@@ -1,4 +1,4 @@
-// An entry that exceeds the size limits fails its whole commit, whichever way it takes into the store.
+// Checks that an oversized entry fails its whole commit on every write path.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>

@@ -1,4 +1,4 @@
-// Maps and tables in snapshots, transactions and batches, and the queries that both have.
+// Tests maps and tables in snapshots, transactions and batches, and the queries they have in common.
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>

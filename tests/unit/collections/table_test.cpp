@@ -1,4 +1,4 @@
-// Tables: rows and their keys, queries with conditions and pages, and where the rows lie.
+// Tests tables: rows and keys, queries with conditions and pagination, and the placement of rows on shards.
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>

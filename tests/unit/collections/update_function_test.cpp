@@ -1,4 +1,4 @@
-// Which functions update() accepts.
+// Tests which functions update() accepts.
 #include <kvilt/detail/collections/update_function.hpp>
 
 #include <doctest/doctest.h>

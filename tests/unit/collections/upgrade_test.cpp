@@ -1,4 +1,4 @@
-// Tests of a collection's rows and indexes when versions of a program take turns.
+// Tests a collection's rows and indexes when different versions of a program take turns using it.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>

@@ -1,5 +1,5 @@
-// The store types that the tests of collections and transactions share. Every further type compiles its engine, and
-// each map and table on it, again: add one only for a behaviour that none of these has.
+// The store types that the collection and transaction tests share. Each new type recompiles the engine and every map
+// and table on it, so add a type only for behaviour that these do not cover.
 #pragma once
 
 #include <kvilt/env/thread_executor.hpp>

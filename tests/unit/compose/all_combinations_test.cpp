@@ -1,5 +1,5 @@
-// Combines every policy with every other, and counts the valid combinations twice: by the library's rules, and by a
-// function that was written by hand.
+// Enumerates all combinations of policies and counts the valid ones twice: with the library's rules and with an
+// independent hand-written function.
 #include <kvilt/conflict/expiring_last_write_wins.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>

@@ -1,6 +1,6 @@
-// The table in docs/reference/collections.md of what works in which store, made from the capabilities. That a call
-// works is tested in tests/compositions/ and tests/unit/collections/; that the compiler refuses the others, in
-// tests/refusals/.
+// Generates the feature table in docs/reference/collections.md from the capabilities, and checks that the page matches.
+// Supported operations are tested in tests/compositions/ and tests/unit/collections/, and the compile-time errors for
+// the others in tests/refusals/.
 #include <kvilt/conflict/crdt.hpp>
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/expiring_last_write_wins.hpp>

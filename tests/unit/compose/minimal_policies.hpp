@@ -1,5 +1,4 @@
-// Minimal policies that satisfy the concepts. They show how a composition is assembled without the code of a real
-// policy.
+// Minimal policies that satisfy the concepts, so that compositions can be tested without compiling real policies.
 #pragma once
 
 #include <kvilt/conflict/overwrite.hpp>

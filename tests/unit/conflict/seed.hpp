@@ -1,5 +1,5 @@
-// Seeds for the random tests in this folder. Environment variables: KVILT_SEED runs only this seed; KVILT_CAMPAIGN sets
-// the number of seeds, or is `long`.
+// Seeds for the randomized tests in this folder. KVILT_SEED runs a single seed. KVILT_CAMPAIGN is a number of seeds or
+// `long`.
 #pragma once
 
 #include "../../from_environment.hpp"

@@ -1,4 +1,4 @@
-// LastWriteWins and Version: the two policies under which one of two cells always wins.
+// Tests LastWriteWins and Version, the two policies that order all cells totally.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/version.hpp>
 #include <kvilt/testing/laws/conflict.hpp>

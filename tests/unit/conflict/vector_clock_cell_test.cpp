@@ -1,5 +1,4 @@
-// The encoded cells of VectorClock: compared with the documentation, with a model made of sets, and with malformed
-// input.
+// Tests the cell encoding of VectorClock against the documented format, a set-based model and malformed input.
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/testing/laws/conflict.hpp>
 

@@ -1,5 +1,5 @@
-// Random histories under VectorClock: no acknowledged value is lost, the number of siblings stays small, and wrong
-// implementations are detected.
+// Runs random histories under VectorClock. They check that no acknowledged value is lost, that siblings stay few, and
+// that incorrect implementations are caught.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>

@@ -1,5 +1,5 @@
-// A simple model of VectorClock's cells, made of sets. It reads and writes bytes as docs/formats/stamps.md describes
-// them, and the tests compare the real implementation with it.
+// A simple set-based model of VectorClock cells, against which the tests compare the real implementation. It reads and
+// writes the format described in docs/formats/stamps.md.
 #pragma once
 
 #include <kvilt/testing/laws/conflict_harness.hpp>

@@ -1,4 +1,5 @@
-// Database and BasicDatabase: what type erasure could lose. The conformance suite covers the calls on own keys.
+// Tests the behaviour that type erasure could lose in Database and BasicDatabase. The conformance suite covers the
+// operations on raw keys.
 #include <kvilt/changes.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/database.hpp>

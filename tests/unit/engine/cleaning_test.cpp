@@ -1,4 +1,4 @@
-// The log cleaner of stores without tables: what it may remove, and what it must copy.
+// Tests which records the log cleaner may drop and which it must copy in stores without SSTables.
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/testing/memory_world.hpp>

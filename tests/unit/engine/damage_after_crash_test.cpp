@@ -1,5 +1,5 @@
-// A process dies, and then one bit in its files flips. The store must open with all synced data, or name the damaged
-// file.
+// Kills a process and then flips one bit in its files. The store must either open with all synced data or name the
+// corrupt file.
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>

@@ -1,5 +1,5 @@
-// Scans remember ranges of erased keys, and later scans skip them. This changes only the cost of scans, not their
-// result.
+// Scans remember ranges of erased keys so that later scans can skip them. These tests check that this lowers the cost
+// of scans without changing their results.
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>

@@ -1,4 +1,4 @@
-// Erasing a range of keys: what readers see, in every state of the tombstone.
+// Tests range erases at every stage of a range tombstone's life.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/testing/laws/cursor.hpp>

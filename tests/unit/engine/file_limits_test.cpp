@@ -1,4 +1,4 @@
-// Stores in a process with a file size limit, and with signals that interrupt system calls.
+// Tests stores under a file size limit and under signals that interrupt system calls.
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"

@@ -1,4 +1,4 @@
-// On a full device, keys can be erased, and that makes room for others.
+// Checks that keys can be erased on a full disk and that their space is reused.
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

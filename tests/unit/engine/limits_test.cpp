@@ -1,4 +1,4 @@
-// Files and structures that must stay small, however long a store is used.
+// Checks that files and data structures stay small however long a store is used.
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/env/thread_executor.hpp>

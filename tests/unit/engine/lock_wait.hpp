@@ -1,4 +1,4 @@
-// Checks how long open() waits for a store that another object has open.
+// Checks how long open() waits for a store that is already open.
 #pragma once
 
 #include <kvilt/testing/memory_world.hpp>

@@ -1,4 +1,4 @@
-// open() can wait until another process or object has closed the store.
+// Checks that open() can wait for another process or object to close the store.
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"

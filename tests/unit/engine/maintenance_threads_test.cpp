@@ -1,4 +1,4 @@
-// Background maintenance concurrent with writers: a writer must never wait longer than necessary.
+// Runs background maintenance concurrently with writers, and checks that no writer waits longer than necessary.
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

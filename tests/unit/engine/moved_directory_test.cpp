@@ -1,4 +1,4 @@
-// A store stays in the directory in which it was opened, even if the directory is renamed.
+// Checks that an open store keeps using its directory when the directory is renamed.
 #include <kvilt/codec/key_codec.hpp>
 
 #include <doctest/doctest.h>

@@ -1,4 +1,4 @@
-// Lets two threads use a threads::One store, at the same time or in turns.
+// Calls a threads::One store from two threads, either concurrently or in turns.
 #pragma once
 
 #include <kvilt/testing/memory_world.hpp>

@@ -1,4 +1,4 @@
-// A debug build stops when two threads are inside a threads::One store at once, and allows everything else.
+// Checks that a debug build aborts when two threads are inside a threads::One store at once, and in no other case.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

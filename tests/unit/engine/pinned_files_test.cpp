@@ -1,4 +1,4 @@
-// Files that an open scan needs, and when they are removed.
+// Tests when files pinned by an open scan are deleted.
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/store.hpp>

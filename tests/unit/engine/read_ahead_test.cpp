@@ -1,4 +1,4 @@
-// What a store with mapped tables reads from the device when its data are not in memory.
+// Tests how much a store with mapped SSTables reads from disk when its data is not cached.
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"

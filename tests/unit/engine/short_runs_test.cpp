@@ -1,4 +1,4 @@
-// Stores of short-lived processes, which open, write a little, and close or die.
+// Tests stores used by short-lived processes, which open the store, write a little, and then close it or die.
 #include <kvilt/changes.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>

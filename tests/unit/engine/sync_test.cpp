@@ -1,4 +1,4 @@
-// What a power loss can take away, for each sync level.
+// Tests which writes survive power loss at each sync level.
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>

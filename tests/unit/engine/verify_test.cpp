@@ -1,4 +1,4 @@
-// verify() concurrent with writers: files that it still has to read must not change.
+// Runs verify() concurrently with writers. Files that it has yet to read must not change.
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>

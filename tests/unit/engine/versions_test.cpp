@@ -1,4 +1,4 @@
-// Old versions exist only as long as a snapshot or scan sees them.
+// Checks that MVCC keeps old versions only while a snapshot or scan can see them.
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>

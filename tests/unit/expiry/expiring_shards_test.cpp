@@ -1,4 +1,4 @@
-// Values with deadlines in stores of several shards, which have one time.
+// Tests TTLs in sharded stores, whose shards share one expiry clock.
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>

@@ -1,4 +1,4 @@
-// Values with deadlines: their options, their space, and the format of a store that has one.
+// Tests TTLs: the write options, space reclamation, and the effect on the on-disk format.
 #include <kvilt/core/commit.hpp>
 #include <kvilt/default_store.hpp>
 #include <kvilt/expiry.hpp>

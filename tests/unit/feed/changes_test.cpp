@@ -1,4 +1,4 @@
-// Following the changes of a store. See also tests/simulation/kill_changes_test.cpp.
+// Tests the change feed. See also tests/simulation/kill_changes_test.cpp.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
 #include <kvilt/expiry.hpp>

@@ -1,4 +1,4 @@
-// The conformance suite on an engine and on shards, and on the front ends that are built on a store.
+// Runs the conformance suite on a single engine, on shards, and on the front ends built on top of a store.
 #include <kvilt/dual_store.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/monitoring.hpp>

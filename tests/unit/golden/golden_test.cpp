@@ -1,5 +1,5 @@
-// Files of format version 1 must stay readable forever, those of version 0.1.0 and those of today. And no written byte
-// may change unnoticed. See docs/formats/README.md.
+// Checks that files in format version 1 stay readable, whether version 0.1.0 or the current code wrote them, and that
+// the bytes kvilt writes do not change unnoticed. See docs/formats/README.md.
 #include <doctest/doctest.h>
 
 #include "../../golden/stores.hpp"

@@ -1,4 +1,4 @@
-// Power loss and death of the process in every call to the environment.
+// Simulates power loss and process crashes at every I/O call of a log.
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>

@@ -1,4 +1,4 @@
-// Recovery from damaged, torn, missing and foreign files.
+// Tests log recovery from corrupt, torn, missing and foreign files.
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>

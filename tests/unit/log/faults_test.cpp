@@ -1,4 +1,4 @@
-// How a log behaves when its calls to the environment fail.
+// Injects I/O faults into a log.
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>

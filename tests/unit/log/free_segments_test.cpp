@@ -1,4 +1,4 @@
-// How the files of free segments are removed or reused.
+// Tests how the files of free segments are deleted or reused.
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>

@@ -1,4 +1,4 @@
-// Checks all log policies with the laws of the slot.
+// Runs the log laws on every log policy.
 #include <kvilt/env/posix.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>

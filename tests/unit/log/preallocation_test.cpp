@@ -1,4 +1,4 @@
-// Tests the preparation of the next segment, before the writer needs it.
+// Tests the preallocation of the next segment before the writer needs it.
 #include <kvilt/env/posix.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>

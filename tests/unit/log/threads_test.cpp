@@ -1,4 +1,4 @@
-// One thread writes while another syncs and others read.
+// Tests a log with one writing thread, one syncing thread and several readers.
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/none.hpp>

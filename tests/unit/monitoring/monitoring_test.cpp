@@ -1,4 +1,4 @@
-// What a store with a monitor measures and reports: see <kvilt/monitoring.hpp>.
+// Tests the metrics and events of a monitored store. See <kvilt/monitoring.hpp>.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/map.hpp>

@@ -1,5 +1,5 @@
-// Measures for each partition how evenly keys are distributed and how many of them move when nodes change. The table in
-// docs/design/scaling.md comes from here.
+// Measures how evenly each partition policy distributes keys, and how many keys move when nodes change. The table in
+// docs/design/scaling.md comes from this test.
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/partition/jump.hpp>
 #include <kvilt/partition/redis_slots.hpp>

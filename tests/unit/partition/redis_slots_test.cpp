@@ -1,4 +1,4 @@
-// Compares our slots with the documentation of Redis and, if one is installed, with a Redis server.
+// Compares kvilt's slots with the Redis documentation and, if Redis is installed, with a real server.
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/partition/redis_slots.hpp>
 

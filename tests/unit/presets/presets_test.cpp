@@ -1,4 +1,4 @@
-// Checks what is characteristic of each replicated preset.
+// Tests the distinguishing behaviour of each replicated preset.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/presets.hpp>
 #include <kvilt/table.hpp>

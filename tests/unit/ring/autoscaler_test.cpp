@@ -1,4 +1,4 @@
-// The number of nodes follows the traffic.
+// Checks that the autoscaler adjusts the number of nodes to the traffic.
 #include <kvilt/ring/autoscaler.hpp>
 #include <kvilt/ring/rebalancer.hpp>
 #include <kvilt/testing/sim/random.hpp>

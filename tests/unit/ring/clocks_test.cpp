@@ -1,4 +1,4 @@
-// Wall clocks that are set back and forth, between two runs and during one. The ring must stay writable, and the later
+// Moves wall clocks back and forth, both between runs and during a run. The ring must stay writable, and the later
 // write must win.
 #include "manual_delivery_ring.hpp"
 #include "ring.hpp"

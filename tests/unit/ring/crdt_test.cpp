@@ -1,4 +1,4 @@
-// Counters and sets on a ring whose nodes crash, restart and are cut off from each other.
+// Tests CRDT counters and sets on a ring whose nodes crash, restart and are partitioned.
 #include <kvilt/ring/crdt.hpp>
 #include <kvilt/testing/laws/test_data.hpp>
 

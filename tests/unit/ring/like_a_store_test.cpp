@@ -1,4 +1,5 @@
-// A ring behaves like a local store in its directory lock, its check of threads::One, and behind a BasicDatabase.
+// Checks that a ring behaves like a local store with respect to the directory lock, the threads::One check and
+// BasicDatabase.
 #include <kvilt/database.hpp>
 
 #include <doctest/doctest.h>

@@ -1,4 +1,4 @@
-// The load of a ring by shard and key.
+// Tests a ring's load statistics by shard and by key.
 #include "ring.hpp"
 
 using namespace kvilt;

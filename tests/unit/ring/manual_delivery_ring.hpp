@@ -1,4 +1,4 @@
-// Nodes of a ring whose messages wait until the test delivers them, in any order.
+// A ring whose messages are queued until the test delivers them, in any order it chooses.
 #pragma once
 
 #include <kvilt/conflict/last_write_wins.hpp>

@@ -1,4 +1,4 @@
-// A std::map with what should be in a ring.
+// A std::map model of a ring's expected contents.
 #pragma once
 
 #include "ring.hpp"

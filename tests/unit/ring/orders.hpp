@@ -1,4 +1,4 @@
-// A table for the tests in this folder, which share it because each one is compiled anew for each type of ring.
+// A table shared by the tests in this folder, because each table is recompiled for every ring type.
 #pragma once
 
 #include <kvilt/table.hpp>

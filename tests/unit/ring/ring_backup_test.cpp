@@ -1,4 +1,4 @@
-// A backup of a ring opens again as a ring, and nodes that it lacks are rebuilt from the others.
+// Checks that a ring's backup opens as a ring, and that missing nodes are rebuilt from the others.
 #include <kvilt/backup.hpp>
 
 #include "../error_of.hpp"

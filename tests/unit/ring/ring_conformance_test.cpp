@@ -1,4 +1,4 @@
-// The conformance suite on each kind of ring, and on the clients of a ring.
+// Runs the conformance suite on each kind of ring and on ring clients.
 #include <kvilt/expiry.hpp>
 #include <kvilt/ring/session.hpp>
 

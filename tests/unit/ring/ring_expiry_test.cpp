@@ -1,4 +1,4 @@
-// Values that expire on a ring.
+// Tests TTLs on a ring.
 #include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>

@@ -1,4 +1,4 @@
-// Maps and tables on rings with vector clocks: siblings and merge functions.
+// Tests siblings and merge functions for maps and tables on rings with vector clocks.
 #include <kvilt/map.hpp>
 #include <kvilt/ring/session.hpp>
 #include <kvilt/table.hpp>

@@ -1,4 +1,4 @@
-// Scans of rings, with partitions in key order and with merged shards.
+// Tests scans on rings, both with ordered partitions and with merged shards.
 #include <kvilt/testing/laws/cursor.hpp>
 
 #include "../seed.hpp"

@@ -1,4 +1,5 @@
-// Tables on rings: rows with the same partition key are on the same replicas, and a query asks these only.
+// Tests tables on rings. Rows with the same partition key share their replicas, and a query contacts only those
+// replicas.
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/table.hpp>
 

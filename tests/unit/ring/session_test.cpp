@@ -1,4 +1,4 @@
-// Sessions at low levels, on rings whose nodes stop and are cut off from each other.
+// Tests session guarantees at low consistency levels while nodes stop and are partitioned.
 #include <kvilt/ring/session.hpp>
 #include <kvilt/testing/checkers/sessions.hpp>
 #include <kvilt/testing/laws/test_data.hpp>

@@ -1,5 +1,5 @@
-// Damage in the files of a store: nothing gives it a valid checksum, it cannot make the store grow without bound, and
-// salvage() recovers everything else.
+// Checks that corrupt data never gets a valid checksum, that corruption cannot make a store grow without bound, and
+// that salvage() recovers all intact data.
 #include <kvilt/backup.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/expiry.hpp>

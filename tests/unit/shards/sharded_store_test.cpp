@@ -1,4 +1,4 @@
-// Compares stores whose shards share nodes with a std::map: reads, merged scans, directories.
+// Tests stores whose shards share nodes: reads and merged scans against a std::map, and node directories.
 #include <kvilt/partition/redis_slots.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/partition/slots.hpp>

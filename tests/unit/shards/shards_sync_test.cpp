@@ -1,4 +1,4 @@
-// Syncs of sharded stores, when one shard fails.
+// Tests syncs in a sharded store when one shard fails.
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>

@@ -1,4 +1,5 @@
-// Every kind of bad input gets its own error, which says what is wrong and how to correct it, and changes nothing.
+// Checks that each kind of bad input changes nothing and gets its own error, which says what is wrong and how to fix
+// it.
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>

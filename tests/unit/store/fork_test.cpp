@@ -1,4 +1,4 @@
-// A forked child has copies of its parent's stores, and must not damage them.
+// Checks that a forked child does not damage the stores it inherits from its parent.
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"

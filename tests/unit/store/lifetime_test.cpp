@@ -1,5 +1,5 @@
-// Handles that outlive their store, temporaries in range-for loops, and nested loops. Most failures here are uses after
-// free, which AddressSanitizer reports. Rings, remote stores and DualStore: see dual_store_test.cpp.
+// Tests handles that outlive their store, temporaries in range-for loops, and nested loops. Most failures here are
+// use-after-free bugs, which AddressSanitizer reports. dual_store_test.cpp covers rings, remote stores and DualStore.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
 #include <kvilt/expiry.hpp>

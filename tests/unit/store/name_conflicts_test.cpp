@@ -1,6 +1,6 @@
-// A program may use `using namespace` for both kvilt and std, also with the C library's headers, and still call
-// everything by its short name. The exceptions are log and partition, see the refusals log_beside_cmath and
-// partition_beside_std.
+// Checks that a program can combine `using namespace kvilt`, `using namespace std` and the C library's headers, and
+// still use unqualified names. The exceptions are `log` and `partition`; see log_is_ambiguous_with_cmath.cpp and
+// partition_is_ambiguous_with_std.cpp in tests/refusals/store/.
 #include <kvilt/kvilt.hpp>
 
 #include <doctest/doctest.h>

@@ -1,4 +1,4 @@
-// Reads from destructors that run at the end of a thread or of the program.
+// Tests reads from destructors that run at thread exit or program exit.
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"

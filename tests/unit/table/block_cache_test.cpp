@@ -1,4 +1,5 @@
-// The block cache stays within its budget and keeps blocks that are read again. Pinned blocks outlive their eviction.
+// Checks that the block cache stays within its budget and keeps frequently read blocks, and that pinned blocks outlive
+// their eviction.
 
 #include "table_fixture.hpp"
 #include <thread>

@@ -1,4 +1,4 @@
-// Searching in blocks, and detection of malformed blocks.
+// Tests searching within a block and detecting malformed blocks.
 
 #include "table_fixture.hpp"
 

@@ -1,4 +1,4 @@
-// Decisions of compactions on plain values, without files: which runs to merge, and which versions to keep.
+// Tests compaction decisions without files: which runs to merge and which versions to keep.
 #include <kvilt/detail/table/retention.hpp>
 #include <kvilt/table/compaction.hpp>
 

@@ -1,4 +1,4 @@
-// Filters always accept keys that exist, and rarely accept others.
+// Checks that filters have no false negatives and few false positives.
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/table/filter_bloom.hpp>

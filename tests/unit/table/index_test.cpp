@@ -1,4 +1,5 @@
-// The index finds the correct block for any key, and damaged indexes never cause a read outside of them.
+// Checks that the index finds the correct block for any key, and that a corrupt index never causes an out-of-bounds
+// read.
 
 #include "table_fixture.hpp"
 

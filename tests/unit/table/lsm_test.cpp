@@ -1,4 +1,4 @@
-// table::Lsm as a whole: the laws, the shape of its levels, and its files on disk.
+// Tests table::Lsm as a whole: the laws, the structure of its levels, and its files on disk.
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/filter_none.hpp>
 #include <kvilt/table/lsm.hpp>

@@ -1,4 +1,4 @@
-// A file system in memory for the tests of table files. A test can damage a file by assigning to a byte.
+// An in-memory file system for SSTable tests. A test can corrupt a file by assigning to one of its bytes.
 #pragma once
 
 #include <kvilt/env/environment.hpp>

@@ -1,4 +1,4 @@
-// Damaged and forged table files: every changed byte is detected or harmless, and nothing crashes.
+// Tests corrupt and forged SSTables. Every changed byte must be detected or harmless, and nothing may crash.
 
 #include <kvilt/env/posix.hpp>
 

@@ -1,4 +1,4 @@
-// Whole table files: every way of reading returns exactly the records that were written.
+// Checks that every way of reading an SSTable returns exactly the records that were written.
 
 #include "table_fixture.hpp"
 

@@ -1,4 +1,4 @@
-// Records with difficult keys, table files made of them, and a model to compare with.
+// Records with awkward keys, SSTables built from them, and a model to compare against.
 #pragma once
 
 #include <kvilt/detail/table/builder.hpp>

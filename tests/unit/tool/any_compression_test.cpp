@@ -1,4 +1,4 @@
-// kvilt the tool reads tables without knowing how they were compressed.
+// Checks that the kvilt tool reads SSTables without being told how they were compressed.
 #include <doctest/doctest.h>
 
 #include "../../../examples/tool/any_compression.hpp"

@@ -1,4 +1,4 @@
-// What kvilt the tool reads while a program writes: each commit completely, and none without those before it.
+// Checks that the kvilt tool sees a prefix of whole commits while another program is writing.
 #include <kvilt/codec/value_codec.hpp>
 
 #include <doctest/doctest.h>

@@ -1,4 +1,4 @@
-// What kvilt the tool shows of keys and values: what a program wrote is what the JSON says, and it reads back.
+// Checks that the kvilt tool prints keys and values as faithful JSON and can read that JSON back.
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/detail/codec/schema_text.hpp>

@@ -1,4 +1,4 @@
-// A bulk load: all of its pairs appear at one moment or none does, whatever happens meanwhile.
+// Checks that a bulk load is atomic under faults and concurrent use.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/map.hpp>

@@ -1,4 +1,4 @@
-// Copying a store to another one, while it changes and machines fail.
+// Tests copying one store to another while the source changes and machines fail.
 #include <kvilt/copy.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>

@@ -1,4 +1,4 @@
-// Moving a store that has no change feed: the program writes to both stores.
+// Tests migrating a store without a change feed by writing to both stores.
 #include <kvilt/copy.hpp>
 #include <kvilt/dual_store.hpp>
 #include <kvilt/expiry.hpp>

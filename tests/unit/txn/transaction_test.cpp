@@ -1,4 +1,4 @@
-// Transactions: what they read, what they write, and when they run again.
+// Tests the reads, writes and retries of transactions.
 #include <kvilt/env/manual_clock.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>

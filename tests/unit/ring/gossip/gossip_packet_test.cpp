@@ -1,4 +1,4 @@
-// Packets of the membership protocol: what is not a packet of this ring for this node does no harm.
+// Tests gossip packets. A packet that is malformed or meant for another ring or node must be harmless.
 #include <kvilt/detail/ring/gossip/swim_protocol.hpp>
 
 #include <doctest/doctest.h>

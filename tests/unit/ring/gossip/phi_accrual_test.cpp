@@ -1,4 +1,4 @@
-// The failure detector, which uses only the times of heartbeats.
+// Tests the phi accrual failure detector, which uses only heartbeat arrival times.
 #include <kvilt/detail/ring/protocol/phi_accrual.hpp>
 #include <kvilt/testing/sim/event_queue.hpp>
 #include <kvilt/testing/sim/node_clock.hpp>

@@ -1,4 +1,4 @@
-// The rules of the membership protocol, one node at a time.
+// Tests the rules of the SWIM membership protocol on a single node.
 #include <kvilt/detail/ring/gossip/swim.hpp>
 
 #include <doctest/doctest.h>

@@ -1,4 +1,4 @@
-// Random tests of a ring with leaders in one process, while an operator and the network cause faults between requests.
+// Randomized tests of an in-process leader-based ring, with operator and network faults between requests.
 #include <kvilt/testing/checkers/linearizability.hpp>
 #include <kvilt/testing/sim/random.hpp>
 

@@ -1,4 +1,4 @@
-// The state of one node in a replication group, without a network: votes, gaps, catch-up, and recovery after crashes.
+// Tests one node's state in a replication group, without a network: votes, gaps, catch-up and crash recovery.
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/detail/ring/leader/group_participant.hpp>
 #include <kvilt/log/written.hpp>

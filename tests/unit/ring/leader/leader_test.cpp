@@ -1,4 +1,4 @@
-// The guarantees of a ring with leaders while leaders stop, crash and are isolated.
+// Tests the guarantees of a leader-based ring while leaders stop, crash and are isolated.
 #include "../ring.hpp"
 #include <algorithm>
 #include <atomic>

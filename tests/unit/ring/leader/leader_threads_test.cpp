@@ -1,4 +1,4 @@
-// Threads use a ring with leaders while its nodes crash and restart.
+// Uses a leader-based ring from several threads while its nodes crash and restart.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/testing/memory_world.hpp>

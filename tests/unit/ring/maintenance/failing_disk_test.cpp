@@ -1,4 +1,4 @@
-// Disks that fail, and are replaced, while the ring runs.
+// Tests disks that fail and are replaced while the ring is running.
 
 #include "../ring.hpp"
 #include <array>

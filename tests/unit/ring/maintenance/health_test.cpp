@@ -1,4 +1,4 @@
-// health() names each problem of a ring, and nothing that is no problem.
+// Checks that health() reports every problem of a ring and raises no false alarms.
 #include "../ring.hpp"
 
 using namespace kvilt;

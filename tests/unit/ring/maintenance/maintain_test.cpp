@@ -1,4 +1,4 @@
-// maintain() alone keeps a ring healthy: nobody calls start(), rebuild(), repair() or scrub() here.
+// Checks that maintain() alone keeps a ring healthy. These tests never call start(), rebuild(), repair() or scrub().
 #include <kvilt/env/seeded_random.hpp>
 
 #include "../ring.hpp"

@@ -1,5 +1,5 @@
-// Loss of several disks at the same time: all data with a remaining replica are restored, and the operator learns about
-// the rest.
+// Tests the simultaneous loss of several disks. All data with a surviving replica is restored, and the rest is reported
+// to the operator.
 #include "../ring.hpp"
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-// Directories of nodes that are lost, exchanged, or older than the ring. A node must never be mistaken for another.
+// Tests node directories that are lost, swapped or out of date. A node must never be mistaken for another node.
 #include "../ring.hpp"
 #include <map>
 #include <optional>

@@ -1,4 +1,4 @@
-// Nodes stay in the directory in which the ring was opened, also when they are stopped and started later.
+// Checks that nodes keep using the directory in which the ring was opened, even when they are restarted later.
 
 #include "../../env/temporary_directory.hpp"
 #include "../ring.hpp"

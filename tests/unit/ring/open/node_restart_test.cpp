@@ -1,4 +1,4 @@
-// How a node stops, and what it trusts after a restart.
+// Tests how a node shuts down and which state it trusts after a restart.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/detail/env/in_process_network.hpp>
 #include <kvilt/detail/ring/member.hpp>

@@ -1,4 +1,4 @@
-// What owners of a ring do by mistake when they open it: nothing is lost, and the error says how to go on.
+// Tests common operator mistakes when opening a ring. No data may be lost, and the error must say how to proceed.
 
 #include "../ring.hpp"
 #include <map>

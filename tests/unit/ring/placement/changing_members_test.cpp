@@ -1,5 +1,5 @@
-// A ring whose members change while its network delays, repeats and loses messages and its nodes lose power. Each node
-// has a placement of its own, as if it ran on another machine.
+// Changes a ring's membership while the network delays, duplicates and drops messages and nodes lose power. Each node
+// has its own view of the placement, as if it ran on a separate machine.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/detail/ring/member.hpp>
 #include <kvilt/log/written.hpp>

@@ -1,4 +1,4 @@
-// A ring gets another number of replicas when a program opens it that wants another one.
+// Tests reopening a ring with a different replication factor.
 #include <kvilt/testing/sim/crash_tester.hpp>
 #include <kvilt/testing/sim/random.hpp>
 

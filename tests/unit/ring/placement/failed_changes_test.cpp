@@ -1,4 +1,4 @@
-// Changes of a ring's members that fail half-way, because a disk fails.
+// Tests membership changes that are interrupted by a disk failure.
 
 #include "../ring.hpp"
 #include <optional>

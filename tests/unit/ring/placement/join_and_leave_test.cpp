@@ -1,4 +1,4 @@
-// Nodes join and leave a ring that is in use.
+// Tests nodes joining and leaving a ring that is in use.
 #include <kvilt/backup.hpp>
 #include <kvilt/testing/sim/crash_tester.hpp>
 

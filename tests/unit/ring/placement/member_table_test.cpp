@@ -1,4 +1,4 @@
-// The table of a ring's members: its text, and which shards move when a node joins, leaves or dies.
+// Tests the member table: its text form, and which shards move when a node joins, leaves or dies.
 #include <kvilt/detail/ring/placement/load_plan.hpp>
 
 #include <doctest/doctest.h>

@@ -1,4 +1,4 @@
-// Concurrent values stay when their shards move, also to a node that had them before.
+// Checks that siblings survive when their shard moves, even to a node that held it before.
 #include <kvilt/testing/sim/random.hpp>
 
 #include "../../seed.hpp"

@@ -1,4 +1,4 @@
-// Shards are split while the ring is in use, and its nodes change.
+// Tests shard splits while the ring is in use and its membership changes.
 #include <kvilt/ring/rebalancer.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/sim/crash_tester.hpp>

@@ -1,4 +1,4 @@
-// Joining the answers of the replicas of a key.
+// Tests how the replies from a key's replicas are joined.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
 

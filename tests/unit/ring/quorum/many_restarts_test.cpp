@@ -1,4 +1,5 @@
-// Vector clocks over many restarts without close(). A key that is always written with its context must stay writable.
+// Tests vector clocks across many restarts without close(). A key that is always written with its context must stay
+// writable.
 #include <kvilt/testing/sim/crash_tester.hpp>
 
 #include "../../../from_environment.hpp"

@@ -1,4 +1,4 @@
-// The guarantees of strict quorums while nodes stop, crash, lose their disks and are isolated.
+// Tests the guarantees of strict quorums while nodes stop, crash, lose their disks and are isolated.
 #include "../ring.hpp"
 #include <algorithm>
 #include <vector>

@@ -1,4 +1,4 @@
-// Rings whose sites accept writes on their own, also while they are cut off from each other or lost.
+// Tests rings whose sites accept writes independently, even when the other site is partitioned or lost.
 #include <kvilt/map.hpp>
 #include <kvilt/ring/multi_leader.hpp>
 

@@ -1,4 +1,4 @@
-// A sloppy ring with vector clocks in a partitioned network: both sides accept writes, and none is lost.
+// Tests a sloppy ring with vector clocks in a network partition. Both sides accept writes, and no write is lost.
 #include "../ring.hpp"
 #include <algorithm>
 #include <set>

@@ -1,4 +1,4 @@
-// Histories of transactions with each anomaly that serializability excludes.
+// Tests the serializability checker on histories that contain each kind of anomaly.
 #include <kvilt/testing/checkers/serializability.hpp>
 
 #include <doctest/doctest.h>

@@ -1,4 +1,4 @@
-// A register in virtual time, correct or with a rare bug, and the history of its clients.
+// Simulates a register, either correct or with a rare bug, and records its clients' history.
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>

@@ -1,4 +1,4 @@
-// A register that is replicated with quorums on the simulated network. It is a small example of what the checkers test.
+// A quorum-replicated register on the simulated network, which serves as a small example for the checkers.
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>
