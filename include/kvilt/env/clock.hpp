@@ -17,7 +17,7 @@ public:
 
     /// Returns the time since an arbitrary point in the past. It never decreases.
     virtual std::chrono::microseconds monotonic_time() const = 0;
-    /// Returns the wall-clock time, which may jump in either direction. Stores treat an earlier time than 1970 as 1970.
+    /// Returns the wall-clock time, which may jump in either direction. Stores clamp times before 1970 to 1970.
     virtual WallTime wall_time() const = 0;
     /// Blocks the calling thread for at least `duration`.
     virtual void sleep_for(Duration duration) = 0;

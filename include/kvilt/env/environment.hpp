@@ -1,4 +1,5 @@
-// What a store uses of the operating system, as a run-time value: a simulated store has the same type as a real one.
+// The operating system services that a store uses. They are chosen at run time, so a simulated store has the same type
+// as a real one.
 #pragma once
 
 #include <kvilt/env/clock.hpp>
@@ -8,14 +9,22 @@
 
 namespace kvilt {
 
-// Pointers to objects that must outlive every store opened with them. Copyable. Environment::system() is defined in
-// env/posix.hpp. The policies with files include that header; a store in memory does without it.
+/// The file system, clock, executor and random number source that a store runs on, similar to RocksDB's `Env`.
+///
+/// An Environment is a copyable set of non-owning pointers. The objects that it points to must outlive every store
+/// opened with it. Use system() in production and MemoryWorld::environment() in tests, or start from either and replace
+/// individual fields.
 struct Environment {
-    FileSystem* files = nullptr;
-    Clock* clock = nullptr;
-    Executor* executor = nullptr;
-    Random* random = nullptr;
+    FileSystem* files = nullptr;  ///< Performs all file and directory operations.
+    Clock* clock = nullptr;       ///< Supplies the time for TTLs, timeouts and periodic work.
+    Executor* executor = nullptr; ///< Runs background work such as flushes and compactions.
+    Random* random = nullptr;     ///< Supplies store identities and seeds.
 
+    /// Returns the default environment: POSIX files, the system clocks and one thread per background worker.
+    ///
+    /// The objects behind it are shared by the whole process and are never destroyed, so stores with static lifetime
+    /// can use them during exit. This function is defined in `kvilt/env/posix.hpp`, which the file-backed policies
+    /// include and in-memory stores do not need.
     static Environment system();
 };
 

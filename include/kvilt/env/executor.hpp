@@ -8,8 +8,10 @@
 
 namespace kvilt {
 
-// Calls its task once for each burst of wake() calls, and never runs two calls at the same time. The destructor waits
-// for a running task; no task starts afterwards.
+/// A handle to one background task, created by Executor::start().
+///
+/// The task runs after wake() is called, and several calls that arrive before it starts are coalesced into one run. A
+/// task never runs concurrently with itself. The destructor waits for a run in progress, and no run starts after that.
 class Worker {
 public:
     Worker() = default;
@@ -17,12 +19,14 @@ public:
     Worker& operator=(const Worker&) = delete;
     virtual ~Worker() = default;
 
-    virtual void wake() = 0; // thread-safe, never blocks, never runs the task in the call
-    /// Also calls the task once per `interval`, even if nothing calls wake(). Zero or less turns this off.
+    /// Schedules the task to run. Must be thread-safe, must not block and must not run the task inline.
+    virtual void wake() = 0;
+    /// Also runs the task once per `interval`, even if wake() is never called. An interval of zero or less turns the
+    /// periodic runs off.
     virtual void tick_every(Duration interval) = 0;
 };
 
-// Thread-safe.
+/// Runs a store's background work; see Environment. Implementations must be thread-safe.
 class Executor {
 public:
     Executor() = default;
@@ -30,6 +34,8 @@ public:
     Executor& operator=(const Executor&) = delete;
     virtual ~Executor() = default;
 
+    /// Registers `task` and returns the worker that controls it. The task does not run until the worker is woken or a
+    /// tick is due.
     virtual std::unique_ptr<Worker> start(std::function<void()> task) = 0;
 };
 

@@ -1,5 +1,5 @@
-// The file interfaces of the engine. They are virtual, because the cost of a virtual call is small beside a system
-// call. A path is a string with `/` between its parts. Error messages name the call and the path.
+// The file system interfaces that the engine uses. They are virtual because a virtual call costs little compared with a
+// system call.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -15,20 +15,23 @@
 
 namespace kvilt {
 
+/// Selects how FileSystem::open() opens a file.
 enum class OpenMode : std::uint8_t {
-    read,   // must exist
-    write,  // must exist; read and write
-    create, // must not exist; read and write
+    read,   ///< Opens an existing file read-only.
+    write,  ///< Opens an existing file for reading and writing.
+    create, ///< Creates a new file for reading and writing, and fails if the path already exists.
 };
 
+/// Selects how File::map() maps a file.
 enum class MapMode : std::uint8_t {
-    read,  // shared, read-only
-    write, // shared: stores change the file without a system call, and File::sync makes them durable
-    copy,  // private: stores are seen by this process only
+    read,  ///< A shared, read-only mapping.
+    write, ///< A shared, writable mapping. Writes change the file, and File::sync() makes them durable.
+    copy,  ///< A private, copy-on-write mapping. Writes never reach the file.
 };
 
-// A file mapped into memory. The whole mapping stays valid until its destruction, even after the file is closed or
-// removed.
+/// A memory-mapped file, created by File::map().
+///
+/// The whole mapping stays valid until this object is destroyed, even if the file is closed or removed.
 class Mapping {
 public:
     Mapping() = default;
@@ -36,59 +39,112 @@ public:
     Mapping& operator=(const Mapping&) = delete;
     virtual ~Mapping() = default;
 
-    virtual char* data() const noexcept = 0; // aligned to a page or more
+    /// Returns the start of the mapping, which is page-aligned.
+    virtual char* data() const noexcept = 0;
+    /// Returns the length of the mapping in bytes.
     virtual std::size_t bytes() const noexcept = 0;
+    /// Returns the whole mapping as a read-only view.
     Bytes view() const noexcept { return {data(), bytes()}; }
 
-    // `will_write`: the range will be written soon; `will_need`: start to read it into memory; `random`: do not read
-    // ahead. `dont_need`: no store is expected soon, though reads are possible; the system may drop the pages from the
-    // page table of the process and map them again on access.
-    enum class Advice : std::uint8_t { will_write, will_need, random, sequential, dont_need };
-    // A hint for [offset, offset + count); it never fails. Returns false if the implementation knows that there was
-    // nothing to do, for example because the pages to be read are in memory already.
+    /// An access pattern hint for advise(), similar to the advice that `madvise` takes.
+    enum class Advice : std::uint8_t {
+        will_write, ///< The range will be written soon.
+        will_need,  ///< The range will be read soon, so start loading it.
+        random,     ///< Access will be random, so do not read ahead.
+        sequential, ///< Access will be sequential, so read ahead.
+        /// No writes are expected soon. The system may remove the pages from the process's page table, but it must
+        /// preserve their contents and map them again on access.
+        dont_need
+    };
+    /// Gives a hint about the `count` bytes starting at `offset`. Never fails, even if the range extends past the
+    /// mapping.
+    ///
+    /// @return false if the implementation knows that there was nothing to do, for example because the pages were
+    ///     already in memory.
     virtual bool advise(Advice advice, std::size_t offset, std::size_t count) const noexcept = 0;
 };
 
-// One open file. Several threads may call it at the same time for different offsets.
+/// An open file, created by FileSystem::open().
+///
+/// Implementations must allow concurrent calls on different offsets. The destructor closes the file and ignores errors;
+/// call close() to see them. FileSystem describes how errors are reported.
 class File {
 public:
     File() = default;
     File(const File&) = delete;
     File& operator=(const File&) = delete;
-    virtual ~File() = default; // closes the file and ignores errors
+    virtual ~File() = default;
 
-    // Reads `count` bytes at `offset` into `to`. Returns fewer only at the end of the file.
+    /// Reads up to `count` bytes at `offset` into `to`.
+    ///
+    /// @return The number of bytes read, which is less than `count` only at the end of the file.
+    /// @retval Errc::io The read failed.
     virtual Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const = 0;
-    // Writes all bytes or returns an error. Extends the file if needed.
+    /// Writes all of `bytes` at `offset`, extending the file if necessary. The data is not durable until sync().
+    ///
+    /// @retval Errc::full The disk is full or the quota is exhausted. Some of the bytes may have been written.
+    /// @retval Errc::io The file is read-only or the write failed. Some of the bytes may have been written.
     virtual Result<void> write_at(std::uint64_t offset, Bytes bytes) = 0;
-    // The same for bytes that nobody reads soon: the system may leave them out of its page cache, if they and the
-    // offset are aligned to pages. No other call may run at the same time.
+    /// Writes data that will not be read soon, bypassing the page cache if possible.
+    ///
+    /// An implementation may use direct I/O if the buffer and the offset are page-aligned; the default calls
+    /// write_at(). This call must not run concurrently with any other call on the file.
+    ///
+    /// @retval Errc::full The disk is full or the quota is exhausted.
+    /// @retval Errc::io The file is read-only or the write failed.
     virtual Result<void> write_direct(std::uint64_t offset, Bytes bytes) { return write_at(offset, bytes); }
-    // Makes the bytes and the length of the file durable, stores through shared mappings included. After an error,
-    // every byte written since the last successful sync may or may not be durable. Syncing a file that was removed
-    // while it was open is an error: its bytes are lost when it is closed.
+    /// Makes the contents and the length of the file durable, including writes through shared mappings.
+    ///
+    /// After a failure, any byte written since the last successful sync may or may not be durable.
+    ///
+    /// @retval Errc::not_found The file was removed while it was open, so its contents will be lost when it is closed.
+    /// @retval Errc::full The disk is full or the quota is exhausted.
+    /// @retval Errc::io The sync failed for another reason.
     virtual Result<void> sync() = 0;
-    // A hint that sync() will follow: the system may start to write [offset, offset + count) to the device.
+    /// Hints that sync() will follow, so the system can start writing out the `count` bytes at `offset`. The default
+    /// does nothing.
     KVILT_DECL virtual void start_writeback(std::uint64_t offset, std::uint64_t count) const noexcept;
-    /// A hint to evict the file's clean, unmapped pages from `offset` on from the page cache. Never fails.
+    /// Hints that the clean, unmapped pages from `offset` to the end of the file should be evicted from the page cache.
+    /// The default does nothing.
     virtual void drop_cache(std::uint64_t offset) const noexcept { static_cast<void>(offset); }
-    // A hint for skipping holes: returns the first offset at or after `offset` where a byte may be non-zero, or at
-    // least the file's length if there is none. Returns `offset` if nothing is known.
+    /// Skips a hole in a sparse file, like `lseek` with `SEEK_DATA`.
+    ///
+    /// @return The first offset at or after `offset` that may hold a non-zero byte, or a value no smaller than the
+    ///     file's length if there is none. An implementation that cannot tell returns `offset`, as the default does.
     virtual std::uint64_t seek_data(std::uint64_t offset) const noexcept { return offset; }
-    /// Whether the file has more than one hard link, so that a write would also change it under another path. Returns
-    /// false if nothing is known.
+    /// Returns whether the file has more than one hard link, in which case a write would also be visible under another
+    /// path. An implementation that cannot tell returns false, as the default does.
     virtual bool has_other_links() const noexcept { return false; }
+    /// Returns the length of the file in bytes.
+    ///
+    /// @retval Errc::io The length could not be determined.
     virtual Result<std::uint64_t> size() const = 0;
-    // Truncates the file, or extends it with zeros, which may take no space on the device.
+    /// Sets the length of the file, truncating it or extending it with zeros. The extension may be sparse; use
+    /// reserve() to allocate disk space.
+    ///
+    /// @retval Errc::full The disk is full or the quota is exhausted.
+    /// @retval Errc::io The file is read-only, or the call failed for another reason.
     virtual Result<void> resize(std::uint64_t bytes) = 0;
-    // Extends the file to at least `bytes` with zeros whose space is allocated on the device, so that later stores
-    // cannot fail with a full disk.
+    /// Extends the file with zeros to at least `bytes` and allocates the disk space, so that later writes through a
+    /// mapping cannot run out of space. Never shrinks the file.
+    ///
+    /// @retval Errc::full The disk is full or the quota is exhausted.
+    /// @retval Errc::io The file is read-only, or the call failed for another reason.
     virtual Result<void> reserve(std::uint64_t bytes) = 0;
-    virtual Result<std::unique_ptr<Mapping>> map(MapMode mode) = 0; // maps the current length of the file
-    virtual Result<void> close() = 0;                               // unlike the destructor, reports errors
+    /// Maps the file at its current length. The mapping does not grow with the file, and an empty file yields an empty
+    /// mapping.
+    ///
+    /// @retval Errc::io The file could not be mapped, for example because `mode` is MapMode::write and the file is
+    ///     read-only.
+    virtual Result<std::unique_ptr<Mapping>> map(MapMode mode) = 0;
+    /// Closes the file and, unlike the destructor, reports errors. Closing does not sync.
+    ///
+    /// @retval Errc::full An earlier write turned out not to fit on the disk.
+    /// @retval Errc::io Closing failed for another reason.
+    virtual Result<void> close() = 0;
 };
 
-// The lock of a directory; the destructor releases it.
+/// Holds the lock on a directory, acquired by FileSystem::lock(), until it is destroyed.
 class DirectoryLock {
 public:
     DirectoryLock() = default;
@@ -97,20 +153,33 @@ public:
     virtual ~DirectoryLock() = default;
 };
 
-enum class LockMode : std::uint8_t { shared, exclusive };
+/// Selects the kind of lock that FileSystem::lock() takes.
+enum class LockMode : std::uint8_t {
+    shared,   ///< A reader's lock, which is compatible with other shared locks.
+    exclusive ///< A writer's lock, which conflicts with every other lock.
+};
 
-/// Identifies a file or directory under any of its names. `inode` survives renames and remounts, but not copying;
-/// `device` may change with each mount, so it must not be stored.
+/// Identifies a file or directory, whichever path is used to reach it.
 struct FileId {
-    std::uint64_t device = 0;
-    std::uint64_t inode = 0;
+    std::uint64_t device = 0; ///< The device number. It may change with each mount, so it must not be persisted.
+    std::uint64_t inode = 0;  ///< The inode number. It survives renames and remounts, but not copying.
+    /// Returns whether both identify the same file.
     friend bool operator==(FileId, FileId) = default;
 };
 
-/// Removes empty parts and `.` from a path, and resolves `..` as if there were no symbolic links.
+/// Normalizes a path without accessing the file system: removes empty and `.` components, and resolves `..` as if there
+/// were no symbolic links.
 KVILT_DECL std::string lexically_normal(std::string_view path);
 
-// Thread-safe. Changes of directory entries (create, rename, remove, link) are durable only after sync_directory.
+/// The interface through which a store accesses files and directories; see Environment.
+///
+/// Implement it to run kvilt on other storage or to intercept I/O, and test the implementation with
+/// laws::check_file_system(). Implementations must be thread-safe. Paths use `/` as the separator.
+///
+/// Creating, renaming, linking or removing a file is durable only after sync_directory() on its parent directory.
+///
+/// Errors name the failed call and the path, and carry the `errno` value in Error::os_code. `ENOSPC` and `EDQUOT` map
+/// to Errc::full, `ENOENT` to Errc::not_found, `EEXIST` to Errc::exists and all other values to Errc::io.
 class FileSystem {
 public:
     FileSystem() = default;
@@ -118,42 +187,97 @@ public:
     FileSystem& operator=(const FileSystem&) = delete;
     virtual ~FileSystem() = default;
 
+    /// Opens or creates the regular file at `path`.
+    ///
+    /// @retval Errc::not_found The file does not exist or, with OpenMode::create, its parent directory does not exist.
+    /// @retval Errc::exists `mode` is OpenMode::create and the path already exists.
+    /// @retval Errc::full There is no space for a new file.
+    /// @retval Errc::io The path is not a regular file, or the call failed for another reason.
     virtual Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) = 0;
-    virtual Result<void> remove(const std::string& path) = 0;                        // a file, or an empty directory
-    virtual Result<void> rename(const std::string& from, const std::string& to) = 0; // replaces `to`
-    // Creates a hard link; Errc::exists if `to` exists.
-    virtual Result<void> link(const std::string& from, const std::string& to) = 0;
-    virtual Result<bool> exists(const std::string& path) const = 0;
-    virtual Result<std::vector<std::string>> list(const std::string& directory) const = 0; // names, sorted
-    // Creates the directory and its missing parents; it is no error if it exists. The new directories are durable on
-    // return.
-    virtual Result<void> create_directory(const std::string& path) = 0;
-    virtual Result<void> sync_directory(const std::string& path) = 0;
-    // Does not wait: returns Errc::locked, with the process id of the holder if known. The lock excludes other
-    // processes and other holders in this process. A shared lock writes nothing, so it works on a read-only directory.
-    virtual Result<std::unique_ptr<DirectoryLock>> lock(const std::string& directory, LockMode mode) = 0;
-
-    // Returns a file system that keeps `directory` open. Paths that begin with `directory` refer to the directory that
-    // is there now, even if it is moved or replaced later; other paths are looked up as usual. The result does not
-    // depend on the lifetime of this object.
-    virtual Result<std::unique_ptr<FileSystem>> open_directory(const std::string& directory) const = 0;
-    // Converts a path that is relative to the current working directory into an absolute one.
-    virtual std::string absolute(const std::string& path) const { return path; }
-    /// Identifies what is at `path`, following symbolic links. The default is for file systems without inode numbers:
-    /// it derives the result from the path, so a directory that was moved looks like a copy.
+    /// Removes a file or an empty directory. Open handles and mappings of a removed file remain readable.
     ///
     /// @retval Errc::not_found The path does not exist.
+    /// @retval Errc::io The directory is not empty, or the call failed for another reason. For a non-empty directory,
+    ///     Error::os_code must be `ENOTEMPTY` or `EEXIST`, because remove_tree() relies on it.
+    virtual Result<void> remove(const std::string& path) = 0;
+    /// Atomically renames a file or directory, replacing `to` if it exists.
+    ///
+    /// @retval Errc::not_found `from` or the parent directory of `to` does not exist.
+    /// @retval Errc::full There is no space for the new directory entry.
+    /// @retval Errc::io `to` cannot be replaced, or the call failed for another reason.
+    virtual Result<void> rename(const std::string& from, const std::string& to) = 0;
+    /// Creates `to` as a hard link to the file `from`.
+    ///
+    /// @retval Errc::not_found `from` or the parent directory of `to` does not exist.
+    /// @retval Errc::exists `to` already exists.
+    /// @retval Errc::full There is no space for the new directory entry.
+    /// @retval Errc::io The paths are on different file systems, or the call failed for another reason.
+    virtual Result<void> link(const std::string& from, const std::string& to) = 0;
+    /// Returns whether a file or directory exists at `path`.
+    ///
+    /// @retval Errc::io The path could not be examined.
+    virtual Result<bool> exists(const std::string& path) const = 0;
+    /// Returns the names of the entries in `directory`, without `.` and `..`, sorted bytewise.
+    ///
+    /// @retval Errc::not_found The directory does not exist.
+    /// @retval Errc::io The directory could not be read.
+    virtual Result<std::vector<std::string>> list(const std::string& directory) const = 0;
+    /// Creates a directory and any missing parents, like `mkdir -p`, and makes them durable. Succeeds if the directory
+    /// already exists.
+    ///
+    /// @retval Errc::full There is no space for a new directory.
+    /// @retval Errc::io The path or one of its parents is a file, or the call failed for another reason.
+    virtual Result<void> create_directory(const std::string& path) = 0;
+    /// Makes all earlier changes to the entries of a directory durable.
+    ///
+    /// @retval Errc::not_found The directory does not exist.
+    /// @retval Errc::full The disk is full or the quota is exhausted.
+    /// @retval Errc::io The sync failed for another reason.
+    virtual Result<void> sync_directory(const std::string& path) = 0;
+    /// Locks `directory` against other processes and other stores in this process, without waiting.
+    ///
+    /// An exclusive lock creates a file named `LOCK` in the directory. A shared lock writes nothing, so it also works
+    /// on a read-only directory.
+    ///
+    /// @retval Errc::locked A conflicting lock is held. The message includes the holder's process ID if it is known.
+    /// @retval Errc::not_found The directory does not exist.
+    /// @retval Errc::full There is no space for the lock file.
+    /// @retval Errc::io Locking failed for another reason.
+    virtual Result<std::unique_ptr<DirectoryLock>> lock(const std::string& directory, LockMode mode) = 0;
+
+    /// Returns a file system that holds `directory` open, in the style of `openat`.
+    ///
+    /// In the returned file system, paths that begin with `directory` keep referring to the directory that is there
+    /// now, even if it is later moved or replaced. Other paths are resolved as usual. The returned object may outlive
+    /// this one.
+    ///
+    /// @retval Errc::not_found The directory does not exist.
+    /// @retval Errc::io The directory could not be opened.
+    virtual Result<std::unique_ptr<FileSystem>> open_directory(const std::string& directory) const = 0;
+    /// Resolves `path` against the current working directory. The default returns `path` unchanged.
+    virtual std::string absolute(const std::string& path) const { return path; }
+    /// Returns the identity of the file or directory at `path`, following symbolic links.
+    ///
+    /// The default, for file systems without inode numbers, hashes the path, so a moved directory looks like a copy.
+    ///
+    /// @retval Errc::not_found The path does not exist.
+    /// @retval Errc::io The path could not be examined.
     KVILT_DECL virtual Result<FileId> identify(const std::string& path) const;
 };
 
-// Whether `path` is `directory` itself or lies below it.
+/// Returns whether `path` is `directory` itself or a path inside it. The paths are compared as strings, without
+/// normalization.
 KVILT_DECL bool is_within(std::string_view path, std::string_view directory) noexcept;
 
-/// Removes a file, or a directory with everything in it. A symbolic link is removed itself and never followed: only a
-/// path that remove() refuses as a non-empty directory is listed. `path` must not end with a slash.
+/// Recursively removes a file or directory, like `rm -r`. Symbolic links are removed and never followed. `path` must
+/// not end with a slash.
+///
+/// @retval Errc::not_found The path does not exist.
+/// @retval Errc::io An entry could not be listed or removed. Other entries may already be gone.
 KVILT_DECL Result<void> remove_tree(FileSystem& files, const std::string& path);
 
-// For destructors: errors are ignored. A file that could not be removed is found and removed at the next opening.
+/// Removes a file and ignores all errors, which makes it safe to call from a destructor. A store deletes any leftover
+/// files the next time it is opened.
 KVILT_DECL void remove_if_possible(FileSystem& files, const std::string& path) noexcept;
 
 } // namespace kvilt

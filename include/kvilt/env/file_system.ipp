@@ -11,7 +11,7 @@ KVILT_DECL void File::start_writeback(std::uint64_t offset, std::uint64_t count)
 }
 
 KVILT_DECL std::string lexically_normal(std::string_view path) {
-    std::string normal; // each part with a leading slash
+    std::string normal; // every component has a leading slash
     for (std::size_t at = 0, end = 0; at < path.size(); at = end + 1) {
         end = path.find('/', at) == path.npos ? path.size() : path.find('/', at);
         const std::string_view part = path.substr(at, end - at);

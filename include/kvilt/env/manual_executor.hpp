@@ -1,4 +1,4 @@
-// An executor for tests: background tasks run only when the test says so.
+// An executor for deterministic tests.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -12,29 +12,38 @@
 
 namespace kvilt {
 
-// Thread-safe. Workers are ordered by their age. Ticks follow the given clock. Workers may outlive the executor.
+/// An Executor that starts no threads: background tasks run on the test's thread, when the test asks for them.
+///
+/// Thread-safe. Workers may outlive the executor. Exceptions thrown by a task are ignored.
 class ManualExecutor final : public Executor {
 public:
+    /// Determines when a woken task runs.
     enum class Mode : std::uint8_t {
-        on_demand, // tasks run only in run_one() and run_pending()
-        // wake() runs the task before it returns. This breaks the contract of Worker, so use it only for tasks that
-        // take no lock which a caller of wake() holds. Ticks still run only on demand.
+        on_demand, ///< Tasks run only inside run_one() and run_pending().
+        /// Worker::wake() runs the task inline. This violates the Worker contract, so use it only if the task takes no
+        /// lock that a caller of `wake()` may hold. Periodic ticks still run only on demand.
         at_once,
     };
 
+    /// Creates an executor that uses `clock` to decide when periodic ticks are due. The clock must outlive the executor
+    /// and its workers.
     explicit ManualExecutor(const Clock& clock, Mode mode = Mode::on_demand)
         : state_(std::make_shared<State>(clock, mode)) {}
 
     KVILT_DECL std::unique_ptr<Worker> start(std::function<void()> task) override;
 
-    // Number of workers that were woken or whose tick is due.
+    /// Returns the number of workers that are ready to run because they were woken or their tick is due.
     KVILT_DECL std::size_t pending() const;
 
-    // Runs the pending worker number `choice` modulo their count. Returns false if none is pending.
+    /// Runs the task of one pending worker. Pending workers are numbered from 0 in order of creation, and `choice`
+    /// selects one of them, modulo their count.
+    ///
+    /// @return false if no worker is pending.
     KVILT_DECL bool run_one(std::size_t choice = 0);
 
-    // Runs pending tasks, those of the oldest worker first, until none is left or `runs_max` have run. Returns how many
-    // ran.
+    /// Runs pending tasks, oldest worker first, until none is pending or `runs_max` tasks have run.
+    ///
+    /// @return The number of tasks that ran.
     KVILT_DECL std::size_t run_pending(std::size_t runs_max = 10'000);
 
 private:

@@ -1,4 +1,4 @@
-// The messages between nodes. A message does not own its bytes: a receiver that keeps them must copy them.
+// The messages that the nodes of a ring exchange.
 #pragma once
 
 #include <kvilt/core/error.hpp>
@@ -9,42 +9,77 @@
 
 namespace kvilt {
 
-// What a message asks its receiver to do. The comment of each names the fields that it uses besides shard and key, and
-// what the reply carries.
+/// The operation that a Message requests.
+///
+/// Each enumerator lists the Message fields that it uses in addition to `shard` and `key`, and the contents of the
+/// reply.
+///
+/// The kinds from `group_status` to `apply_catch_up` occur only in rings with leaders. In these messages, `shard`
+/// identifies a replica group, `number` is a term and `hinted_for` is the leader of that term. The `context` of the
+/// reply holds the receiver's status in the group.
+///
+/// `read_members` and `adopt_members` occur only in leaderless rings. Their `number` is a fence epoch that the receiver
+/// must not have seen before.
 enum class MessageKind : std::uint8_t {
-    reply,     // The answer to any of the others, matched by `operation`: the result; or `error`, with number: the
-               // receiver's fence epoch, context: a time after all tombstones that it has dropped
-    read,      // Reply: cell, if the receiver has one
-    write,     // cell: merged with what the receiver has, or stored as a hint if `hinted_for` names another node
-    update,    // write_kind, context, payload (the value): the receiver makes a cell of them and merges it. Not
-               // idempotent: a second delivery makes a second cell. Reply: cell: the one that the receiver has then
-    read_page, // key: the first one, or in reverse the one after the last; number: most bytes. Reply: payload: cells;
-               // number: 1 if there are more
-    digests,   // number: a level of the digest tree; payload: nodes of that level; context: the shards to compare, or
-               // empty for all that both nodes have. Reply: payload: their digests
-    keys,      // payload: leaves of the digest tree; context: as above. Reply: payload: keys and their cells' digests
-    exchange,  // payload: cells to merge; context: keys whose cells the sender wants. Reply: payload: those cells
-    list_tombstones,    // Reply: payload: keys and digests of the shard's tombstones; number: their latest time
-    confirm_tombstones, // payload: keys and digests. Reply: payload: those that the receiver has too, durably
-    fence,              // number: the new fence epoch: the receiver refuses messages of earlier ones; context: times
-                        // that its later stamps must exceed. Reply: number: hints held; context: a time after them
-    drop_tombstones,    // payload: tombstones that all replicas confirmed before the fence; number: a fence epoch that
-                        // every node had entered before that
-    // Only in rings with leaders. `shard` stands for its group of shards, `number` is a term and `hinted_for` the
-    // leader of that term. The context of each reply is the receiver's status in the group.
-    group_status,   // Reply: the status alone. With a term: only writes that are durable there count
-    request_vote,   // context: the position of the candidate
-    begin_term,     // a majority has voted for the receiver: it leads
-    append_write,   // cell; context: the position before it, and its own
-    read_catch_up,  // context: the status of a follower; payload: empty, or where a page begins. Reply: payload: what
-                    // the follower lacks
-    apply_catch_up, // payload: what the follower lacks; context: how to apply it
-    // Only in rings without leaders. `number` is a fence epoch that must be new to the receiver.
-    read_members, // Reply: payload: the member table of the receiver; number: the version of the last moves by which it
-                  // has received everything; hinted_for: the receiver, if it stores hints; context: as for fence
-    adopt_members, // payload: a member table, which begins with this fence epoch; context: as for fence
+    /// Answers a request, which is identified by `operation`. A reply carries either the result or an `error`. With an
+    /// error, `number` is the receiver's fence epoch and `context` is a time later than every tombstone it has dropped.
+    reply,
+    /// Reads one key. The reply carries the `cell`, if the receiver has one.
+    read,
+    /// Merges `cell` into the receiver's copy. If `hinted_for` names another node, the cell is stored as a hint
+    /// instead.
+    write,
+    /// Asks the receiver to build a cell from `write_kind`, `context` and the value in `payload`, and to merge it. The
+    /// reply carries the merged `cell`. This request is not idempotent: a duplicate would create a second cell.
+    update,
+    /// Reads one page of a scan, of at most `number` bytes. `key` is the first key, or the exclusive upper bound of a
+    /// reverse scan. The reply carries the cells in `payload`, and its `number` is 1 if more cells follow.
+    read_page,
+    /// Fetches digests for anti-entropy. `number` is a level of the Merkle tree, `payload` lists tree nodes on that
+    /// level, and `context` lists the shards to compare (empty means all shards that both nodes hold). The reply
+    /// carries the digests in `payload`.
+    digests,
+    /// Lists the keys under the Merkle tree leaves in `payload`; `context` selects shards as for `digests`. The reply
+    /// carries the keys and the digests of their cells in `payload`.
+    keys,
+    /// Merges the cells in `payload` and requests the cells of the keys in `context`, which the reply carries in
+    /// `payload`.
+    exchange,
+    /// Lists a shard's tombstones. The reply carries their keys and digests in `payload` and their latest time in
+    /// `number`.
+    list_tombstones,
+    /// Asks which of the tombstones in `payload` (keys and digests) the receiver also stores durably. The reply lists
+    /// them in `payload`.
+    confirm_tombstones,
+    /// Moves the receiver to the fence epoch in `number`, after which it rejects messages from earlier epochs.
+    /// `context` holds times that its future stamps must exceed. The reply carries the number of stored hints in
+    /// `number` and a later time in `context`.
+    fence,
+    /// Drops the tombstones in `payload`, which every replica confirmed before the fence. `number` is a fence epoch
+    /// that every node had entered before the confirmation.
+    drop_tombstones,
+    /// Requests only the receiver's status in the group. If a term is given, the status counts only durable writes.
+    group_status,
+    /// Requests a vote in a leader election. `context` is the candidate's log position.
+    request_vote,
+    /// Tells the receiver that it has won a majority of the votes and is now the leader.
+    begin_term,
+    /// Replicates `cell` to a follower. `context` holds the preceding log position and the write's own position.
+    append_write,
+    /// Fetches the data that a follower is missing. `context` is the follower's status, and `payload` is either empty
+    /// or the start of a page. The reply carries the missing data in `payload`.
+    read_catch_up,
+    /// Delivers missing data to a follower. `payload` holds the data and `context` describes how to apply it.
+    apply_catch_up,
+    /// Fetches the receiver's member table, which the reply carries in `payload`. In the reply, `number` is the version
+    /// of the latest moves whose data the receiver has fully received, `hinted_for` names the receiver if it stores
+    /// hints, and `context` is as for `fence`.
+    read_members,
+    /// Installs the member table in `payload`, which takes effect with this fence epoch. `context` is as for `fence`.
+    adopt_members,
 };
 
+/// Returns the name of the enumerator, such as `"read_page"`.
 constexpr const char* name_of(MessageKind kind) noexcept {
     constexpr const char* names[] = {"reply",
                                      "read",
@@ -69,28 +104,31 @@ constexpr const char* name_of(MessageKind kind) noexcept {
     return names[static_cast<std::size_t>(kind)];
 }
 
-// A node refuses a message whose `placement_version`, the version of the placement, differs from its own. It also
-// refuses one whose `fence_epoch` is from before the last fence.
+/// A request or reply between two nodes. MessageKind describes which fields each request uses.
+///
+/// A message does not own the bytes that it refers to, so a receiver that keeps them must copy them.
 struct Message {
-    MessageKind kind = MessageKind::reply;
-    NodeId from{};
-    NodeId to{};
-    NodeId hinted_for = no_node;
+    MessageKind kind = MessageKind::reply; ///< The requested operation, or `reply`.
+    NodeId from{};                         ///< The sender.
+    NodeId to{};                           ///< The receiver.
+    NodeId hinted_for = no_node;           ///< For hinted handoff, the replica that the write is meant for.
+    /// The version of the sender's placement. A node rejects requests whose version differs from its own.
     PlacementVersion placement_version = 0;
+    /// The sender's fence epoch. A node rejects requests that were sent before its latest fence.
     std::uint64_t fence_epoch = 0;
-    std::uint64_t operation = 0; // number of the sender's operation
-    std::uint64_t number = 0;
-    ShardId shard = 0;
-    Kind write_kind = Kind::put;
-    bool reverse = false;        // for a page
-    bool sync = false;           // the write must survive power loss before the reply
-    std::optional<Errc> error{}; // in a reply
-    Bytes key{};
-    std::optional<Cell> cell{};
-    Bytes context{};
-    Bytes payload{};
+    std::uint64_t operation = 0; ///< Identifies the sender's operation; the reply echoes it.
+    std::uint64_t number = 0;    ///< A numeric argument or result whose meaning depends on `kind`.
+    ShardId shard = 0;           ///< The shard that the request applies to.
+    Kind write_kind = Kind::put; ///< Whether an `update` is a put or a deletion.
+    bool reverse = false;        ///< Whether `read_page` scans in descending key order.
+    bool sync = false;           ///< Whether the write must be durable before the receiver replies.
+    std::optional<Errc> error{}; ///< Set in a reply if the request failed.
+    Bytes key{};                 ///< The key that the request applies to.
+    std::optional<Cell> cell{};  ///< The version of the key that is being written or returned.
+    Bytes context{};             ///< Encoded metadata whose meaning depends on `kind`.
+    Bytes payload{};             ///< Encoded data whose meaning depends on `kind`.
 
-    // About the bytes that the message would take on a network.
+    /// Estimates the size of the message on the wire, in bytes.
     std::size_t bytes() const noexcept {
         constexpr std::size_t head = 48;
         return head + key.size() + context.size() + payload.size() +
@@ -98,7 +136,8 @@ struct Message {
     }
 };
 
-// An empty reply with the request's operation, shard and key.
+/// Returns an empty reply addressed to the sender of `request`, with the request's operation, shard, key and placement
+/// version.
 inline Message reply_to(const Message& request) noexcept {
     return {.from = request.to,
             .to = request.from,
@@ -108,14 +147,14 @@ inline Message reply_to(const Message& request) noexcept {
             .key = request.key};
 }
 
-// Receives the reply to a request.
+/// A callback that receives the reply to a request.
 class ReplySink {
 public:
     ReplySink() = default;
     ReplySink(const ReplySink&) = delete;
     ReplySink& operator=(const ReplySink&) = delete;
 
-    // `message` is valid during the call only.
+    /// Delivers the reply. `message` is valid only during the call.
     virtual void reply(const Message& message) = 0;
 
 protected:

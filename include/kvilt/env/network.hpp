@@ -1,29 +1,31 @@
-// The interface for messages between nodes. In one process a message is a function call; a simulation delays,
-// duplicates or loses it.
+// The transport between the nodes of a ring. Within one process, sending a message is a function call; the simulator
+// also delays, duplicates and drops messages.
 #pragma once
 
 #include <kvilt/env/message.hpp>
 
 namespace kvilt {
 
-// The receiver of a node's messages.
+/// The receiving side of a node: a Network delivers the node's requests to it.
 class Endpoint {
 public:
     Endpoint() = default;
     Endpoint(const Endpoint&) = delete;
     Endpoint& operator=(const Endpoint&) = delete;
 
-    // Carries out a request and replies at most once, during the call or later. The message is valid only during the
-    // call.
+    /// Executes `request` and sends at most one reply to `sink`, either during the call or later. The request is valid
+    /// only during the call.
     virtual void receive(const Message& request, ReplySink& sink) = 0;
 
 protected:
     ~Endpoint() = default;
 };
 
-// Thread-safe if its endpoints are. A request may be lost, duplicated or reordered, and may even arrive after its
-// receiver has restarted; so may a reply. Only a MessageKind::update must not be duplicated: its effect would happen
-// twice.
+/// Carries messages between the nodes of a ring.
+///
+/// Requests and replies may be lost, duplicated or reordered, and may even arrive after the receiver has restarted. The
+/// one exception is MessageKind::update, which is not idempotent and must never be duplicated. A network must be
+/// thread-safe whenever its endpoints are.
 class Network {
 public:
     Network() = default;
@@ -31,15 +33,18 @@ public:
     Network& operator=(const Network&) = delete;
     virtual ~Network() = default;
 
-    // A network may deliver during the call: then it sends the reply to `sink`, and returning false means that no reply
-    // will come. A network that delivers later does not keep `sink`: the sender finds the reply's operation by its
-    // number.
+    /// Sends `request` to the node `request.to`.
+    ///
+    /// A synchronous network delivers the request during the call and passes the reply to `sink`. An asynchronous
+    /// network must not keep `sink`; the sender matches a later reply to its request by Message::operation.
+    ///
+    /// @return false if the network knows that no reply will arrive.
     virtual bool send(const Message& request, ReplySink& sink) = 0;
 
-    // Whether a message from `from` would reach `to`, as far as this network knows. Used for routing; correctness never
-    // depends on it.
+    /// Returns whether a message from `from` would reach `to`, as far as the network knows. The answer is only a
+    /// routing hint; correctness never depends on it.
     virtual bool reachable(NodeId from, NodeId to) const = 0;
-    // Whether both directions are reachable.
+    /// Returns whether `a` and `b` can reach each other in both directions.
     virtual bool connected(NodeId a, NodeId b) const { return reachable(a, b) && reachable(b, a); }
 };
 

@@ -1,4 +1,4 @@
-// The environment of the operating system: the default for every store.
+// Defines Environment::system(), the default environment of a store.
 #pragma once
 
 #include <kvilt/detail/env/posix_clock.hpp>
@@ -9,7 +9,7 @@
 
 namespace kvilt {
 
-// There is one per process. It is never destroyed, because stores of static lifetime may use it during exit.
+// The instance is leaked on purpose: stores with static lifetime may still use it during exit.
 inline Environment Environment::system() {
     struct System {
         detail::PosixFileSystem files;

@@ -5,7 +5,7 @@
 
 namespace kvilt {
 
-// Thread-safe.
+/// The source of randomness for store identities and seeds; see Environment. Implementations must be thread-safe.
 class Random {
 public:
     Random() = default;
@@ -13,6 +13,7 @@ public:
     Random& operator=(const Random&) = delete;
     virtual ~Random() = default;
 
+    /// Returns 64 random bits.
     virtual std::uint64_t next() = 0;
 };
 

@@ -1,4 +1,4 @@
-// Random numbers that depend only on a seed.
+// A deterministic random number source for tests.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -8,8 +8,10 @@
 
 namespace kvilt {
 
+/// A Random whose sequence is fully determined by its seed, for reproducible tests. Thread-safe.
 class SeededRandom final : public Random {
 public:
+    /// Creates a generator. Generators with equal seeds produce identical sequences.
     explicit SeededRandom(std::uint64_t seed = 1) noexcept : seed_(seed) {}
     std::uint64_t next() override { return mix(seed_, count_++); }
 

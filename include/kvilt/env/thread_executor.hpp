@@ -1,5 +1,5 @@
-// Runs each background worker on a thread of its own. The clocks come with <condition_variable>: <chrono> would also
-// include <sstream>, which makes every file of a user slower to compile.
+// Runs each background worker on its own thread. This header gets its clocks from <condition_variable> because <chrono>
+// pulls in <sstream>, which would slow down the compilation of every user file.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -14,10 +14,15 @@
 
 namespace kvilt {
 
-// Must not be destroyed by its own task. Exceptions from the task are ignored; the next wake() runs it again.
+/// A Worker that runs its task on a dedicated thread, with all signals blocked.
+///
+/// The task must not destroy its own worker. An exception thrown by the task is ignored, and the next wake() runs the
+/// task again.
 class ThreadWorker final : public Worker {
 public:
-    // Throws std::system_error if no thread can be created.
+    /// Starts the thread, which sleeps until the worker is woken.
+    ///
+    /// @throws std::system_error The thread cannot be created.
     explicit ThreadWorker(std::function<void()> task) : task_(std::move(task)), thread_(start()) {}
     KVILT_DECL ~ThreadWorker() override;
 
@@ -41,9 +46,10 @@ private:
     bool ticks_changed_ = false;
     std::chrono::microseconds interval_{0};
     std::function<void()> task_;
-    std::thread thread_; // must be the last member: the thread uses all others
+    std::thread thread_; // must be declared last: the thread uses all other fields
 };
 
+/// The default Executor, which creates one ThreadWorker, and therefore one thread, per task.
 class ThreadExecutor final : public Executor {
 public:
     KVILT_DECL std::unique_ptr<Worker> start(std::function<void()> task) override;

@@ -1,4 +1,4 @@
-// XXH3 of the xxHash library, compiled inline: for the checksums of files and the hashes of keys.
+// File checksums and key hashes, both based on an inlined copy of XXH3 from the xxHash library.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -10,14 +10,15 @@
 
 namespace kvilt {
 
+/// Returns the 64-bit XXH3 checksum of `bytes`. To chain checksums, pass the previous result as `seed`.
 inline std::uint64_t checksum64(Bytes bytes, std::uint64_t seed) noexcept {
     return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
 }
 
-// The hash of a key for all filters and partitions. Files store it: it is part of their format.
+/// Returns the hash of a key that filters and partitioners use. It is part of the on-disk format and must not change.
 inline std::uint64_t hash_key(Bytes key) noexcept { return XXH3_64bits(key.data(), key.size()); }
 
-// Mixes two numbers into one, as seed of a checksum or hash (the finish of splitmix64).
+/// Mixes two numbers into one with the SplitMix64 finalizer, for example to derive a seed.
 constexpr std::uint64_t mix(std::uint64_t a, std::uint64_t b = 0) noexcept {
     std::uint64_t x = a + 0x9e3779b97f4a7c15ULL * (b + 1);
     x = (x ^ (x >> 30)) * 0xbf58476d1ce4e5b9ULL;

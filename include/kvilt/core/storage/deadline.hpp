@@ -1,5 +1,4 @@
-// Deadlines of records that expire, and a summary of the deadlines in a file.
-// docs/formats/stamps.md
+// TTL deadlines of records, and per-file summaries of them. See docs/formats/stamps.md.
 #pragma once
 
 #include <kvilt/core/storage/record.hpp>
@@ -11,22 +10,28 @@
 
 namespace kvilt {
 
-// A time in microseconds since 1970. A record has expired at its deadline and later.
+/// The time at which a record's TTL runs out, in microseconds since the Unix epoch. The record is expired from that
+/// instant on.
 using Deadline = std::uint64_t;
+/// The deadline of a record that never expires.
 inline constexpr Deadline no_deadline = ~Deadline{0};
 
-// The stamp of a record with a deadline: eight bytes. A record without one has no stamp.
+/// A Deadline encoded as a record's stamp. The stamp is eight bytes long, or empty if the record has no TTL.
 class DeadlineStamp {
 public:
-    static constexpr std::size_t bytes_max = 8;
+    static constexpr std::size_t bytes_max = 8; ///< The size of a non-empty stamp.
 
+    /// Creates an empty stamp, which means that the record never expires.
     DeadlineStamp() = default;
+    /// Encodes `deadline`. The stamp is empty for `no_deadline`.
     explicit DeadlineStamp(Deadline deadline) noexcept : size_(deadline == no_deadline ? 0 : bytes_max) {
         coding::store(text_.data(), deadline);
     }
 
+    /// Returns the encoded stamp. The view is valid as long as this object is.
     Bytes bytes() const noexcept { return {text_.data(), size_}; }
 
+    /// Decodes the deadline of `cell`, or returns `no_deadline` if its stamp is not eight bytes long.
     static Deadline read(const Cell& cell) noexcept {
         return cell.stamp.size() == bytes_max ? coding::load<Deadline>(cell.stamp.data()) : no_deadline;
     }
@@ -36,26 +41,33 @@ private:
     std::size_t size_ = 0;
 };
 
-// When the records of a file expire. Maintenance rewrites a file of which a quarter has expired.
+/// Summarizes when the records in a file expire. Maintenance rewrites a file once a quarter of it has expired.
 struct FileDeadlines {
-    Deadline first = 0;   // when the first record expires; 0: none does
-    Deadline quarter = 0; // when a quarter of the bytes has expired; 0: never
+    Deadline first = 0;   ///< The earliest deadline in the file, or 0 if no record has a TTL.
+    Deadline quarter = 0; ///< The time by which a quarter of the bytes will have expired, or 0 for never.
 
+    /// Returns whether at least one record has expired at time `now`.
     bool any_expired(Deadline now) const noexcept { return first != 0 && first <= now; }
+    /// Returns whether at least a quarter of the file's bytes have expired at time `now`.
     bool quarter_expired(Deadline now) const noexcept { return quarter != 0 && quarter <= now; }
+    /// Compares both deadlines.
     friend bool operator==(const FileDeadlines&, const FileDeadlines&) = default;
 };
 
-// Counts bytes by the time until they expire. Times are rounded up by at most an eighth, so that the summary has a
-// fixed size and add() cannot fail.
+/// A histogram of bytes by remaining TTL, which computes the FileDeadlines of a file as the file is written.
+///
+/// The buckets round a TTL up by at most one eighth. This gives the histogram a fixed size, so add() cannot fail.
 class DeadlineSummary {
 public:
-    // Begins anew, for records that expire after `now`.
+    /// Clears the histogram and measures TTLs from `now`.
     void restart(Deadline now) noexcept { *this = DeadlineSummary(now); }
 
+    /// Creates an empty histogram that measures TTLs from the Unix epoch.
     DeadlineSummary() = default;
+    /// Creates an empty histogram that measures TTLs from `now`.
     explicit DeadlineSummary(Deadline now) noexcept : now_(now) {}
 
+    /// Counts a record of size `bytes` that expires at `deadline`, which may be `no_deadline`.
     void add(Deadline deadline, std::size_t bytes) noexcept {
         total_ += bytes;
         if (deadline == no_deadline) return;
@@ -64,9 +76,10 @@ public:
         expiring_[index_of(deadline - std::min(deadline, now_))] += bytes;
     }
 
-    // When all records with a deadline have expired; 0 if there are none.
+    /// Returns the latest deadline that was added, or 0 if no record has a TTL.
     Deadline last() const noexcept { return last_; }
 
+    /// Returns the summary of all records added so far.
     FileDeadlines deadlines() const noexcept {
         if (last_ == 0) return {};
         std::size_t expired = 0;
@@ -80,7 +93,7 @@ public:
 
 private:
     static constexpr unsigned fraction_bits = 3;
-    static constexpr std::size_t steps = std::size_t{1} << fraction_bits; // for each power of two
+    static constexpr std::size_t steps = std::size_t{1} << fraction_bits; // buckets per power of two
 
     static std::size_t index_of(std::uint64_t left) noexcept {
         const auto width = static_cast<unsigned>(std::bit_width(left));
@@ -88,7 +101,7 @@ private:
         const unsigned shift = width - fraction_bits - 1;
         return (shift + 1) * steps + static_cast<std::size_t>(left >> shift) % steps;
     }
-    // The greatest time with this index.
+    // The largest TTL that falls into this bucket.
     static std::uint64_t end_of(std::size_t index) noexcept {
         if (index < steps) return index;
         return (((index % steps + steps + 1) << (index / steps - 1)) - 1);

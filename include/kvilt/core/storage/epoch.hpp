@@ -1,10 +1,23 @@
-// Epoch-based reclamation: decides when memory that readers may still see can be freed. There is a counter of epochs,
-// the pins of readers, and a list of retired objects, each of which is freed when no pin protects it. Index nodes,
-// memtables, log segments and table files all use it.
+// Epoch-based reclamation (EBR), which frees memory once no reader can still see it. It covers index nodes, memtables,
+// WAL segments and SSTables.
 //
-// There are two kinds of pins. A short pin (for one get or view) protects everything that is retired after it was
-// taken. A long pin (for a scan) protects only what existed already when it was taken: so a scan of an hour does not
-// keep memtables that were created and retired meanwhile.
+// A writer first unlinks an object and then retires it. Readers hold pins, and collect() frees the retired objects that
+// no pin protects. Short pins serve point reads and cost one store to a thread-local slot. Long pins serve scans: they
+// protect only the objects that existed when the pin was taken, so an hour-long scan does not hold on to every memtable
+// that was created and flushed in the meantime.
+//
+// Invariants:
+//  1. The epoch starts at 1 and only grows. A slot whose epoch is 0 holds no pin.
+//  2. An object is unreachable for new readers before it is retired. retire() tags it with the current epoch and then
+//     increments the epoch, so an unchanged epoch proves that nothing was retired.
+//  3. A short pin taken in epoch E protects every object with retire_epoch >= E. Nested pins keep the outermost epoch.
+//  4. A long pin taken in epoch E protects every object with birth_epoch <= E <= retire_epoch. An object's birth epoch
+//     is therefore never later than the epoch in which it was published.
+//  5. A reader publishes its short pin before it loads a pointer, and both the pin's store and the collector's loads
+//     are seq_cst. Either the collector sees the pin, or the reader cannot reach the retired object.
+//  6. pin_long() registers its pin and then rereads the epoch, retrying on a change, so no object is retired between
+//     choosing the epoch and registering the pin.
+//  7. Free functions run without mutex_ held, so they may retire further objects.
 #pragma once
 
 #include <kvilt/core/threads.hpp>
@@ -22,11 +35,12 @@
 
 namespace kvilt {
 
+/// A value of the counter in Epochs. It starts at 1 and grows each time an object is retired.
 using ReclaimEpoch = std::uint64_t;
 
 namespace detail {
 
-// Where threads announce their short pins. With a single thread: a depth and an epoch.
+// The slots in which threads publish their short pins. A single thread needs only one slot.
 template <class Threads>
 class ShortPins {
 public:
@@ -47,15 +61,15 @@ private:
     Slot slot_{};
 };
 
-// With many threads: a slot of one cache line for each thread, in blocks that are allocated on demand and never freed
-// before the end.
+// With multiple threads, each thread has its own cache line. Slots are allocated in blocks on demand and freed only by
+// the destructor.
 template <class Threads>
     requires Threads::many
 class ShortPins<Threads> {
 public:
     struct alignas(64) Slot {
         std::atomic<ReclaimEpoch> epoch{0};
-        std::size_t depth = 0;               // written only by the thread that owns the slot, as are the members below
+        std::size_t depth = 0;               // only the owning thread writes this field and the ones below
         std::atomic<std::uint64_t> reads{0}; // see Epochs::reads()
         std::uint64_t reads_reported = 0;
     };
@@ -75,7 +89,7 @@ public:
     ReclaimEpoch oldest(ReclaimEpoch none) const noexcept {
         ReclaimEpoch epoch = none;
         for (const auto& pointer : blocks_) {
-            const Block* block = pointer.load(std::memory_order_seq_cst); // seq_cst, as for the epochs in the block
+            const Block* block = pointer.load(std::memory_order_seq_cst); // seq_cst for invariant 5
             if (block == nullptr) continue;
             for (const Slot& slot : *block)
                 if (const ReclaimEpoch seen = slot.epoch.load(std::memory_order_seq_cst); seen != 0)
@@ -114,14 +128,20 @@ private:
         return pointer.compare_exchange_strong(block, fresh.get()) ? fresh.release() : block;
     }
 
-    // For 16,384 threads at a time; one more throws std::out_of_range. The last pointer stays null.
+    // Supports 16,384 concurrent threads; any further thread gets std::out_of_range. The last pointer stays null.
     std::array<std::atomic<Block*>, ThreadNumber::blocks_max + 1> blocks_{};
 };
 
 } // namespace detail
 
-// Thread-safe under threads::Many. The caller of `retire` or `collect` must not hold a lock that a `free` function
-// takes.
+/// Epoch-based memory reclamation, which lets readers traverse a data structure without locks.
+///
+/// A reader holds a Pin or a LongPin while it uses shared objects. A writer unlinks an object and passes it to
+/// retire(), and a later collect() frees it once no pin protects it. The destructor frees all remaining objects, so
+/// every pin must be released first.
+///
+/// Thread-safe with `threads::Many`, for up to 16,384 concurrent threads. Callers of retire() and collect() must not
+/// hold a lock that a `free` function takes.
 template <ThreadsTag Threads>
 class Epochs {
 public:
@@ -132,20 +152,26 @@ public:
         for (Retired& item : retired_) item.free(item.context, item.object);
     }
 
+    /// A scoped pin for a short read, such as a point lookup. It protects every object that is retired while it is
+    /// held.
+    ///
+    /// Pins can be nested, and must be destroyed on the thread that created them. Holding one for long delays all
+    /// reclamation; use a LongPin for scans.
     class [[nodiscard]] Pin {
     public:
+        /// Pins the current epoch for the calling thread.
         explicit Pin(Epochs& epochs) : slot_(epochs.short_pins_.enter(epochs.epoch_)) {}
         Pin(const Pin&) = delete;
         Pin& operator=(const Pin&) = delete;
         ~Pin() { Pins::leave(slot_); }
 
-        // Adds to the sum that Epochs::reads() returns. Writes no cache line of another thread.
+        /// Adds `reads` lookups to the total that Epochs::reads() returns. Writes only to this thread's cache line.
         void count(std::uint64_t reads) const noexcept
             requires(Threads::many)
         {
             slot_.reads.store(slot_.reads.load(std::memory_order_relaxed) + reads, std::memory_order_relaxed);
         }
-        // Returns true once for every `reads` look-ups that this thread has counted.
+        /// Returns true if this thread has counted at least `reads` lookups since the call last returned true.
         bool once_every(std::uint64_t reads) const noexcept
             requires(Threads::many)
         {
@@ -161,11 +187,16 @@ public:
         typename Pins::Slot& slot_;
     };
 
-    // Protects what exists when it is taken. Movable; any thread may release it.
+    /// A pin for a long read, such as a scan. It protects only the objects that existed when it was taken.
+    ///
+    /// Created by pin_long(). A long pin is movable, and any thread may release it.
     class [[nodiscard]] LongPin {
     public:
+        /// Creates an empty pin that protects nothing.
         LongPin() = default;
+        /// Takes over the pin of `other`, leaving `other` empty.
         LongPin(LongPin&& other) noexcept : epochs_(std::exchange(other.epochs_, nullptr)), epoch_(other.epoch_) {}
+        /// Releases the current pin and takes over the pin of `other`.
         LongPin& operator=(LongPin&& other) noexcept {
             if (this != &other) {
                 release();
@@ -176,10 +207,13 @@ public:
         }
         ~LongPin() { release(); }
 
-        // Drops the pin without releasing it: for a forked child, because the pin belongs to the parent.
+        /// Empties this object without releasing the pin. A forked child uses this because the pin belongs to its
+        /// parent.
         void forget() noexcept { epochs_ = nullptr; }
 
-        // Returns whether the pin protected something that is retired: then collect() may be able to free it.
+        /// Releases the pin early. Does nothing if the pin is empty.
+        ///
+        /// @return true if the pin was protecting a retired object, which collect() may now be able to free.
         bool release() noexcept {
             if (epochs_ == nullptr) return false;
             Epochs& epochs = *std::exchange(epochs_, nullptr);
@@ -199,22 +233,26 @@ public:
         ReclaimEpoch epoch_ = 0;
     };
 
-    // The current epoch. A reader that holds a pin and sees the same epoch as under its previous pin may continue to
-    // use what it saw then, because nothing was retired in between.
+    /// Returns the current epoch.
+    ///
+    /// If a pinned reader sees the same epoch as it did under its previous pin, nothing has been retired in between,
+    /// and the pointers that it loaded then are still valid.
     ReclaimEpoch now() const noexcept { return epoch_.load(std::memory_order_seq_cst); }
 
-    // Whether the calling thread holds a short pin.
+    /// Returns whether the calling thread holds a short pin.
     bool pinned_by_this_thread() const noexcept { return short_pins_.held_by_this_thread(); }
 
-    // The sum of all look-ups that pins have counted.
+    /// Returns the total number of lookups that all threads have counted with Pin::count().
     std::uint64_t reads() const noexcept
         requires(Threads::many)
     {
         return short_pins_.reads();
     }
 
-    // Loads `root` and takes a pin that protects everything reachable from it. This needs a publisher that reads now()
-    // as birth epoch of its new object after its last retire() and before it stores `root`.
+    /// Loads `root` and takes a long pin that protects everything reachable from it.
+    ///
+    /// The writer must obtain the birth epoch of a new root by calling now() after its last retire() and before it
+    /// stores the pointer in `root`.
     template <class Pointer>
     std::pair<LongPin, Pointer> pin_long(const typename Threads::template Atomic<Pointer>& root) {
         for (;;) {
@@ -224,6 +262,7 @@ public:
             if (epoch_.load(std::memory_order_seq_cst) == epoch) return {std::move(pin), pointer};
         }
     }
+    /// Takes a long pin that protects all objects that exist now.
     LongPin pin_long() {
         for (;;) {
             const ReclaimEpoch epoch = epoch_.load(std::memory_order_seq_cst);
@@ -232,28 +271,31 @@ public:
         }
     }
 
-    // Retires `object`, which new readers can no longer reach: `free(context, object)` is called when no reader sees it
-    // any more. `birth_epoch` is the epoch in which it was published; 0 is always safe.
+    /// Schedules `free(context, object)` to be called once no reader can see `object`.
+    ///
+    /// The object must already be unreachable for new readers. `birth_epoch` is the epoch in which it was published; 0
+    /// is always safe, but lets older long pins delay the object's release. May throw `std::bad_alloc`; see reserve().
     void retire(ReclaimEpoch birth_epoch, void* context, void* object, void (*free)(void* context, void* object)) {
         const std::lock_guard lock(mutex_);
         const ReclaimEpoch retire_epoch = epoch_.fetch_add(1, std::memory_order_seq_cst);
         retired_.push_back({birth_epoch, retire_epoch, context, object, free});
     }
 
+    /// Retires `object` like retire(), and frees it with `delete`.
     template <class Object>
     void retire_delete(ReclaimEpoch birth_epoch, Object* object) {
         retire(birth_epoch, nullptr, object, [](void*, void* pointer) { delete static_cast<Object*>(pointer); });
     }
 
-    // Reserves room for `count` calls of retire(), so that they do not throw, unless other threads use up the room
-    // first.
+    /// Preallocates room so that the next `count` calls to retire(), from any thread, do not throw.
     [[gnu::noinline]] void reserve(std::size_t count) {
         const std::lock_guard lock(mutex_);
         const std::size_t wanted = retired_.size() + count;
         if (wanted > retired_.capacity()) retired_.reserve(std::max(wanted, 2 * retired_.capacity()));
     }
 
-    // Frees all retired objects that no pin protects. A `free` function may retire more objects.
+    /// Frees all retired objects that no pin protects. The `free` functions run on the calling thread and may retire
+    /// more objects.
     void collect() {
         std::vector<Retired> ready;
         {
@@ -275,15 +317,18 @@ public:
         for (Retired& item : ready) item.free(item.context, item.object);
     }
 
-    // Whether there is no pin: then the caller may free at once what has become unreachable, without retire().
+    /// Returns whether no pin is held. In that case, the caller may free an unreachable object immediately instead of
+    /// retiring it, and must then call advance_epoch().
     bool idle() const noexcept
         requires(!Threads::many)
     {
         return short_pins_.oldest(0) == 0 && long_pins_.empty();
     }
-    // To be called after such freeing: readers that compare now() must see a new epoch.
+    /// Increments the epoch after an object was freed without retire(), so that readers who compare now() notice the
+    /// change.
     void advance_epoch() noexcept { epoch_.fetch_add(1); }
 
+    /// Returns the number of retired objects that have not been freed yet.
     std::size_t waiting() const {
         const std::lock_guard lock(mutex_);
         return retired_.size();
@@ -315,7 +360,9 @@ private:
     std::vector<Retired> retired_;
 };
 
+/// @cond
 KVILT_PRECOMPILED(Epochs<threads::One>);
 KVILT_PRECOMPILED(Epochs<threads::Many>);
+/// @endcond
 
 } // namespace kvilt

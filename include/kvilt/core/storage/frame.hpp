@@ -1,12 +1,11 @@
-// A frame: what the log writes and recovers as one unit. Log segments and manifests consist of a file header and frames
-// of LogRecords.
-// docs/formats/frame.md
+// Frames, the unit in which the write-ahead log (WAL) is written and recovered. WAL segments and manifests consist of a
+// file header followed by frames of LogRecords. See docs/formats/frame.md.
 //
 //   frame  u32 checksum | u32 length | u64 synced position + kind | LogRecords (length bytes)
 //
-// The checksum is stored last. It chains XXH3 over the records, each from LogRecord::checksum_begin on. Its seed is
-// made of the store's identity, the file's number and the frame's offset. So a frame is invalid if it is left over from
-// an earlier use of a recycled file, or was copied from another file or another offset.
+// The checksum is written last. It chains XXH3 over the records, skipping the first LogRecord::checksum_begin bytes of
+// each. Its seed is derived from the store's identity, the file number and the frame's offset, so a frame fails
+// validation if it is left over in a recycled file or was copied from another file or offset.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -18,37 +17,45 @@
 
 namespace kvilt {
 
-// A position in a log: file number, then offset. Positions sort in the order of the commits.
+/// A position in the write-ahead log (WAL).
 struct LogPosition {
-    std::uint32_t number = 0;
-    std::uint32_t offset = 0; // a multiple of 8
+    std::uint32_t number = 0; ///< The number of the segment file.
+    std::uint32_t offset = 0; ///< The byte offset within the file, a multiple of 8.
+    /// Orders positions by file number and then by offset, which is commit order.
     friend auto operator<=>(LogPosition, LogPosition) = default;
 
+    /// Encodes the position as one integer, with the file number in the high 32 bits.
     constexpr std::uint64_t packed() const noexcept { return std::uint64_t{number} << 32 | offset; }
+    /// Decodes the result of packed(), ignoring the low three bits, where a frame header stores its FrameKind.
     static constexpr LogPosition unpack(std::uint64_t packed) noexcept {
         return {static_cast<std::uint32_t>(packed >> 32), static_cast<std::uint32_t>(packed & 0xffff'fff8)};
     }
 };
 
-// Stored in the low three bits of the synced position: part of the format.
+/// The type of a Frame. The values are part of the on-disk format and occupy the low three bits of the synced position.
 enum class FrameKind : std::uint8_t {
-    records = 0,
-    seal = 1, // no records: the log was closed here, and everything before is durable and complete
-    part = 2, // one shard's part of a batch over shards; the value of its first record names all parts (see shards/)
-    copy = 3, // live records that the cleaner copied, with their old sequences
+    records = 0, ///< Ordinary committed records.
+    seal = 1,    ///< An empty frame that marks a clean close: everything before it is durable and complete.
+    part = 2,    ///< One shard's part of a cross-shard batch. The value of its first record lists all the parts.
+    copy = 3,    ///< Live records that the log cleaner relocated. They keep their original sequence numbers.
 };
+/// The number of FrameKind values.
 inline constexpr std::uint8_t frame_kinds = 4;
 
+/// A view of one checksummed group of records in a WAL segment or manifest. Recovery keeps or discards a frame as a
+/// whole. See docs/formats/frame.md.
 struct Frame {
-    LogPosition position{}; // of the frame's first byte
-    LogPosition synced{};   // everything before this position was durable when the frame was written
-    FrameKind kind = FrameKind::records;
-    Bytes records{}; // well-formed LogRecords back to back
+    LogPosition position{};              ///< The position of the frame's first byte.
+    LogPosition synced{};                ///< Everything before this position was durable when the frame was written.
+    FrameKind kind = FrameKind::records; ///< The type of the frame.
+    Bytes records{};                     ///< A contiguous sequence of well-formed LogRecord objects.
 
+    /// Returns the file offset just past the end of the frame.
     std::size_t end() const noexcept { return position.offset + header_bytes + records.size(); }
 
-    static constexpr std::size_t header_bytes = 16;
+    static constexpr std::size_t header_bytes = 16; ///< The size of the header that precedes the records.
 
+    /// Calls `visit(LogRecord&)` for each record, in order.
     template <class Visitor>
     [[gnu::always_inline]] void for_each(Visitor&& visit) const {
         for (std::size_t at = 0; at < records.size();) {
@@ -89,8 +96,11 @@ inline bool records_well_formed(Bytes records) noexcept {
 
 } // namespace detail
 
-// Completes a frame whose records, `length` bytes, are in memory already, from `at + Frame::header_bytes` on. `at` is
-// the 8-byte aligned address of `position`.
+/// Completes a frame by writing its header. The checksum is stored last, with release ordering.
+///
+/// `at` is the 8-byte aligned address that corresponds to `position`, and `length` bytes of records must already be in
+/// place at `at + Frame::header_bytes`. `identity` is the store's identity, and `synced` is the position up to which
+/// the log is durable.
 [[gnu::always_inline]] inline void seal_frame(char* at, std::uint64_t identity, LogPosition position,
                                               LogPosition synced, FrameKind kind, std::size_t length) noexcept {
     const std::uint64_t synced_and_kind = synced.packed() | static_cast<std::uint8_t>(kind);
@@ -103,7 +113,8 @@ inline bool records_well_formed(Bytes records) noexcept {
 
 namespace detail {
 
-// The rest of frame_at(), given the two words of the header. `rest` begins with that header.
+// The second half of frame_at(), for callers that have already loaded the two header words. `rest` starts at the
+// header.
 [[gnu::always_inline]] inline std::optional<Frame> frame_with_header(Bytes rest, std::uint64_t identity,
                                                                      LogPosition position, std::uint64_t sum_and_length,
                                                                      std::uint64_t synced_and_kind) noexcept {
@@ -120,9 +131,11 @@ namespace detail {
 
 } // namespace detail
 
-// Returns the frame at `position.offset` of `file`, or nothing if there is no valid one: at the end of the log, in a
-// gap or after damage. Safe for any bytes, and reads no more of them than the frame claims to have. `file` is 8-byte
-// aligned.
+/// Validates and returns the frame at `position.offset` in `file`, which must be 8-byte aligned.
+///
+/// Safe to call on arbitrary bytes. It reads no further than the length that the frame header declares.
+///
+/// @return The frame, or `std::nullopt` at the end of the log, in a gap or if the frame is corrupt.
 inline std::optional<Frame> frame_at(Bytes file, std::uint64_t identity, LogPosition position) noexcept {
     if (position.offset % 8 != 0 || file.size() < position.offset) return std::nullopt;
     const Bytes rest = file.substr(position.offset);
@@ -131,19 +144,24 @@ inline std::optional<Frame> frame_at(Bytes file, std::uint64_t identity, LogPosi
                                      coding::load<std::uint64_t>(rest.data() + 8));
 }
 
-// The first 64 bytes of every log segment and manifest.
-//   "kvilt" kind(3) | u32 version | u32 number | u64 identity | u64 synced position | u32 previous end | u32 zero |
-//   u64 checksum | zeros to 64
+/// The first 64 bytes of every WAL segment and manifest.
+///
+/// ```text
+/// "kvilt" kind(3) | u32 version | u32 number | u64 identity | u64 synced position | u32 previous end | u32 zero |
+/// u64 checksum | zeros to 64
+/// ```
 struct FileHeader {
-    std::uint32_t version = 1;
-    std::uint32_t number = 0;       // never used twice in one directory: a recycled file gets a new one
-    std::uint64_t identity = 0;     // identity of the store
-    LogPosition synced{};           // what was durable when the file was begun
-    std::uint32_t previous_end = 0; // where the file with the previous number ended; 0 if this file continues none
+    std::uint32_t version = 1; ///< The format version.
+    /// The file number. It is never reused in a directory: a recycled file gets a new number.
+    std::uint32_t number = 0;
+    std::uint64_t identity = 0; ///< The identity of the store that owns the file.
+    LogPosition synced{};       ///< The position up to which the log was durable when this file was started.
+    /// The offset at which the previous file ended, or 0 if this file has no predecessor.
+    std::uint32_t previous_end = 0;
 
-    static constexpr std::size_t bytes = 64;
+    static constexpr std::size_t bytes = 64; ///< The size of the encoded header.
 
-    // `kind` has three characters: "log" or "man".
+    /// Encodes the header into the 64 bytes at `to`. `kind` is a three-character tag, either `"log"` or `"man"`.
     void write(char* to, Bytes kind) const noexcept {
         std::memset(to, 0, bytes);
         std::memcpy(to, "kvilt", 5);
@@ -156,7 +174,9 @@ struct FileHeader {
         coding::store(to + checked_bytes, checksum64({to, checked_bytes}, 0));
     }
 
-    // Returns nothing if the bytes are not such a header. The caller checks the version.
+    /// Decodes the header at the start of `from`. The caller must check the version.
+    ///
+    /// @return The header, or `std::nullopt` if the bytes are not a valid header of the given `kind`.
     static std::optional<FileHeader> read(Bytes from, Bytes kind) noexcept {
         if (from.size() < bytes || from.substr(0, 5) != "kvilt" || from.substr(5, 3) != kind) return std::nullopt;
         const auto sum = coding::load<std::uint64_t>(from.data() + checked_bytes);

@@ -1,5 +1,5 @@
-// Erased ranges of keys, as long as there are records that they hide.
-// docs/decisions/0034-a-range-is-erased-by-one-record.md
+// Range tombstones, which are kept for as long as they cover any record. See
+// docs/decisions/0034-a-range-is-erased-by-one-record.md.
 #pragma once
 
 #include <kvilt/core/storage/record.hpp>
@@ -13,39 +13,51 @@
 
 namespace kvilt {
 
-// Hides the records from key `from` up to but not including `to` that are older than its own sequence.
+/// Marks the key range [`from`, `to`) as deleted. It hides every record in the range that has a lower sequence number.
 struct RangeTombstone {
-    std::string from{};
-    std::string to{}; // empty: there is no end
-    Sequence sequence = 0;
+    std::string from{};    ///< The first key of the range.
+    std::string to{};      ///< The exclusive end of the range, or empty if the range is unbounded.
+    Sequence sequence = 0; ///< The sequence number of the deletion.
 
+    /// Creates a tombstone that spans all keys but, with sequence number 0, hides nothing.
     RangeTombstone() = default;
+    /// Copies the range from a WAL record of kind Kind::range_tombstone.
     explicit RangeTombstone(const LogRecord& record)
         : from(record.key()), to(record.value()), sequence(record.sequence()) {}
 
+    /// Returns whether `key` is before the end of the range.
     bool ends_above(Bytes key) const noexcept { return to.empty() || key < to; }
+    /// Returns whether `key` is in the range.
     bool contains(Bytes key) const noexcept { return from <= key && ends_above(key); }
-    // Whether any key, or each key, from `first` to `last`, both included, may be in the range.
+    /// Returns whether the range overlaps the closed interval [`first`, `last`].
     bool overlaps(Bytes first, Bytes last) const noexcept { return from <= last && ends_above(first); }
+    /// Returns whether the range contains the whole closed interval [`first`, `last`].
     bool covers(Bytes first, Bytes last) const noexcept { return from <= first && ends_above(last); }
 
+    /// Compares the bounds and the sequence number.
     friend bool operator==(const RangeTombstone&, const RangeTombstone&) = default;
 };
 
-// An immutable set of range tombstones. The keys are divided into pieces where a range begins or ends, so a look-up is
-// one binary search.
+/// An immutable set of range tombstones.
+///
+/// The key space is split into non-overlapping fragments wherever a range begins or ends, so a lookup finds the
+/// tombstones that cover a key by binary search.
 class RangeTombstones {
 public:
-    // `elements` have ascending sequences; there is at least one.
+    /// Builds a set from `elements`, which must be non-empty and sorted by ascending sequence number.
     KVILT_DECL explicit RangeTombstones(std::vector<RangeTombstone> elements);
-    // An older set and one more. Nobody reads below `first_reader`, neither now nor later. So of the tombstones up to
-    // there a piece needs only the newest, and many ranges that contain each other have few pieces.
+    /// Builds a copy of `older` with `newest` added.
+    ///
+    /// No current or future reader may read at a sequence number below `first_reader`. Each fragment then needs only
+    /// the newest of the tombstones up to that number, which keeps the fragment count low when many ranges are nested.
     KVILT_DECL RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader);
 
+    /// Returns the tombstones in ascending order of sequence number.
     const std::vector<RangeTombstone>& elements() const noexcept { return elements_; }
+    /// Returns the highest sequence number in the set.
     Sequence newest() const noexcept { return elements_.back().sequence; }
 
-    // Whether a reader at `at` must not see a record with this key and sequence.
+    /// Returns whether the record with this `key` and `sequence` is deleted for a reader whose snapshot is `at`.
     [[gnu::noinline]] bool hides(Bytes key, Sequence sequence, Sequence at) const noexcept {
         const std::size_t pieces = pieces_up_to(key);
         if (pieces == 0) return false;
@@ -55,13 +67,14 @@ public:
     }
 
 private:
-    // The keys from here up to the next piece, and the sequences of the ranges that contain them, ascending.
+    // A fragment: the keys from `from` up to the next piece, with the ascending sequence numbers of the ranges that
+    // cover them.
     struct Piece {
         std::string from{};
         std::vector<Sequence> sequences{};
     };
 
-    // How many pieces begin at or below `key`.
+    // Counts the pieces that begin at or before `key`.
     std::size_t pieces_up_to(Bytes key) const noexcept {
         return first_index(pieces_.size(), [&](std::size_t n) { return pieces_[n].from > key; });
     }
@@ -72,17 +85,18 @@ private:
 
     KVILT_DECL void simplify(Sequence first_reader);
 
-    // Keeps the last one up to `first_reader` and those above.
+    // Of the sequence numbers up to `first_reader`, drops all but the highest.
     KVILT_DECL static void drop_first(std::vector<Sequence>& sequences, Sequence first_reader) noexcept;
 
     std::vector<RangeTombstone> elements_{};
     std::vector<Piece> pieces_{}; // ascending
 };
 
-// Null if no tombstone is live.
+/// A shared set of range tombstones. A null pointer represents the empty set.
 using RangeTombstonesPtr = std::shared_ptr<const RangeTombstones>;
 
-// The set of these elements; null if there are none.
+/// Builds a set from `elements`, which must be sorted by ascending sequence number. Returns null if `elements` is
+/// empty.
 KVILT_DECL RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements);
 
 } // namespace kvilt

@@ -26,7 +26,8 @@ KVILT_DECL void RangeTombstones::add(std::size_t element) {
         pieces_[at].sequences.push_back(one.sequence);
 }
 
-// Here and below only push_back() and pop_back(): every program with a store compiles this.
+// The functions below use only push_back() and pop_back() to save compile time, since every user of a store compiles
+// them.
 KVILT_DECL void RangeTombstones::divide_at(const std::string& key) {
     const std::size_t at = pieces_up_to(key);
     if (at != 0 && pieces_[at - 1].from == key) return;

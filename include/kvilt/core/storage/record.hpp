@@ -1,4 +1,4 @@
-// A record in memory, and the same record as the log stores it.
+// Records, both as in-memory views and in the layout of the write-ahead log (WAL).
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -8,52 +8,65 @@
 
 namespace kvilt {
 
-// The number of a commit within one engine: 56 bits, from 1 on. 0 comes before every commit.
+/// The 56-bit sequence number that orders commits within one engine and drives MVCC. The first commit has number 1, so
+/// 0 precedes every commit.
 using Sequence = std::uint64_t;
+/// The largest sequence number. A read at this number sees every commit.
 inline constexpr Sequence sequence_max = (Sequence{1} << 56) - 1;
 
-// A tombstone hides all older records of its key. A range tombstone, which exists only in logs, hides those of all keys
-// from its own up to but not including its value; without a value there is no end. Files store these numbers: they are
-// part of the format.
-enum class Kind : std::uint8_t { tombstone = 0, put = 1, range_tombstone = 2 };
+/// The type of a record. The values are part of the on-disk format.
+enum class Kind : std::uint8_t {
+    tombstone = 0, ///< Deletes the key, hiding all of its older records.
+    put = 1,       ///< Sets the value of the key.
+    /// Deletes all keys from the record's key up to, but not including, its value. An empty value means that the range
+    /// is unbounded. This kind occurs only in logs.
+    range_tombstone = 2
+};
+/// The number of Kind values.
 inline constexpr std::uint8_t record_kinds = 3;
 
-// What a write says about a key. The conflict policy defines `stamp`; it is empty for Overwrite, which orders writes by
-// their sequence.
+/// One version of a key: a value or a tombstone, with its conflict resolution metadata. A cell does not own its bytes.
 struct Cell {
-    Kind kind = Kind::put;
+    Kind kind = Kind::put; ///< Whether the cell is a value or a tombstone.
+    /// Metadata defined by the conflict policy, such as a timestamp or a vector clock. It is empty for Overwrite, which
+    /// orders writes by sequence number.
     Bytes stamp{};
-    Bytes value{};
+    Bytes value{}; ///< The encoded value.
 };
 
+/// A Cell together with its key and sequence number. A record does not own its bytes.
 struct Record {
-    Bytes key{};
-    Sequence sequence = 0;
-    Cell cell{};
+    Bytes key{};           ///< The encoded key.
+    Sequence sequence = 0; ///< The sequence number of the commit that wrote the record.
+    Cell cell{};           ///< The value or tombstone.
 };
 
-// A record in a log segment, 8-byte aligned: this header, then stamp, key and value back to back, padded with zeros to
-// 8 bytes. Indexes point to these records. `link_` chains the records of one key, newest first; it has a meaning only
-// in the running process, and no checksum covers it.
-// Atomic access uses the compiler's builtins, because libc++ has std::atomic_ref only since version 19.
-// docs/formats/log.md
+/// A record as it is laid out in a WAL segment; see docs/formats/log.md.
+///
+/// The object is an 8-byte aligned header, followed in memory by the stamp, the key and the value, and padded with
+/// zeros to a multiple of 8 bytes. Memtables point directly to these records. The header also links the versions of a
+/// key from newest to oldest; the link is meaningful only in the running process and is not checksummed.
 class LogRecord {
 public:
     LogRecord(const LogRecord&) = delete;
     LogRecord& operator=(const LogRecord&) = delete;
 
-    static constexpr std::size_t header_bytes = 24;
-    static constexpr std::size_t checksum_begin = 8; // the checksum covers the record from this offset to its end
+    static constexpr std::size_t header_bytes = 24;  ///< The size of the header, which precedes the stamp.
+    static constexpr std::size_t checksum_begin = 8; ///< The offset of the first byte that the checksum covers.
 
+    /// Returns the size of a record, including header and padding, whose stamp, key and value have these lengths.
     static constexpr std::size_t bytes_for(std::size_t stamp, std::size_t key, std::size_t value) noexcept {
         return round_up(header_bytes + stamp + key + value, 8);
     }
+    /// Returns the number of bytes that write() needs for `record`.
     static std::size_t bytes_for(const Record& record) noexcept {
         return bytes_for(record.cell.stamp.size(), record.key.size(), record.cell.value.size());
     }
 
-    // Writes `record` to `at`, which is 8-byte aligned and has room for bytes_for(record); returns the written record.
-    // The caller has checked the lengths against key_bytes_max and the other limits.
+    /// Encodes `record` at `at` and returns the result.
+    ///
+    /// `at` must be 8-byte aligned and have room for `bytes_for(record)` bytes. The caller must already have checked
+    /// the key, stamp and value against their size limits.
     [[gnu::always_inline]] static LogRecord* write(char* at, const Record& record) noexcept {
         char* data = write_header(at, record.cell.kind, record.sequence, record.cell.stamp.size(), record.key.size(),
                                   record.cell.value.size());
@@ -63,11 +76,12 @@ public:
         return reinterpret_cast<LogRecord*>(at);
     }
 
-    // Writes only header and padding; returns where stamp, key and value begin.
+    /// Writes only the header and the padding of a record, and returns the address at which the caller must write the
+    /// stamp, the key and the value, in that order.
     [[gnu::always_inline]] static char* write_header(char* at, Kind kind, Sequence sequence, std::size_t stamp,
                                                      std::size_t key, std::size_t value) noexcept {
         const std::size_t end = bytes_for(stamp, key, value);
-        std::memset(at + end - 8, 0, 8); // the padding; the data may overwrite a part of it
+        std::memset(at + end - 8, 0, 8); // zeroes the padding; the data may overwrite part of this word
         auto* record = reinterpret_cast<LogRecord*>(at);
         record->link_ = 0;
         record->tag_ = sequence << 8 | static_cast<std::uint8_t>(kind);
@@ -76,44 +90,59 @@ public:
         return at + header_bytes;
     }
 
-    // Prefetches the cache lines of a small record. Any address is safe.
+    /// Prefetches the first three cache lines of a record. Safe to call with any address.
     static void prefetch(const LogRecord* record) noexcept { prefetch_lines(record, 3); }
 
+    /// Returns the type of the record.
     Kind kind() const noexcept { return static_cast<Kind>(tag_ & 0xff); }
+    /// Returns the sequence number.
     Sequence sequence() const noexcept { return tag_ >> 8; }
+    /// Returns the conflict policy's stamp, which may be empty.
     Bytes stamp() const noexcept { return {data(), stamp_bytes()}; }
+    /// Returns the encoded key.
     Bytes key() const noexcept { return {data() + stamp_bytes(), key_bytes()}; }
+    /// Returns the encoded value.
     Bytes value() const noexcept { return {data() + stamp_bytes() + key_bytes(), value_bytes_}; }
+    /// Returns a view of the kind, the stamp and the value.
     Cell cell() const noexcept { return {kind(), stamp(), value()}; }
+    /// Returns a view of the whole record.
     [[gnu::always_inline]] Record record() const noexcept { return {key(), sequence(), cell()}; }
+    /// Returns the size of the record, including header and padding.
     std::size_t bytes() const noexcept { return bytes_for(stamp_bytes(), key_bytes(), value_bytes_); }
 
-    // Call this only before the record is published.
+    /// Sets the sequence number. Must not be called after the record has been published to readers.
     void set_sequence(Sequence sequence) noexcept { tag_ = sequence << 8 | (tag_ & 0xff); }
 
-    // Marks a record that will never be published: a reader that finds it continues with the next older one. Readers
-    // load the sequence without an atomic operation, after they have loaded the last published sequence: an atomic load
-    // makes a view 6 % slower.
+    /// Marks a record that will never be committed by giving it the largest sequence number, so that readers skip to
+    /// the next older version.
+    ///
+    /// Readers load the sequence number non-atomically, after loading the last published sequence number, because an
+    /// atomic load makes `view()` 6% slower.
     void roll_back() noexcept { __atomic_store_n(&tag_, tag_ | ~std::uint64_t{0xff}, __ATOMIC_RELAXED); }
 
-    // The next older record of the same key, or null. Any thread may read it; only the writer sets it.
+    /// Returns the next older version of the key, or null. Safe to call from any thread.
     LogRecord* older() const noexcept {
+        // The atomic accesses in this class use compiler builtins because libc++ lacks std::atomic_ref before
+        // version 19.
         return reinterpret_cast<LogRecord*>(__atomic_load_n(&link_, __ATOMIC_ACQUIRE));
     }
-    // Stores only if the value changes, so that a page of a mapped log does not become dirty without need.
+    /// Links the next older version. Only the writer may call this. An unchanged link is not rewritten, to avoid
+    /// dirtying a page of a mapped log.
     void set_older(const LogRecord* record) noexcept {
         const auto link = reinterpret_cast<std::uint64_t>(record);
         if (link_ != link) __atomic_store_n(&link_, link, __ATOMIC_RELEASE);
     }
 
-    // The newest record of this chain whose sequence is at most `at`, or null.
+    /// Returns the newest version, starting from this one, whose sequence number is at most `at`, or null if there is
+    /// none.
     const LogRecord* visible(Sequence at) const noexcept {
         const LogRecord* record = this;
         while (record != nullptr && record->sequence() > at) record = record->older();
         return record;
     }
 
-    // Whether `bytes` begin with one whole record: the lengths fit, the padding is zero and the kind is known.
+    /// Returns whether `bytes` starts with a complete record: the lengths fit, the padding is zero and the kind is
+    /// valid.
     static bool well_formed(Bytes bytes) noexcept {
         if (bytes.size() < header_bytes) return false;
         const auto* record = reinterpret_cast<const LogRecord*>(bytes.data());
