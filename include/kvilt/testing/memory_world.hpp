@@ -1,6 +1,4 @@
-// An in-memory environment for tests, as strict as a real machine may be: a power loss keeps what was synced, and a
-// test decides which of the other changes survive. Calls can be made to fail, and time and background work advance only
-// when a test advances them.
+// An in-memory environment for crash and fault injection tests.
 #pragma once
 
 #include <kvilt/env/environment.hpp>
@@ -11,84 +9,123 @@
 
 namespace kvilt {
 
-// Each file has durable and current bytes. File::sync makes a file's bytes and length durable, sync_directory the
-// entries of a directory, and create_directory the directories that it creates. Nothing else becomes durable by itself.
-//
-// After a failed sync the kernel treats dirty pages of 4 KiB as clean, and so does this class: reads see them until
-// power is lost, and a later successful sync does not save them unless they are written again. A store through a
-// mapping that does not change a value cannot be detected; advise(Advice::will_write) announces it.
-//
-// Thread-safe. It must outlive the stores that use it; its open files and mappings may outlive it.
+/// An in-memory Environment for deterministic tests of crashes, I/O errors and full disks.
+///
+/// Open a store with environment(), run a workload, call crash() and reopen the store in the world that it returns.
+/// Time advances and background work runs only when the test asks for it, through clock() and run_pending().
+///
+/// The file system gives only the guarantees that a real one must give. Every file has current contents and durable
+/// contents. File::sync() makes a file's contents and length durable, FileSystem::sync_directory() makes a directory's
+/// entries durable, and FileSystem::create_directory() makes the new directories durable. Nothing else becomes durable
+/// on its own.
+///
+/// A failed sync marks the dirty 4 KiB pages clean, as Linux does. Reads still see their contents until power is lost,
+/// but a later successful sync does not persist them unless they are written again. A write through a mapping that
+/// leaves the bytes unchanged cannot be detected; announce it with Mapping::Advice::will_write.
+///
+/// Thread-safe. The world must outlive the stores that use it, although open files and mappings may outlive the world.
 class MemoryWorld {
 public:
+    /// Configures a MemoryWorld.
     struct Options {
-        std::uint64_t seed = 1;
-        std::uint64_t capacity_bytes = memory::unlimited; // see set_capacity()
-        std::size_t file_bytes_max = 1_GiB;               // address space of each open file
-        ManualExecutor::Mode workers = ManualExecutor::Mode::on_demand;
+        std::uint64_t seed = 1;                           ///< Seeds the environment's Random.
+        std::uint64_t capacity_bytes = memory::unlimited; ///< The size of the disk in bytes; see set_capacity().
+        /// The maximum size of a file in bytes. Each open file reserves this much address space.
+        std::size_t file_bytes_max = 1_GiB;
+        ManualExecutor::Mode workers = ManualExecutor::Mode::on_demand; ///< Determines when background tasks run.
     };
 
+    /// Creates a world with an empty disk and the default options.
     MemoryWorld() : MemoryWorld(Options{}) {}
+    /// Creates a world with an empty disk.
     KVILT_DECL explicit MemoryWorld(const Options& options);
 
-    // The caller may replace the executor in the result, for example to use real threads.
+    /// Returns the environment to open stores with. You may replace its executor, for example to use real threads.
     KVILT_DECL Environment environment() noexcept;
+    /// Returns the in-memory file system.
     FileSystem& files() noexcept { return files_; }
+    /// Returns the clock, which stands still until the test advances it.
     ManualClock& clock() noexcept { return clock_; }
+    /// Returns the executor, for running background tasks one at a time.
     ManualExecutor& executor() noexcept { return executor_; }
+    /// Runs the pending background tasks and returns how many ran; see ManualExecutor::run_pending().
     std::size_t run_pending() { return executor_.run_pending(); }
 
-    // ---- Crashes. Each call returns a new environment and does not change this one. A store that still runs in this
-    // one may go on and be destroyed without harm. Faults, hooks and locks are not copied. A hook may call these
-    // functions; a CrashChoice must not call the environment.
+    // ---- Crashes.
 
-    // Returns the state after a power loss: all durable changes, and those unsynced changes that `choice` keeps.
+    /// Simulates a power loss. Returns a new world with all durable changes, plus the unsynced changes that `choice`
+    /// keeps.
+    ///
+    /// This world is not modified, so a store that is running in it can continue and be destroyed normally. Faults,
+    /// hooks and locks are not copied to the new world. An on_call() hook may call this function, but `choice` must not
+    /// call back into the world.
     KVILT_DECL std::unique_ptr<MemoryWorld> crash(const CrashChoice& choice) const;
 
-    // Returns the state after the death of the process only: no change is lost, and none becomes more durable than it
-    // was.
+    /// Simulates killing the process while the machine stays up. Returns a new world in which no change is lost and
+    /// unsynced changes are still unsynced. As with crash(), this world is not modified.
     KVILT_DECL std::unique_ptr<MemoryWorld> kill() const;
 
-    // Writes some dirty sectors and file lengths to the device, as a kernel may do at any time. Later stores to the
-    // same sectors can be lost again without them.
+    /// Makes the dirty sectors and file lengths that `choice` selects durable, as kernel writeback may do at any time.
+    /// A later crash can lose newer writes to those sectors, but not the contents that were written back.
     KVILT_DECL void write_back(const CrashChoice& choice);
 
-    // All changes that a power loss could drop now, in the order in which crash() asks for them.
+    /// Returns every change that a power loss could drop now, in the order in which crash() offers them to its
+    /// CrashChoice.
     KVILT_DECL std::vector<Unsynced> unsynced() const;
 
     // ---- Faults.
 
+    /// Adds a fault, which makes matching file system calls fail.
     KVILT_DECL void inject(Fault fault);
+    /// Removes all injected faults.
     KVILT_DECL void clear_faults();
 
-    // Limits the disk space. The pages of all files count, also those of removed files that are still open.
+    /// Sets the size of the disk in bytes. Calls that need more space fail with Errc::full. Removed files count toward
+    /// the limit for as long as they are open.
     KVILT_DECL void set_capacity(std::uint64_t bytes);
 
     // ---- Calls.
 
+    /// Returns the number of file system calls made so far.
     KVILT_DECL std::uint64_t calls() const;
+    /// Returns the number of file system calls of one kind made so far.
     KVILT_DECL std::uint64_t calls(CallKind kind) const;
 
-    // Sets a function that is called before and after each call, on the thread of the caller and without any lock held.
-    // Exceptions from it propagate to the caller. The hook may inspect the environment, crash it, and add faults for
-    // later calls. An empty function removes the hook.
+    /// Installs a hook that runs before and after each file system call. An empty function removes the hook.
+    ///
+    /// The hook runs on the calling thread with none of the world's locks held, and its exceptions propagate to the
+    /// caller. It may inspect the world, call crash() or kill(), and inject faults for later calls.
     KVILT_DECL void on_call(std::function<void(const Call&)> hook);
 
-    // ---- Direct access to files, not counted as calls. Errc::not_found if the path does not exist, Errc::io for a
-    // directory.
+    // ---- Direct access to files. These functions do not count as calls.
 
+    /// Returns the current contents of a file. Like the other direct accessors, it bypasses faults, hooks and the call
+    /// counters.
+    ///
+    /// @retval Errc::not_found The file does not exist.
+    /// @retval Errc::io The path is a directory.
     KVILT_DECL Result<std::string> contents(const std::string& path) const;
 
-    // Replaces the content of a file durably, as if it had never had another. Creates the file if it does not exist.
+    /// Replaces both the current and the durable contents of a file, creating the file if necessary.
+    ///
+    /// @retval Errc::not_found The parent directory does not exist.
+    /// @retval Errc::io The path is a directory, or `bytes` exceeds Options::file_bytes_max.
     KVILT_DECL Result<void> replace(const std::string& path, Bytes bytes);
 
-    // Truncates the file durably, as damage would.
+    /// Durably truncates a file to at most `bytes`, to simulate corruption.
+    ///
+    /// @retval Errc::not_found The file does not exist.
+    /// @retval Errc::io The path is a directory.
     KVILT_DECL Result<void> truncate(const std::string& path, std::uint64_t bytes);
 
-    // Flips the bits of `mask` in one byte, both in the current and in the durable content.
+    /// Flips the bits of `mask` in the byte at `offset`, in both the current and the durable contents.
+    ///
+    /// @retval Errc::not_found The file does not exist.
+    /// @retval Errc::invalid_argument `offset` is at or past the end of the file.
+    /// @retval Errc::io The path is a directory.
     KVILT_DECL Result<void> flip(const std::string& path, std::uint64_t offset, unsigned char mask);
 
-    // Disk space used by files, in whole pages.
+    /// Returns the disk space that files occupy, in bytes, counting whole pages.
     KVILT_DECL std::uint64_t used_bytes() const;
 
 private:

@@ -1,5 +1,4 @@
-// The laws of a FileSystem, for any implementation. They do not cover power loss, since no implementation can test that
-// by itself.
+// Conformance tests for FileSystem implementations.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -9,6 +8,7 @@
 
 namespace kvilt::laws {
 
+/// @cond
 namespace file_system {
 
 struct Violation {
@@ -94,7 +94,7 @@ inline void directories(FileSystem& files, const std::string& at) {
     require(read(*file, 0, 9) == "kept", "a removed file lives while it is open");
 }
 
-// Tests open_directory() while the directory `at`/dir is moved and another one takes its place.
+// Tests open_directory() by moving the open directory away and creating another in its place.
 inline void open_directories(FileSystem& files, const std::string& at) {
     const std::string path = at + "/dir";
     const std::string moved = at + "/moved";
@@ -223,7 +223,7 @@ inline void locks(FileSystem& files, const std::string& at) {
     files.remove(at + "/LOCK").value();
 }
 
-// Compares a random history of one file with a string.
+// Applies random operations to a file and to a string that models it, and compares the two.
 inline void history(FileSystem& files, const std::string& at, std::uint64_t seed) {
     const auto file = make(files, at + "/f", "");
     std::string expected;
@@ -268,9 +268,15 @@ inline void history(FileSystem& files, const std::string& at, std::uint64_t seed
 }
 
 } // namespace file_system
+/// @endcond
 
-// Returns an empty string if the laws hold, otherwise the broken law and the seed. `directory` must exist and be empty;
-// if the laws hold it is empty again afterwards.
+/// Checks that `files` obeys the FileSystem contract: paths, directories, reads and writes, mappings and locks.
+/// Behavior on power loss is not covered.
+///
+/// @param files The implementation to test.
+/// @param directory An existing, empty directory. It is left empty if all checks pass.
+/// @param seed Seeds the randomized part of the test.
+/// @return An empty string on success; otherwise the violated law and the seed.
 inline std::string check_file_system(FileSystem& files, const std::string& directory, std::uint64_t seed = 1) {
     const auto violation = [seed](std::string law) { return law + " (seed " + std::to_string(seed) + ")"; };
     try {
