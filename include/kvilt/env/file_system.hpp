@@ -167,8 +167,9 @@ struct FileId {
     friend bool operator==(FileId, FileId) = default;
 };
 
-/// Normalizes a path without accessing the file system: removes empty and `.` components, and resolves `..` as if there
-/// were no symbolic links.
+/// Normalizes a path without accessing the file system.
+///
+/// Removes empty and `.` components, and resolves `..` as if there were no symbolic links.
 KVILT_DECL std::string lexically_normal(std::string_view path);
 
 /// The interface through which a store accesses files and directories; see Environment.
@@ -217,7 +218,7 @@ public:
     ///
     /// @retval Errc::io The path could not be examined.
     virtual Result<bool> exists(const std::string& path) const = 0;
-    /// Returns the names of the entries in `directory`, without `.` and `..`, sorted bytewise.
+    /// Returns the names of the entries in `directory`, sorted bytewise. The list omits `.` and `..` entries.
     ///
     /// @retval Errc::not_found The directory does not exist.
     /// @retval Errc::io The directory could not be read.

@@ -12,7 +12,7 @@
 //     increments the epoch, so an unchanged epoch proves that nothing was retired.
 //  3. A short pin taken in epoch E protects every object with retire_epoch >= E. Nested pins keep the outermost epoch.
 //  4. A long pin taken in epoch E protects every object with birth_epoch <= E <= retire_epoch. An object's birth epoch
-//     is therefore never later than the epoch in which it was published.
+//     must not be later than the epoch in which it was published.
 //  5. A reader publishes its short pin before it loads a pointer, and both the pin's store and the collector's loads
 //     are seq_cst. Either the collector sees the pin, or the reader cannot reach the retired object.
 //  6. pin_long() registers its pin and then rereads the epoch, retrying on a change, so no object is retired between

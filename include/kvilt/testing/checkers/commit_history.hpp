@@ -1,5 +1,4 @@
-// The commits of a store in order. A recovered store is compared with it after a crash.
-// docs/design/testing.md
+// Records a store's commits in order, as the model that a recovered store is compared with. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -13,15 +12,16 @@
 #include <utility>
 #include <vector>
 
+/// @cond
 namespace kvilt::sim {
 
-// Pairs of key and value.
+// The key-value pairs of a store.
 using Content = std::map<std::string, std::string, std::less<>>;
 
-// Number of commits of each shard.
+// The number of commits in each shard.
 using CommitCounts = std::vector<std::size_t>;
 
-// The keys that the record changes: its own, or those in the range that it erases.
+// Returns the keys that `record` affects: its own key, or all keys in the range that it deletes.
 KVILT_DECL std::vector<std::string> keys_changed_by(const LogRecord& record, const Content& content);
 
 KVILT_DECL void apply(Content& content, const LogRecord& record);
@@ -29,9 +29,9 @@ KVILT_DECL void apply(Content& content, const LogRecord& record);
 // Describes the first difference between two contents; empty if they are equal.
 KVILT_DECL std::string difference(const Content& wanted, const Content& found);
 
-// Each state is stored as a fingerprint, so a value must never be written twice. A batch over several shards counts as
-// one commit in each of them. To detect that such a batch is missing in a shard, it must put a key there that is never
-// erased.
+// States are stored as fingerprints, so a value must never be written twice. A cross-shard batch counts as one commit
+// in each shard that it touches. It must put a key that is never deleted in each of those shards, or a missing part
+// would go undetected.
 class CommitHistory {
 public:
     using ShardOf = std::function<std::size_t(Bytes)>;
@@ -42,22 +42,22 @@ public:
 
     std::size_t shard_of(Bytes key) const { return shard_of_(key); }
 
-    // A commit has begun: from now on it may survive a crash.
+    // Records the start of a commit. From now on, the commit may survive a crash.
     KVILT_DECL void begin(const Batch& batch);
 
-    // The last commit has returned: it must survive the death of the process, if the log survives that.
+    // Records that the last commit returned. It must now survive a process crash, provided that the log does.
     void acknowledge() { acknowledged_ = begun(); }
 
-    // The last commit.
+    // Returns the batch of the last commit.
     const Batch& last() const noexcept { return commits_.back().batch; }
 
-    // The last commit failed and is known to have had no effect.
+    // Removes the last commit, which failed and is known to have had no effect.
     KVILT_DECL void undo_last();
 
-    // A recovery has kept exactly these commits; the history forgets all others.
+    // Discards all commits except those that recovery kept.
     KVILT_DECL void truncate_to(const CommitCounts& commits);
 
-    // All acknowledged commits are durable now: they must survive a power loss.
+    // Records that all acknowledged commits are durable and must survive a power loss.
     void mark_durable() { durable_ = acknowledged_; }
 
     KVILT_DECL CommitCounts begun() const;
@@ -67,14 +67,14 @@ public:
     // The content after all commits that have begun.
     const Content& content() const noexcept { return content_; }
 
-    // Checks that each shard of `found` has the state after some number of commits from `least` to `most`, and that no
-    // batch is there in part. Returns an empty string and the numbers in `commits`, or a sentence that says what is
-    // wrong.
+    // Checks that each shard of `found` matches its state after between `least` and `most` commits, and that no batch
+    // was partially applied. On success, stores the matching counts in `commits` and returns an empty string; otherwise
+    // describes the violation.
     KVILT_DECL std::string check(const Content& found, const CommitCounts& least, const CommitCounts& most,
                                  CommitCounts& commits) const;
 
 private:
-    using Parts = std::map<std::size_t, std::size_t>; // shard, and its number of commits including this one
+    using Parts = std::map<std::size_t, std::size_t>; // maps a shard to its commit count, including this commit
 
     struct Commit {
         Batch batch;
@@ -83,7 +83,7 @@ private:
         KVILT_DECL std::size_t parts_within(const CommitCounts& commits) const;
     };
 
-    // A range is erased in all shards.
+    // A range deletion affects every shard.
     KVILT_DECL bool concerns(const LogRecord& record, std::size_t shard) const;
 
     static std::uint64_t fingerprint(Bytes key, Bytes value) noexcept { return mix(hash_key(key), hash_key(value)); }
@@ -105,6 +105,7 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/checkers/commit_history.ipp>

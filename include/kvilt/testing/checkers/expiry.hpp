@@ -1,4 +1,4 @@
-// Prepares histories with values that expire for the checkers of plain registers. docs/design/testing.md
+// Adapts histories with TTLs to the register checkers. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>
@@ -7,10 +7,13 @@
 
 namespace kvilt::sim {
 
-// A value that expires looks like one that somebody erases. So this adds an erase to each write of such a value. A read
-// shows that the erase has happened by then if it finds the tombstone of the value, or nothing at all although the
-// write was acknowledged before; otherwise the erase may happen at any time. The version of a tombstone must be that of
-// its value plus one. Reads must see acknowledged writes.
+/// Returns a copy of the history in which every TTL expiry is modeled as an erase, so that the register checkers can
+/// verify it.
+///
+/// An erase is added for each write with a TTL. It may take effect at any time, until a read proves that it has
+/// happened, either by finding the value's tombstone or by finding nothing after the write was acknowledged.
+///
+/// This assumes that a tombstone's version is its value's version plus one, and that reads see acknowledged writes.
 inline Operations with_expiries(const Operations& operations) {
     Operations all = operations;
     const auto is_read = [](const Operation& operation) {
@@ -21,7 +24,7 @@ inline Operations with_expiries(const Operations& operations) {
         Operation erase{.client = write.client, .kind = Operation::Kind::erase, .start_us = write.start_us};
         erase.outcome = Operation::Outcome::unknown;
         std::uint64_t version = write.version;
-        for (const Operation& read : operations) // a write without an answer has no version
+        for (const Operation& read : operations) // an unacknowledged write has no version
             if (is_read(read) && read.value == write.value) version = read.version;
         if (version != 0) erase.version = version + 1;
         for (const Operation& read : operations) {

@@ -1,5 +1,4 @@
-// Checks whether a history of one key is linearizable: whether each operation could have happened at one moment between
-// its start and its end. docs/design/testing.md
+// A linearizability checker for the history of one key. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/linearization_search.hpp>
@@ -10,30 +9,45 @@
 
 namespace kvilt::sim {
 
+/// The result of LinearizabilityChecker::check().
 struct Linearizability {
+    /// The possible outcomes of a check.
     enum class Verdict : std::uint8_t {
-        linearizable,
-        violated,
-        undecided, // the budget ran out; does not count as a pass
+        linearizable, ///< A valid order of the operations exists.
+        violated,     ///< No valid order exists, or the history is malformed.
+        undecided,    ///< The search ran out of budget. This must not be treated as a pass.
     };
-    Verdict verdict = Verdict::linearizable;
-    std::string text{};     // empty if linearizable
-    std::size_t states = 0; // number of visited states
+    Verdict verdict = Verdict::linearizable; ///< The outcome of the check.
+    std::string text{};                      ///< An explanation, or empty if the history is linearizable.
+    std::size_t states = 0;                  ///< The number of states that the search visited.
 };
 
-// Reuses its memory for the next check. For one thread.
+/// Checks whether the history of one key is linearizable, that is, whether each operation could have taken effect
+/// atomically at some instant between its start and its end.
+///
+/// The search is the algorithm of Wing and Gong (1993) with the cache of Lowe (2017). A checker reuses its memory from
+/// one check to the next and is not thread-safe.
+///
+/// @tparam Model The sequential specification that the history must conform to.
 template <SequentialModel Model = RegisterModel>
 class LinearizabilityChecker {
 public:
+    /// Configures a LinearizabilityChecker.
     struct Options {
-        std::size_t states_max = std::size_t{1} << 20; // limit for one history
+        /// The number of states to visit per history before giving up. A higher limit decides more histories, at the
+        /// cost of time and memory.
+        std::size_t states_max = std::size_t{1} << 20;
     };
 
+    /// Creates a checker with the given search budget.
     explicit LinearizabilityChecker(const Options& options) : options_(options) {}
+    /// Creates a checker with the default search budget.
     LinearizabilityChecker() : LinearizabilityChecker(Options{}) {}
 
-    // A violation is described by one answer: the earliest one, in the order of ends, for which no valid order exists
-    // any more. The text also shows a valid order of everything that was known before.
+    /// Checks one history.
+    ///
+    /// For a violation, the explanation names the earliest response, by end time, that no valid order can account for,
+    /// and shows a valid order of the operations up to that point.
     Linearizability check(const Operations& operations) {
         using enum Linearizability::Verdict;
         if (std::string violation = malformed(operations, false); !violation.empty())
@@ -46,13 +60,14 @@ public:
         return {violated, explain(operations), states};
     }
 
-    // Returns only the text: empty, or the violation, or that the search was undecided.
+    /// Runs check() and returns only the explanation, for use with check_keys(). The result is empty only if the
+    /// history is linearizable.
     std::string operator()(const Operations& operations) { return check(operations).text; }
 
 private:
     using Search = LinearizationSearch<Model>;
 
-    // The operations as they were known when the first `answers` answers had arrived, in the order of their ends.
+    // Returns the history as it stood when only the first `answers` responses had arrived.
     static Operations prefix(const Operations& operations, const std::vector<std::size_t>& by_end,
                              std::size_t answers) {
         const std::uint64_t end_us = answers == 0 ? 0 : operations[by_end[answers - 1]].end_us;
@@ -77,9 +92,9 @@ private:
         std::sort(by_end.begin(), by_end.end(), [&](std::size_t a, std::size_t b) {
             return std::pair(operations[a].end_us, a) < std::pair(operations[b].end_us, b);
         });
-        // Every prefix of a linearizable history is linearizable, so a binary search finds the first bad answer. An
-        // exhausted search counts as a violation here: then the reported answer may be too early, but the history is
-        // violated all the same.
+        // Every prefix of a linearizable history is linearizable, so binary search finds the first bad response. An
+        // exhausted search is treated as a violation. That may blame too early a response, but the history as a whole
+        // is known to be invalid.
         std::size_t good = 0;
         std::size_t bad = by_end.size();
         while (bad - good > 1) {

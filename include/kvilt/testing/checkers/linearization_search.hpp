@@ -1,6 +1,6 @@
-// Searches for an order of operations in which a sequential object gives the recorded answers: Wing and Gong, "Testing
-// and verifying concurrent objects" (1993), with the cache of Lowe, "Testing for linearizability" (2017).
-// docs/design/testing.md
+// Searches for an order of the operations in which a sequential model gives the recorded responses. The algorithm is
+// from Wing and Gong, "Testing and verifying concurrent objects" (1993), with the cache from Lowe, "Testing for
+// linearizability" (2017). See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -12,14 +12,16 @@
 #include <utility>
 #include <vector>
 
+/// @cond
 namespace kvilt::sim {
 
-// Reuses its memory for the next search. For one thread.
-//
-// Failed operations and unanswered reads have no influence and are left out. An unanswered write may be placed anywhere
-// after its start, or not at all. The future depends only on the current state and the set of placed operations, so no
-// such pair is tried twice. An answered operation that only observes is placed as soon as its answer is right, since
-// waiting never helps. The search leaves a state for good only if no remaining operation needs it.
+// A depth-first search that reuses its memory between runs. Not thread-safe. These rules keep the search small:
+//  1. Failed operations and unanswered reads have no effect and are omitted. An unanswered write may be placed anywhere
+//     after its start, or not at all.
+//  2. The rest of the search depends only on the current state and the set of placed operations, so no such combination
+//     is explored twice.
+//  3. A read-only operation is placed as soon as its response is valid, because delaying it never helps.
+//  4. The search never leaves a state that a remaining operation needs and that none can produce again.
 template <SequentialModel Model>
 class LinearizationSearch {
 public:
@@ -59,7 +61,7 @@ private:
         std::uint64_t horizon_us; // operations that start later must come after one that is not placed yet
     };
 
-    // Copies the operations close together: first the answered ones by their start, then the unanswered ones.
+    // Copies the operations into a compact array: the answered ones by start time, followed by the unanswered ones.
     void prepare(const Operations& operations) {
         sources_.clear();
         steps_.clear();
@@ -116,7 +118,7 @@ private:
         return Outcome::none;
     }
 
-    // Returns the next candidate, or steps_.size() if there is none. Operations that only observe are no candidates.
+    // Returns the next candidate, or steps_.size() if there is none. Read-only operations are never candidates.
     std::size_t next_candidate(Frame& frame) const noexcept {
         for (std::size_t& n = frame.next; n < steps_.size(); ++n) {
             if (steps_[n].start_us > frame.horizon_us) {
@@ -128,9 +130,9 @@ private:
         return steps_.size();
     }
 
-    // Places all operations that only observe and whose answer is right. An operation may come next if no unplaced
-    // operation ended before it started, so one pass in the order of starts finds all of them, the first unplaced one,
-    // and the horizon.
+    // Places every read-only operation whose response is valid in this state. An operation may come next if no unplaced
+    // operation ended before it started, so a single pass in order of start time finds them all, along with the first
+    // unplaced operation and the horizon.
     void observe(const State& state) {
         while (low_ < answered_ && is_done(low_)) ++low_;
         horizon_us_ = never_us;
@@ -160,8 +162,8 @@ private:
         }
     }
 
-    // Returns false if this state was seen before with the same set of placed operations. Compares both in full: a hash
-    // collision could report a violation that is none.
+    // Returns false if this state was already visited with the same set of placed operations. Both are compared in
+    // full, because a hash collision could cause a false violation.
     bool remember(const State& state) {
         if (2 * states_.size() >= slots_.size()) rehash();
         const std::uint64_t fingerprint = fingerprint_of(state, done_.data());
@@ -204,9 +206,10 @@ private:
     std::vector<Frame> frames_{};
     std::size_t low_ = 0; // all answered steps below are placed
     std::uint64_t horizon_us_ = never_us;
-    std::vector<State> states_{};       // the states that were seen,
-    std::vector<std::uint64_t> sets_{}; // each with its set of placed steps,
-    std::vector<std::size_t> slots_{};  // hash table of 1 + the number of a seen state; 0: free
+    std::vector<State> states_{};       // the visited states
+    std::vector<std::uint64_t> sets_{}; // the set of placed steps for each visited state
+    std::vector<std::size_t> slots_{};  // hash table of state indexes plus 1; 0 marks a free slot
 };
 
 } // namespace kvilt::sim
+/// @endcond

@@ -1,5 +1,4 @@
-// Checks for lost updates: an acknowledged write must still be there, or a later write must have replaced it knowingly.
-// This is the promise of dotted version vectors. docs/design/testing.md
+// Checks for lost updates, which dotted version vectors are meant to prevent. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/sibling_operations.hpp>
@@ -11,10 +10,16 @@
 
 namespace kvilt::sim {
 
-// `final` holds the siblings after all faults have ended and all replicas have converged. An acknowledged value must be
-// among them, or in the context of a write or erase that began no earlier and did not certainly fail. A final value
-// must have been written, and must not be in the context of an acknowledged write or erase, since that has replaced it.
-// Returns a sentence, or an empty string. Each value must be written only once. Cost: nearly linear.
+/// Checks that a store with siblings lost no update: every acknowledged write either survives or was replaced by a
+/// client that had seen it.
+///
+/// An acknowledged value must be in `final`, or in the context of a write or erase that started no earlier and is not
+/// known to have failed. Conversely, each final value must have been written and must not be in the context of an
+/// acknowledged write or erase. Runs in nearly linear time.
+///
+/// @param operations The history of one key. Each value must be written only once.
+/// @param final The key's siblings after all faults have ended and all replicas have converged.
+/// @return A description of the violation, or an empty string.
 inline std::string check_lost_updates(const SiblingOperations& operations, const ValueIds& final) {
     const SiblingWrites writes(operations);
     if (!writes.violation().empty()) return writes.violation();

@@ -1,5 +1,4 @@
-// The sequential object that histories of one key are compared with: by default a register.
-// docs/design/testing.md
+// Sequential specifications for the linearizability checker. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>
@@ -9,19 +8,22 @@
 
 namespace kvilt::sim {
 
-// The sequential object of a linearizability check. It may be any object of your own whose operations and answers can
-// be described by the fields of an Operation.
-//
-//   State                                      comparable with == and cheap to copy
-//   State initial()
-//   std::uint64_t fingerprint(const State&)    a hash: equal for equal states
-//   optional<State> after(const State&, op)    the state after `op`; empty if its answer is wrong in this state, or
-//                                              if it has no answer and would change nothing
-//   bool observes(op)                          true for an answered operation that never changes the state
-//   bool matters(op, all)                      false for an unanswered operation that no other one can have noticed
-//   Optional, to speed up the search:
-//   optional<State> needs(op)                  the only state in which the answer of `op` is right
-//   optional<State> leaves(op)                 the only state after `op`, wherever it is placed
+/// The sequential specification that LinearizabilityChecker compares a history with.
+///
+/// You can model any object whose operations and responses fit the fields of an Operation. A model defines a `State`
+/// type, which is equality comparable and cheap to copy, and these static functions:
+///
+/// - `initial()` returns the initial state.
+/// - `fingerprint(state)` returns a 64-bit hash of a state.
+/// - `after(state, op)` returns the state after `op`. It returns `std::nullopt` if the response of `op` is impossible
+///   in this state, or if `op` got no response and would change nothing.
+/// - `observes(op)` returns true if `op` succeeded and never changes the state.
+/// - `matters(op, all)` returns false if `op` got no response and no other operation can have seen its effect.
+///
+/// Two optional functions, both returning `std::optional<State>`, speed up the search:
+///
+/// - `needs(op)` returns the only state in which the response of `op` is valid.
+/// - `leaves(op)` returns the state after `op` if it does not depend on the previous state.
 template <class M>
 concept SequentialModel = requires(const typename M::State& state, const Operation& operation, const Operations& all) {
     { M::initial() } -> std::same_as<typename M::State>;
@@ -32,13 +34,16 @@ concept SequentialModel = requires(const typename M::State& state, const Operati
     { state == state } -> std::convertible_to<bool>;
 };
 
-// A register with reads, writes, erases and compare-and-set.
+/// The default SequentialModel: a register that supports read, write, erase and compare-and-set.
 struct RegisterModel {
-    using State = ValueId;
+    using State = ValueId; ///< The current value of the register.
 
+    /// Returns the initial state, in which the key is absent.
     static State initial() noexcept { return no_value; }
+    /// Returns the value itself as its hash.
     static std::uint64_t fingerprint(State state) noexcept { return state; }
 
+    /// Returns the state after `operation`, or `std::nullopt` if its response is impossible in `state`.
     static std::optional<State> after(State state, const Operation& operation) noexcept {
         const bool answered = operation.outcome == Operation::Outcome::ok;
         switch (operation.kind) {
@@ -52,22 +57,28 @@ struct RegisterModel {
         }
     }
 
+    /// Returns whether `operation` is a completed read or a compare-and-set that found a different value.
     static bool observes(const Operation& operation) noexcept {
         return operation.outcome == Operation::Outcome::ok && !operation.changes();
     }
 
+    /// Returns the value that a successful read or compare-and-set must have found, or `std::nullopt` for other
+    /// operations.
     static std::optional<State> needs(const Operation& operation) noexcept {
         if (operation.outcome != Operation::Outcome::ok || !operation.swapped) return std::nullopt;
         if (operation.kind == Operation::Kind::read) return operation.value;
         if (operation.kind == Operation::Kind::compare_and_set) return operation.expected;
         return std::nullopt;
     }
+    /// Returns the value that `operation` writes, or `std::nullopt` if it does not modify the register.
     static std::optional<State> leaves(const Operation& operation) noexcept {
         return operation.changes() ? std::optional(operation.leaves()) : std::nullopt;
     }
 
-    // A write whose value was neither read nor expected can be left out of every order, unless a compare-and-set failed
-    // because another value was there.
+    /// Returns whether another operation may have seen the effect of this write.
+    ///
+    /// A write whose value was never read or expected can be omitted from every order, unless it could explain why a
+    /// compare-and-set failed.
     static bool matters(const Operation& operation, const Operations& all) noexcept {
         const ValueId left = operation.leaves();
         for (const Operation& other : all) {

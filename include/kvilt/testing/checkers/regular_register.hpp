@@ -1,5 +1,5 @@
-// Checks whether reads of one key are regular: no read misses a write that was acknowledged before the read began. This
-// is the promise of strict quorums without write-back. docs/design/testing.md
+// Checks regular register semantics, which strict quorums provide even without read write-back. See
+// docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/write_history.hpp>
@@ -12,23 +12,34 @@
 
 namespace kvilt::sim {
 
-// An answered read must return a write that began before the read ended, and no write acknowledged before the read
-// began may be newer than the one it returns. If both writes have versions, the greater version is newer, as in a
-// quorum that returns the greatest version; otherwise a write is newer if it began after the other ended. So with one
-// writer a read returns the last completed write or a concurrent one: Lamport, "On interprocess communication" (1986).
-// With many writers and no versions this is condition MWR1 of Shao, Welch, Pierce and Lee, "Multiwriter consistency
-// conditions for shared memory registers" (2011): for each single read there is an order of all writes, consistent with
-// time, in which the read directly follows the write that it returns.
-//
-// In one respect this is stricter than linearizability: a value whose version is less than that of an acknowledged
-// write must not be read, even while its own write is in flight. Otherwise it is weaker: two reads may see two writes
-// in different orders, and while a write is in flight a later read may return an older value than an earlier read.
-// Returns the first violation, or an empty string. Each value must be written only once. Cost: reads times writes.
+/// Checks that a key behaves as a regular register: no read misses a write that was acknowledged before the read
+/// started.
+///
+/// A successful read must return a write that started before the read ended, and no write acknowledged before the read
+/// started may be newer than the returned one. If two writes both have versions, the higher version is newer, as in a
+/// quorum read. Otherwise a write is newer if it started after the other ended.
+///
+/// With a single writer, a read therefore returns either the last completed write or a concurrent one (Lamport, "On
+/// interprocess communication", 1986). With multiple writers and no versions, this is condition MWR1 of Shao, Welch,
+/// Pierce and Lee, "Multiwriter consistency conditions for shared memory registers" (2011): for each read, there is an
+/// order of all writes, consistent with real time, in which the read directly follows the write that it returns.
+///
+/// The check is weaker than linearizability. Two reads may see two writes in different orders, and while a write is in
+/// flight, a later read may return an older value than an earlier one. It is stricter in one respect: a read must not
+/// return a value with a lower version than an acknowledged write, even if that value's write is still in flight.
+///
+/// Each value must be written only once. The cost is proportional to the number of reads times the number of writes.
+///
+/// @return A description of the first violation, or an empty string.
 KVILT_DECL std::string check_regular(const Operations& operations);
 
-// Checks that versions order the writes as time does: no two writes have the same version, and a write that begins
-// after another was acknowledged has a greater one. Otherwise the last writer may lose, even if reads are regular by
-// versions. Returns a sentence or an empty string. Each value must be written only once. Cost: n log n.
+/// Checks that versions agree with real time: they are unique, and a write that starts after another was acknowledged
+/// has a higher version.
+///
+/// Without this property, the last writer can lose even though check_regular() passes. Each value must be written only
+/// once. Runs in O(n log n) time.
+///
+/// @return A description of the violation, or an empty string.
 KVILT_DECL std::string check_versions(const Operations& operations);
 
 } // namespace kvilt::sim

@@ -1,5 +1,5 @@
-// Counts which states the remaining operations still need, and which operations can still produce them. So a search can
-// give up a branch early. docs/design/testing.md
+// Prunes the linearizability search by counting, for each state, the remaining operations that need it and those that
+// can produce it. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/register_model.hpp>
@@ -11,9 +11,11 @@
 #include <utility>
 #include <vector>
 
+/// @cond
 namespace kvilt::sim {
 
-// Works only for models with needs() and leaves(); for others it never reports a dead end. States are numbered.
+// Requires a model with needs() and leaves(); with any other model it never reports a dead end. States are identified
+// by number.
 template <SequentialModel Model>
 class RequiredStates {
 public:
@@ -50,7 +52,7 @@ public:
         return none;
     }
 
-    // The number of the state after a step.
+    // Returns the number of the state that a step produces.
     std::size_t number_after(std::size_t step) const noexcept { return steps_.empty() ? none : steps_[step].left; }
 
     void place(std::size_t step) noexcept {
@@ -99,3 +101,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

@@ -1,4 +1,4 @@
-// Checks that values removed by an acknowledged erase do not come back. docs/design/testing.md
+// Checks that deleted values do not come back. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/sibling_operations.hpp>
@@ -11,15 +11,21 @@
 
 namespace kvilt::sim {
 
-// For a store that keeps siblings: an erase covers the values of its context, and no read that begins after the erase
-// was acknowledged may show one of them. This holds for reads that must see the erase: their quorum intersects that of
-// the erase, or all replicas have converged. Returns a sentence or an empty string. Each value must be written only
-// once. Cost: nearly linear.
+/// Checks that deleted values never reappear in a store that keeps siblings.
+///
+/// An erase covers the values in its context, and a read that starts after the erase was acknowledged must not return
+/// any of them. Pass only reads that are guaranteed to see the erase, because their quorums intersect or because all
+/// replicas have converged. Each value must be written only once. Runs in nearly linear time.
+///
+/// @return A description of the violation, or an empty string.
 KVILT_DECL std::string check_resurrection(const SiblingOperations& operations);
 
-// For a store with one value per key: an erase covers each older value whose write began before the erase ended.
-// "Older" is defined as for check_regular: by versions, or acknowledged before the erase began. Cost: erases times
-// writes.
+/// Checks that deleted values never reappear in a store with one value per key.
+///
+/// An erase covers every older value whose write started before the erase ended, with "older" defined as in
+/// check_regular(). The cost is proportional to the number of erases times the number of writes.
+///
+/// @return A description of the violation, or an empty string.
 KVILT_DECL std::string check_resurrection(const Operations& operations);
 
 } // namespace kvilt::sim

@@ -1,5 +1,4 @@
-// Checks whether transactions were serializable: whether they could have run one after the other.
-// docs/design/testing.md
+// A serializability checker for transaction histories. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>
@@ -13,36 +12,42 @@
 
 namespace kvilt::sim {
 
-// A transaction that was committed. Each write makes a version of its key, a number that no other write has; version 0
-// is the absence of the key at the beginning.
+/// The reads and writes of a committed transaction, as input for check_serializability().
+///
+/// Each write creates a version of its key, identified by a number that is unique across all writes. Version 0 stands
+/// for the initial state, in which the key is absent.
 struct CommittedTransaction {
+    /// A read of one key.
     struct Read {
-        std::uint64_t key = 0;
-        std::uint64_t version = 0;
+        std::uint64_t key = 0;     ///< The key that was read.
+        std::uint64_t version = 0; ///< The version that the read returned.
     };
+    /// A write of one key.
     struct Write {
-        std::uint64_t key = 0;
-        std::uint64_t version = 0;
-        std::uint64_t replaced = 0; // the version that it had read before
+        std::uint64_t key = 0;      ///< The key that was written.
+        std::uint64_t version = 0;  ///< The version that the write created.
+        std::uint64_t replaced = 0; ///< The version that the transaction read before overwriting it.
     };
-    std::vector<Read> reads{};   // of the versions of others. A scan has read all keys in its range, absent ones too
-    std::vector<Write> writes{}; // the last one of each key
-    std::uint64_t start = 0;     // on a clock that all threads share
-    std::uint64_t end = 0;
+    /// The reads of versions that this transaction did not write itself. A scan counts as reading every key in its
+    /// range, including absent keys.
+    std::vector<Read> reads{};
+    std::vector<Write> writes{}; ///< The transaction's last write to each key.
+    std::uint64_t start = 0;     ///< The start time, on a clock that all threads share.
+    std::uint64_t end = 0;       ///< The end time, on the same clock.
 };
 
-// One transaction must come before another one if it ended earlier, if it wrote a version that the other one read or
-// replaced, or if it read a version that the other one replaced. If that makes a cycle, there is no order for them
-// (Adya, 1999).
+/// @cond
+// The dependency graph of Adya (1999). Transaction A must precede B if A ended before B started, if A wrote a version
+// that B read or replaced, or if A read a version that B replaced. A cycle means that no serial order exists.
 class SerializationGraph {
 public:
     KVILT_DECL explicit SerializationGraph(const std::vector<CommittedTransaction>& transactions);
 
-    // Returns a sentence, or an empty string.
+    // Describes the violation, or returns an empty string.
     KVILT_DECL std::string violation() const;
 
 private:
-    // Why one transaction must come before another one: what is said between their names.
+    // The label of an edge: the text that appears between the two transaction names in a report.
     struct Reason {
         const char* verb;
         std::uint64_t key;
@@ -57,20 +62,25 @@ private:
 
     KVILT_DECL void add_edges(std::size_t one);
 
-    // Puts transactions in order as far as possible. Returns which of them have a place.
+    // Sorts the transactions topologically as far as possible, and returns which of them could be placed.
     KVILT_DECL std::vector<bool> order() const;
 
     // The shortest cycle through `start`, by breadth-first search; empty if there is none.
     KVILT_DECL std::vector<std::size_t> cycle_through(std::size_t start) const;
 
     const std::vector<CommittedTransaction>& all_;
-    std::map<std::uint64_t, std::size_t> writers_{};                              // by version
-    std::map<std::pair<std::uint64_t, std::uint64_t>, std::size_t> successors_{}; // who replaced which version of a key
-    std::vector<std::map<std::size_t, Reason>> edges_{};                          // to the later one
+    std::map<std::uint64_t, std::size_t> writers_{}; // by version
+    std::map<std::pair<std::uint64_t, std::uint64_t>, std::size_t>
+        successors_{};                                   // maps (key, version) to its overwriter
+    std::vector<std::map<std::size_t, Reason>> edges_{}; // from earlier to later
     std::string violation_{};
 };
+/// @endcond
 
-// Returns a sentence that names a violation, or an empty string. Cost: quadratic.
+/// Checks that `transactions` are strictly serializable, by searching their dependency graph for a cycle (Adya, 1999).
+/// Runs in quadratic time.
+///
+/// @return A description of the violation, or an empty string.
 KVILT_DECL std::string check_serializability(const std::vector<CommittedTransaction>& transactions);
 
 } // namespace kvilt::sim

@@ -1,5 +1,5 @@
-// Checks whether each client sees its own writes and never reads older data than before: two of the session guarantees
-// of Terry et al., "Session guarantees for weakly consistent replicated data" (1994). docs/design/testing.md
+// Checks two of the guarantees from Terry et al., "Session guarantees for weakly consistent replicated data" (1994).
+// See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/write_history.hpp>
@@ -10,16 +10,19 @@
 
 namespace kvilt::sim {
 
+/// Selects the guarantees that check_sessions() verifies.
 struct SessionGuarantees {
-    bool monotonic_reads = true;
-    bool read_your_writes = true;
+    bool monotonic_reads = true;  ///< A client never reads an older value than it has already read.
+    bool read_your_writes = true; ///< A client never reads an older value than it has successfully written.
 };
 
-// A session is a client with its operations in the order of their starts. The value that a read returns must not be
-// older (as for check_regular) than one that the client has read before (monotonic reads) or written successfully (read
-// your writes). If a read finds nothing and several erases could be the reason, it does not restrict later reads.
-// Returns a sentence or an empty string. Each value must be written only once. Cost: the square of a client's
-// operations.
+/// Checks the session guarantees of Terry et al. (1994) for each client in the history of one key.
+///
+/// A session consists of one client's operations, in order of start time. "Older" is defined as in check_regular(). A
+/// read that finds nothing does not constrain later reads if more than one erase could explain it. Each value must be
+/// written only once. The cost is quadratic in the length of a session.
+///
+/// @return A description of the violation, or an empty string.
 inline std::string check_sessions(const Operations& operations, const SessionGuarantees& guarantees = {}) {
     const WriteHistory write_history(operations);
     if (!write_history.violation().empty()) return write_history.violation();

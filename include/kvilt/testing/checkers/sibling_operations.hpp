@@ -1,6 +1,5 @@
-// The operations of clients on one key of a store that keeps siblings: reads return several values, and writes pass
-// contexts.
-// docs/design/testing.md
+// Histories for stores that keep siblings, where a read returns several values and a write passes a context. See
+// docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>
@@ -12,24 +11,32 @@
 
 namespace kvilt::sim {
 
+/// A list of values, such as the siblings of a key.
 using ValueIds = std::vector<ValueId>;
 
-// A context is described by the values that its read returned: the values that the client wants to replace.
+/// An Operation on a store that keeps siblings.
+///
+/// The context of a write is represented by the values that the client had read, which are the values that it intends
+/// to replace.
 struct SiblingOperation {
-    Operation operation{}; // `value` is used by writes only; reads use `values`
-    ValueIds values{};     // read: the siblings; write, erase: the values of the context; empty without a context
+    Operation operation{}; ///< The operation. Only writes use its `value` field.
+    /// For a read, the siblings that it returned. For a write or erase, the values in its context, if it passed one.
+    ValueIds values{};
 };
 
+/// The history of one key in a store that keeps siblings.
 using SiblingOperations = std::vector<SiblingOperation>;
 
+/// Formats an operation, including its siblings or context.
 KVILT_DECL std::string text_of(const SiblingOperation& operation);
 
-// Finds the write of each value. Writes that certainly failed are left out.
+/// @cond
+// Maps each value to the write that produced it, omitting writes that are known to have failed.
 class SiblingWrites {
 public:
     KVILT_DECL explicit SiblingWrites(const SiblingOperations& operations);
 
-    // Why the history is impossible; empty if it is not.
+    // Explains why the history is impossible, or returns an empty string.
     const std::string& violation() const noexcept { return violation_; }
 
     KVILT_DECL const Operation* find(ValueId value) const;
@@ -41,6 +48,7 @@ private:
     std::map<ValueId, const Operation*> writes_{};
     std::string violation_{};
 };
+/// @endcond
 
 } // namespace kvilt::sim
 

@@ -1,5 +1,5 @@
-// Finds the writes that a read may have returned, and which of two writes is newer. Used by the checkers that need no
-// total order of all operations. docs/design/testing.md
+// Determines which writes a read may have returned and which of two writes is newer, for the checkers that do not need
+// a total order of operations. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>
@@ -9,10 +9,11 @@
 #include <string>
 #include <vector>
 
+/// @cond
 namespace kvilt::sim {
 
-// A successful write, erase or compare-and-set. A default-constructed one stands for the initial state of the key,
-// which is older than all others and has no operation.
+// A write, erase or successful compare-and-set. A default-constructed event has no operation and stands for the initial
+// state of the key, which is older than every write.
 class WriteEvent {
 public:
     WriteEvent() = default;
@@ -21,7 +22,7 @@ public:
     const Operation* operation() const noexcept { return operation_; }
     std::uint64_t version() const noexcept { return version_; }
 
-    // Compares versions if both are known; otherwise this is newer if the other ended before it began.
+    // Compares versions if both are known. Otherwise this event is newer if the other ended before it started.
     KVILT_DECL bool newer_than(const WriteEvent& other) const noexcept;
 
     std::string text() const { return operation_ == nullptr ? "the beginning" : text_of(*operation_); }
@@ -31,24 +32,24 @@ private:
     std::uint64_t version_ = 0;
 };
 
-// All writes of one history, which must outlive this object. Each value must be written only once. If a write has no
-// version, for example because it got no answer, the version is taken from a read of its value.
+// Indexes the writes of a history, which must outlive this object. Each value must be written only once. A write
+// without a version, such as one that timed out, takes its version from a read of its value.
 class WriteHistory {
 public:
     KVILT_DECL explicit WriteHistory(const Operations& operations);
 
-    // Why the history cannot be checked; empty if it can.
+    // Explains why the history cannot be checked, or returns an empty string.
     const std::string& violation() const noexcept { return violation_; }
 
-    // Whether this is an answered read. Values seen by a compare-and-set are not checked.
+    // Whether this is a successful read. Values observed by a compare-and-set are not checked.
     KVILT_DECL static bool is_read(const Operation& operation) noexcept;
 
-    // The writes that a read may have returned; all of them began before it ended. For a value this is its write. For
-    // an absent key these are the erases of the same version or, if the read has no version, all erases and the initial
-    // state.
+    // Returns the writes that a read may have seen, all of which started before the read ended. A read of a value has
+    // one candidate. For a read of an absent key, the candidates are the erases with the same version or, if the read
+    // has no version, all erases and the initial state.
     KVILT_DECL std::vector<WriteEvent> visible_to(const Operation& read) const;
 
-    // The event for an operation that changes something.
+    // Returns the event for an operation that modifies the key.
     KVILT_DECL WriteEvent written_by(const Operation& operation) const;
 
     // Checks a read against the events in `known` for which `is_known` returns true: none of them may be newer than the
@@ -70,7 +71,7 @@ public:
     // Writes with a value, ordered by value.
     const std::map<ValueId, WriteEvent>& writes() const noexcept { return writes_; }
 
-    // All events that did not certainly fail, and the answered ones among them, in the order of the operations.
+    // Both lists are in operation order. all() omits only the events that are known to have failed.
     const std::vector<WriteEvent>& all() const noexcept { return all_; }
     const std::vector<WriteEvent>& acknowledged() const noexcept { return acknowledged_; }
 
@@ -83,6 +84,7 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/checkers/write_history.ipp>

@@ -1,4 +1,4 @@
-// The laws of key and value codecs, for kvilt's codecs and your own.
+// Conformance tests for key and value codecs.
 #pragma once
 
 #include <kvilt/core/codec.hpp>
@@ -20,7 +20,7 @@ auto decode_exactly(Bytes bytes) {
     return Codec::decode({block.get(), bytes.size()});
 }
 
-// Calls visit(damaged) for every truncation and every flipped bit, and for each prefix followed by some random bytes.
+// Calls visit(damaged) with every truncation, every single-bit flip, and every prefix followed by random bytes.
 template <class Visitor>
 std::string for_each_damage(const std::string& good, std::uint64_t seed, Visitor visit) {
     for (std::size_t size = 0; size < good.size(); ++size)
@@ -41,9 +41,15 @@ std::string for_each_damage(const std::string& good, std::uint64_t seed, Visitor
 
 } // namespace detail
 
-// Returns an empty string if KeyCodec<T> obeys the laws for `samples`, comparing every pair: encoded keys have the same
-// order as the keys, a decoded key equals the original, and damaged bytes give an error or are the exact encoding of
-// another key. `less` is the order of T.
+/// Checks that `KeyCodec<T>` is a correct, order-preserving encoding.
+///
+/// Encoded keys must sort in the same order as the keys, and decoding must return the original key. Corrupted bytes
+/// must either fail to decode or be the exact encoding of another key.
+///
+/// @param samples The keys to test. Every pair is compared, so the cost is quadratic.
+/// @param seed Seeds the random corruptions.
+/// @param less The order that the encoding must preserve.
+/// @return An empty string on success; otherwise the violated law.
 template <CodableKey T, class Less = std::less<T>>
 std::string check_key_codec(const std::vector<T>& samples, std::uint64_t seed = 1, Less less = {}) {
     using Codec = KeyCodec<T>;
@@ -72,8 +78,12 @@ std::string check_key_codec(const std::vector<T>& samples, std::uint64_t seed = 
     return {};
 }
 
-// Returns an empty string if ValueCodec<T> obeys the laws for `samples`: a decoded value equals the original, and
-// damaged bytes give an error (corruption or incompatible) or a value that can be encoded again.
+/// Checks that `ValueCodec<T>` round-trips `samples` and handles corrupted input safely.
+///
+/// Corrupted bytes must either fail with Errc::corruption or Errc::incompatible, or decode to a value that can be
+/// encoded again. `seed` determines the random corruptions.
+///
+/// @return An empty string on success; otherwise the violated law.
 template <CodableValue T>
 std::string check_value_codec(const std::vector<T>& samples, std::uint64_t seed = 1) {
     using Codec = ValueCodec<T>;

@@ -1,4 +1,4 @@
-// The laws of the conflict slot, for any policy.
+// Conformance tests for conflict policies.
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
@@ -107,8 +107,12 @@ std::string check_deadlines() {
 
 } // namespace detail
 
-// Returns an empty string if the laws hold for `samples`, which are cells of one key; otherwise the law that is broken.
-// Use at most a few dozen, since every triple is joined.
+/// Checks the conflict policy `C` on the given cells of one key. Among other things, `join()` must be idempotent,
+/// commutative and associative, and must agree with `covers()`.
+///
+/// Every triple of samples is joined, so pass at most a few dozen.
+///
+/// @return An empty string on success; otherwise the violated law.
 template <ConflictPolicy C>
     requires(C::stamp_bytes != 0)
 std::string check_conflict(const std::vector<OwnedCell>& samples) {
@@ -125,9 +129,12 @@ std::string check_conflict(const std::vector<OwnedCell>& samples) {
     return {};
 }
 
-// Checks the laws for cells that random writes create at several replicas. Also checks that a write covers the context
-// it was given and, if the policy keeps siblings, that no value vanishes or comes back. A policy without a stamp must
-// have a total order.
+/// Checks the conflict policy `C` on cells produced by random writes at several simulated replicas.
+///
+/// In addition to the laws of `join()`, this checks that a write covers the context it was given and, if the policy
+/// keeps siblings, that no value is lost or resurrected. A policy without stamps must declare a total order.
+///
+/// @return An empty string on success; otherwise the violated law.
 template <ConflictPolicy C>
 std::string check_conflict(std::uint64_t seed = 1) {
     if (C::total_order != C::provides.has(Capability::total_order))

@@ -1,5 +1,5 @@
-// Simulates replicas for the laws of the conflict slot: they accept writes independently, clients pass contexts, the
-// network loses, duplicates and reorders messages, and nodes forget what they had not synced.
+// Simulates replicas for the conflict policy laws. The replicas accept writes independently, clients pass contexts, the
+// network drops, duplicates and reorders messages, and nodes lose unsynced writes.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -16,29 +16,35 @@
 
 namespace kvilt::laws {
 
+/// @cond
 inline bool same_cell(const Cell& a, const Cell& b) noexcept {
     return a.kind == b.kind && a.stamp == b.stamp && a.value == b.value;
 }
+/// @endcond
 
-// A cell that owns its bytes.
+/// A Cell that owns its bytes, used to pass samples to check_conflict().
 struct OwnedCell {
+    /// Creates a put with an empty stamp and an empty value.
     OwnedCell() = default;
+    /// Copies `cell`.
     explicit OwnedCell(const Cell& cell) : kind(cell.kind), stamp(cell.stamp), value(cell.value) {}
+    /// Returns a view that is valid until this object is modified or destroyed.
     Cell cell() const noexcept { return {kind, stamp, value}; }
 
-    Kind kind = Kind::put;
-    std::string stamp{};
-    std::string value{};
+    Kind kind = Kind::put; ///< Whether the cell is a value or a tombstone.
+    std::string stamp{};   ///< The conflict policy's metadata.
+    std::string value{};   ///< The encoded value.
 };
 
+/// @cond
 // A policy that keeps all concurrent values, so that the expected values of a cell are known exactly.
 template <class C>
 concept KeepsSiblings = C::provides.has(Capability::siblings) ||
                         requires(const Cell& cell, std::string& scratch) { C::merged(cell, scratch); };
 
-// Writes one key at random. Each cell is stored together with a simple model: one bit for each write that it knows, and
-// one for each write whose value is still there. The models are joined as sets. If a cell differs from its model, the
-// policy has lost a value or brought one back.
+// Writes to one key at random and pairs each cell with a model of two bit sets: the writes that the cell has seen, and
+// the writes whose values it still holds. Models are joined as sets. A cell that differs from its model means that the
+// policy lost or resurrected a value.
 template <ConflictPolicy C>
     requires(C::stamp_bytes != 0)
 class ConflictHarness {
@@ -47,14 +53,14 @@ public:
         std::uint64_t seed = 1;
         std::size_t steps = 120;
         bool crashes = false; // nodes crash and forget what they have not synced
-        bool renews = true;   // a node that may have forgotten writes gets a new incarnation, as it must
+        bool renews = true;   // a node that may have lost writes gets a new incarnation, as the protocol requires
     };
 
     explicit ConflictHarness(const Options& options) : options_(options), random_(mix(options.seed)) {
         for (Replica& replica : replicas_) replica.renew_clock(0);
     }
 
-    // Returns an empty string, or a sentence that says what went wrong.
+    // Returns a description of the violation, or an empty string.
     std::string run() {
         std::string wrong;
         for (std::size_t step = 0; wrong.empty() && step < options_.steps; ++step) wrong = act();
@@ -62,8 +68,8 @@ public:
         return wrong.empty() ? wrong : wrong + " (seed " + std::to_string(options_.seed) + ")";
     }
 
-    // Different cells that occurred. They include pairs that should not exist: cells with the same stamp and different
-    // values.
+    // The distinct cells that occurred. They deliberately include cells with equal stamps but different values, which
+    // should never exist.
     const std::vector<OwnedCell>& samples() const noexcept { return samples_; }
     std::size_t writes() const noexcept { return values_.size(); }
     std::size_t refused() const noexcept { return refused_; }
@@ -79,7 +85,7 @@ public:
 private:
     struct Copy {
         OwnedCell owned{};
-        std::uint64_t known = 0; // writes that the cell knows
+        std::uint64_t known = 0; // the writes that the cell has seen
         std::uint64_t live = 0;  // writes whose values are in the cell
         bool there = false;
     };
@@ -158,7 +164,7 @@ private:
         if constexpr (has_deadlines<C>) sample(C::expired(*left, other_room));
         if (const std::string other = value + "'"; random_.one_in(4))
             if (const auto tie = C::write(present, context, stamp, Kind::put, other, other_room)) sample(*tie);
-        client = modelled(replica.now, told, kind, *left); // the answer to a write contains its context
+        client = modelled(replica.now, told, kind, *left); // the response to a write carries its context
         if (kind == Kind::put) values_.push_back(value);
         for (std::size_t to = 0; to < replicas; ++to) send(to, client);
         return merge_into(replica, client);
@@ -269,7 +275,7 @@ private:
         return 1'700'000'000'000'000 + now_us_ + mix(options_.seed, number_of(replica)) % 200'000;
     }
 
-    // All values are different; the first one is empty.
+    // Every value is unique, and the first one is empty.
     std::string new_value() {
         if (values_.empty()) return {};
         return "w" + std::to_string(values_.size()) + std::string(random_.below(20), '.');
@@ -301,5 +307,6 @@ private:
     std::size_t lost_ = 0;
     std::size_t values_most_ = 0;
 };
+/// @endcond
 
 } // namespace kvilt::laws

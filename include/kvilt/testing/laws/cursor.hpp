@@ -1,4 +1,5 @@
-// The laws of a cursor (detail/backend/cursor.hpp): random walks of seek(), next() and prev() against a std::map.
+// Conformance tests for cursors (detail/backend/cursor.hpp), which compare random walks of seek(), next() and prev()
+// with a std::map.
 #pragma once
 
 #include <kvilt/detail/backend/cursor.hpp>
@@ -20,18 +21,18 @@ using Entries = std::map<std::string, std::string, std::less<>>;
 
 /// Parameters of check_cursor().
 struct CursorTest {
-    std::uint64_t seed = 1;
-    std::size_t cursors = 40; ///< How many cursors are opened, each over a random range.
-    std::size_t moves = 30;   ///< Seeks and runs of steps for each cursor.
-    bool snapshot = true;     ///< Whether cursors are snapshots. If so, the store is also changed while they are open.
-    Entries entries{};        ///< What the store holds at the start.
-    /// Called after some writes: flushes, compacts, erases a range, lets TTLs run out. Must update the entries to
-    /// match.
+    std::uint64_t seed = 1;   ///< Seeds the random writes and moves.
+    std::size_t cursors = 40; ///< The number of cursors to open, each over a random range.
+    std::size_t moves = 30;   ///< The number of seeks and runs of steps per cursor.
+    bool snapshot = true;     ///< If true, cursors must be snapshots, and the test writes while they are open.
+    Entries entries{};        ///< The initial contents of the store.
+    /// An optional hook that runs between writes, for example to flush, compact, erase a range or let TTLs expire. It
+    /// must update the entries to match any change that it makes.
     std::function<void(TestRandom&, Entries&)> disturb{};
 };
 
-/// The keys that check_cursor() writes, sorted. They span all first bytes, and include the empty key, pairs of keys
-/// with no key between them, and keys on both sides of the rows of collections.
+/// Returns the keys that check_cursor() writes, in sorted order. They span the range of first bytes, and include the
+/// empty key, adjacent keys with nothing between them, and keys on both sides of the key space that collections use.
 inline std::vector<std::string> cursor_test_keys() {
     std::vector<std::string> keys{"", "\xff", "\xff!", "\xffz", "\xff\xff"};
     for (int first = 0; first < 255; first += 5) {
@@ -46,7 +47,7 @@ namespace detail {
 
 using kvilt::detail::Direction;
 
-// What a cursor must return. It uses indexes, and shares no code with CursorBase.
+// Computes the results that a cursor must return. It is index-based and shares no code with CursorBase.
 class CursorModel {
 public:
     using Entry = std::pair<std::string, std::string>;
@@ -94,7 +95,7 @@ public:
 
     const Entries& entries() const noexcept { return test_.entries; }
 
-    // A key that may be written, or one between them.
+    // Returns either a key that the test may write or a key that falls between two of them.
     std::string key() { return keys_[random.below(keys_.size())] + (random.one_in(4) ? "!" : ""); }
 
     Range range() {
@@ -150,7 +151,7 @@ public:
         : cursor_(std::move(cursor)), workload_(workload), model_(workload.entries(), range),
           trace_("over [" + printable(range.from) + ", " + (range.to ? printable(*range.to) : "end") + "):") {}
 
-    // Returns an empty string, or the moves so far and what went wrong.
+    // Returns an empty string on success, or the moves so far and a description of the mismatch.
     std::string run(const CursorTest& test) {
         TestRandom& random = workload_.random;
         for (std::size_t move = 0; move < test.moves; ++move) {
@@ -216,10 +217,11 @@ private:
 
 } // namespace detail
 
-/// Checks the cursors that `open(Range)` returns. `write(Bytes key, std::optional<Bytes> value)` puts a key into the
-/// store that they read, or erases it.
+/// Checks the cursors that `open(Range)` returns by comparing random walks with a `std::map`.
 ///
-/// @return An empty string if the laws hold, otherwise the seed, the moves of the cursor and what it got wrong.
+/// `write(key, value)` must put the key into the store that the cursors read, or erase it if `value` is `std::nullopt`.
+///
+/// @return An empty string on success; otherwise the seed, the cursor's moves and the mismatch.
 template <class Open>
 std::string check_cursor(Open open, std::function<void(Bytes, std::optional<Bytes>)> write, const CursorTest& test) {
     detail::CursorWorkload workload(test, std::move(write));
@@ -233,8 +235,13 @@ std::string check_cursor(Open open, std::function<void(Bytes, std::optional<Byte
     return {};
 }
 
-/// Runs check_cursor() on the cursors below `store.scan(range)`. `store` is anything with put(), erase() and scan():
-/// a store, a ring, a remote store or a transaction. Throws kvilt::Exception if a write fails.
+/// Runs check_cursor() on the cursors behind `store.scan(range)`.
+///
+/// `store` can be any object with `put()`, `erase()` and `scan()`, such as a local store, a ring, a remote store or a
+/// transaction.
+///
+/// @return An empty string on success; otherwise the seed, the cursor's moves and the mismatch.
+/// @throws kvilt::Exception A write failed.
 template <class Store>
 std::string check_scans(Store& store, const CursorTest& test = {}) {
     const auto write = [&](Bytes key, std::optional<Bytes> value) {

@@ -1,11 +1,12 @@
-// The laws of the log slot, for any policy. testing/laws/log_crash.hpp has those for power loss.
+// Conformance tests for log policies. The tests for power loss are in testing/laws/log_crash.hpp.
 #pragma once
 
 #include <kvilt/testing/laws/log_harness.hpp>
 
 namespace kvilt::laws {
 
-// Options with segments so small that a short run rotates, frees and reuses many of them.
+/// @cond
+// Returns options with segments so small that even a short run rotates, frees and recycles many of them.
 template <LogPolicy L>
 typename L::Options small_segments() {
     typename L::Options options;
@@ -43,12 +44,18 @@ bool step_log(Harness& harness, std::uint64_t draw) {
         return harness.append();
     }
 }
+/// @endcond
 
-// Returns an empty string if the laws hold, otherwise the broken law and the seed. `directory` must exist and be empty.
-//   - Committed records are found again in commit order: in memory at once, and after reopening, with or without
-//   seal().
-//   - Freed segments never come back, however their files are reused.
-//   - Segment numbers only grow.
+/// Checks the log policy `L` with a random sequence of appends, syncs, rotations and reopens.
+///
+/// - Committed records can be read back in commit order, both immediately and after reopening, whether or not the log
+///   was sealed.
+/// - Freed segments never reappear, even when their files are recycled.
+/// - Segment numbers only increase.
+///
+/// `directory` must exist in `environment` and be empty. See check_log_crashes() for behavior on power loss.
+///
+/// @return An empty string on success; otherwise the violated law and the seed.
 template <LogPolicy L>
 std::string check_log(const Environment& environment, const std::string& directory, std::uint64_t seed = 1) {
     const LogContext context{.environment = environment, .directory = directory, .identity = mix(seed)};

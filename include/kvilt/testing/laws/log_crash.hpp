@@ -1,4 +1,4 @@
-// The laws of the log slot under power loss, for any policy.
+// Crash recovery tests for log policies.
 #pragma once
 
 #include <kvilt/testing/laws/log.hpp>
@@ -6,20 +6,15 @@
 
 namespace kvilt::laws {
 
-// Runs a random history. Simulates power loss and the death of the process before and after calls to the environment,
-// also during recoveries; one of `calls_every` calls, chosen by chance. Whichever unsynced changes survive, the
-// following must hold:
-//   - Recovery finds a prefix of the commits that contains everything synced. If only the process died and the log
-//     survives that, it finds all commits.
-//   - A recovery that is interrupted and started again finds the same.
-//   - What is written after a recovery is not lost.
+/// @cond
+// Implements check_log_crashes(). On average, it crashes at one in `calls_every` file system calls.
 template <LogPolicy L>
 class LogCrashTester {
 public:
     explicit LogCrashTester(std::uint64_t seed, std::uint64_t steps = 60, std::uint64_t calls_every = 1)
         : seed_(seed), steps_(steps), calls_every_(calls_every) {}
 
-    // Returns an empty string if the laws hold, otherwise a sentence.
+    // Returns a description of the violation, or an empty string.
     std::string run() {
         MemoryWorld world({.seed = seed_, .file_bytes_max = 1_MiB});
         if (!world.files().create_directory(directory)) return "the memory world has no directory";
@@ -48,8 +43,8 @@ private:
         return {.environment = world.environment(), .directory = directory, .identity = identity};
     }
 
-    // Crashes `world` at every call from now on, in every way. During recoveries it crashes at few calls, and in one
-    // way only.
+    // Simulates every kind of crash at each later call in `world`. During recovery, it samples only a few calls and one
+    // kind of crash.
     void watch(MemoryWorld& world, const Harness& harness, unsigned depth) {
         world.on_call([&, depth](const Call& call) {
             const std::uint64_t draw = mix(seed_, ++draws_);
@@ -98,7 +93,7 @@ private:
         if (!violation.empty() && violation_.empty()) violation_ = violation + "; " + what;
     }
 
-    // Checks that a recovered log accepts writes, and that it loses neither these nor the recovered ones.
+    // Checks that a recovered log accepts new writes and loses neither them nor the recovered ones.
     std::string write_after_recovery(MemoryWorld& world, Harness& harness) {
         if (std::string violation = harness.check_segments(); !violation.empty()) return violation;
         for (unsigned frame = 0; frame < 3; ++frame)
@@ -117,7 +112,19 @@ private:
     std::uint64_t crashes_ = 0;
     std::string violation_{};
 };
+/// @endcond
 
+/// Checks that the log policy `L` recovers from crashes.
+///
+/// Runs `steps` random operations in a MemoryWorld, and simulates power loss and process crashes before and after file
+/// system calls, including calls made during recovery. Regardless of which unsynced changes survive:
+///
+/// - Recovery finds a prefix of the commits that includes every synced commit. After a process crash, a log that claims
+///   to survive one must recover all commits.
+/// - A recovery that is interrupted and restarted finds the same commits.
+/// - Writes made after recovery are not lost.
+///
+/// @return An empty string on success; otherwise a description of the violation.
 template <LogPolicy L>
 std::string check_log_crashes(std::uint64_t seed, std::uint64_t steps = 60) {
     return LogCrashTester<L>(seed, steps).run();

@@ -1,4 +1,4 @@
-// Drives a log together with a model of what it must contain. The content of frame n depends only on a seed and n.
+// Drives a log alongside a model of its expected contents. The contents of frame n depend only on the seed and n.
 #pragma once
 
 #include <kvilt/log/concept.hpp>
@@ -6,9 +6,10 @@
 #include <deque>
 #include <string>
 
+/// @cond
 namespace kvilt::laws {
 
-// The records of each frame; some are larger than the smallest segment.
+// Generates the records of each frame. Some are larger than the smallest segment.
 class LogContent {
 public:
     explicit LogContent(std::uint64_t seed) noexcept : seed_(seed) {}
@@ -54,13 +55,13 @@ private:
     std::uint64_t seed_;
 };
 
-// What a log must contain. It is copied to check the log after a simulated power loss.
+// The expected contents of a log. Tests copy the model to check the log after a simulated power loss.
 struct LogModel {
     struct Segment {
         SegmentNumber number;
         std::uint64_t first; // its first frame
     };
-    LogState state{};               // state of the log in the manifest; its changes are durable at once
+    LogState state{};               // the log's state in the manifest, where changes are durable immediately
     std::deque<Segment> segments{}; // segments with frames, in commit order
     std::uint64_t first = 0;        // all earlier frames were freed
     std::uint64_t committed = 0;    // frames whose commit succeeded
@@ -105,7 +106,7 @@ public:
         return context_.read_only ? std::string{} : finish_recovery();
     }
 
-    // Recovers after a power loss: the log must contain a prefix with everything synced.
+    // Recovers after a power loss. The log must contain a prefix that includes every synced frame.
     std::string recover() { return recover(std::max(model.first, model.synced), model.begun); }
 
     bool append() {
@@ -245,3 +246,4 @@ private:
 };
 
 } // namespace kvilt::laws
+/// @endcond

@@ -1,5 +1,4 @@
-// The laws of the memtable slot, for any policy: after any history the index agrees with std::map, and it releases its
-// memory. testing/laws/memtable_threads.hpp has the laws for readers during writes.
+// Conformance tests for memtable policies. The tests for concurrent readers are in testing/laws/memtable_threads.hpp.
 #pragma once
 
 #include <kvilt/detail/core/interleave.hpp>
@@ -31,7 +30,7 @@ public:
     MemTableHarness(std::uint64_t seed, std::size_t key_count)
         : random_(seed), keys_(edge_case_keys(random_, key_count)), index_(typename M::Options{}, epochs_) {}
 
-    // Makes random changes; about `erased` percent of them are erases. Returns what is wrong.
+    // Makes random changes, about `erased` percent of which are erases. Returns the violation, if any.
     std::string change(std::size_t times, std::size_t erased) {
         while (times-- > 0) {
             const std::string& key = keys_[random_.below(keys_.size())];
@@ -112,7 +111,7 @@ private:
         chain.back() = with;
     }
 
-    // Looks up several keys at once; some look-ups finish before others.
+    // Interleaves the lookups of several keys, which finish at different times.
     std::string compare_descents() {
         using SteppedLookup = typename M::Index::SteppedLookup;
         const typename Epochs<Threads>::Pin pin(epochs_);
@@ -201,7 +200,7 @@ private:
     Epochs<Threads> epochs_;
     typename M::Index index_;
     VersionChains chains_;
-    std::set<std::string, std::less<>> untouched_; // keys that were there during the whole walk
+    std::set<std::string, std::less<>> untouched_; // keys that were present throughout the walk
 };
 
 inline std::string with_seed(std::string wrong, std::uint64_t seed) {
@@ -210,8 +209,12 @@ inline std::string with_seed(std::string wrong, std::uint64_t seed) {
 
 } // namespace detail
 
-// Returns an empty string if the index agrees with std::map after each part of a random history, in which it grows and
-// shrinks. Otherwise returns the broken law.
+/// Checks the memtable policy `M` against a `std::map` through several phases of random growth and shrinkage.
+///
+/// @param seed Seeds the keys and the operations.
+/// @param key_count The approximate number of distinct keys.
+/// @param changes The number of puts and erases in each phase.
+/// @return An empty string on success; otherwise the violated law and the seed.
 template <MemTablePolicy M>
 std::string check_memtable(std::uint64_t seed = 1, std::size_t key_count = 1500, std::size_t changes = 1500) {
     detail::MemTableHarness<M> harness(seed, key_count);
@@ -227,9 +230,13 @@ std::string check_memtable(std::uint64_t seed = 1, std::size_t key_count = 1500,
     return {};
 }
 
-// Inserts and erases `passing` different keys, with only `live` of them in the index at a time. Returns an empty string
-// if the index then takes at most `bytes_max`. Then repeats this with all `passing` keys in the index at once before
-// they are erased.
+/// Checks that the memtable policy `M` releases memory when keys are erased.
+///
+/// The test inserts `passing` distinct keys and erases all but `live` of them, after which the index must use at most
+/// `bytes_max` bytes. It runs twice: first with only `live` keys in the index at any time, and then with all keys
+/// inserted before any is erased.
+///
+/// @return An empty string on success; otherwise the violated law and the seed.
 template <MemTablePolicy M>
 std::string check_memtable_memory(std::size_t bytes_max, std::uint64_t seed = 1, std::size_t live = 1000,
                                   std::size_t passing = 100'000) {

@@ -1,4 +1,4 @@
-// The law for readers of a memtable: while one writer changes it, they find every key that is there the whole time.
+// Tests memtable policies with concurrent readers and one writer.
 #pragma once
 
 #include <kvilt/testing/laws/memtable.hpp>
@@ -124,7 +124,7 @@ private:
                                      : "a cursor backward beside a writer misses a key that was there the whole time";
     }
 
-    // Seeks to random keys, which the writer may insert or erase at this moment. The result must lie between the
+    // Seeks to random keys that the writer may be inserting or erasing concurrently. The result must lie between the
     // nearest permanent keys.
     std::string seek_all(TestRandom& random) {
         for (int times = 0; times < 200; ++times) {
@@ -159,8 +159,12 @@ private:
 
 } // namespace detail
 
-// Returns an empty string if two readers, with find() and with cursors, see every permanent key once and in order while
-// one writer changes the index. Run it under ThreadSanitizer too.
+/// Checks that the memtable policy `M` supports concurrent readers. Run this test under ThreadSanitizer as well.
+///
+/// One writer makes `changes` changes to about `key_count` keys while two readers use `find()` and cursors. The readers
+/// must see every key that is never erased, and a cursor must return each such key once and in order.
+///
+/// @return An empty string on success; otherwise the violated law.
 template <MemTablePolicy M>
     requires M::Threads::many
 std::string check_memtable_readers(std::uint64_t seed = 1, std::size_t key_count = 600, std::size_t changes = 50'000) {

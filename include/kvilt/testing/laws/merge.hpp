@@ -1,5 +1,4 @@
-// The laws of a merge function for conflict::VectorClock<Merge>: replicas reach the same value, whatever the order of
-// their merges and however often they merge.
+// Conformance tests for the merge functions of conflict::VectorClock<Merge>.
 #pragma once
 
 #include <kvilt/conflict/vector_clock.hpp>
@@ -10,8 +9,12 @@
 
 namespace kvilt::laws {
 
-// Returns an empty string if the laws hold for `samples`, otherwise the broken law and the values that break it. Use at
-// most a few dozen values as your program writes them, since every triple is merged.
+/// Checks that a merge function for conflict::VectorClock is idempotent, commutative and associative, so that replicas
+/// converge regardless of the order and number of merges.
+///
+/// @param samples Encoded values like those that your program writes. Every triple is merged, so pass at most a few
+///     dozen.
+/// @return An empty string on success; otherwise the violated law and the values that violate it.
 template <conflict::MergeFunction Merge>
 std::string check_merge(const std::vector<std::string>& samples) {
     const auto merge = [](std::initializer_list<Bytes> siblings) {

@@ -1,5 +1,4 @@
-// The laws of the partition slot, for any policy.
-// docs/policies/partition.md
+// Conformance tests for partition policies. See docs/policies/partition.md.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -15,8 +14,8 @@ namespace kvilt::laws {
 
 namespace detail {
 
-// Checks a map of a policy and compares it with a second map built from the same options. Functions return the broken
-// law, or an empty string.
+// Checks a policy's partition map and compares it with a second map built from the same options. Each function returns
+// the violated law, or an empty string.
 template <PartitionPolicy P>
 class PartitionHarness {
 public:
@@ -60,7 +59,7 @@ private:
         return {};
     }
 
-    // Checks all shards if there are few, otherwise random ones.
+    // Checks every shard if there are only a few, and a random sample otherwise.
     std::string check_shards(std::uint64_t seed) const {
         constexpr std::size_t tried = 256;
         for (std::size_t n = 0; n < std::min(tried, map_.shards()); ++n) {
@@ -131,9 +130,12 @@ inline std::vector<std::string> random_keys(std::uint64_t seed) {
 
 } // namespace detail
 
-// Returns an empty string if the laws hold for these options, otherwise the broken law and the seed. Tests one replica
-// per key, and two and three if there are enough nodes. `keys` are tested in addition to random keys: pass those near
-// your boundaries.
+/// Checks the partition policy `P` with a replication factor of 1, and also with 2 and 3 if there are enough nodes.
+///
+/// @param options The configuration to test.
+/// @param seed Seeds the random keys.
+/// @param keys Keys to test in addition to the random ones. Pass keys near your shard boundaries.
+/// @return An empty string on success; otherwise the violated law and the seed.
 template <PartitionPolicy P>
 std::string check_partition(const typename P::Options& options = {}, std::uint64_t seed = 1,
                             std::vector<std::string> keys = {}) {

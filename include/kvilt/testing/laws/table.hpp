@@ -1,6 +1,4 @@
-// The laws of the table slot, for any policy. Tables are flushed, compacted and reopened at random, and compactions are
-// abandoned. Every reader must see the right content, no file may be left over, and data that no reader can see must be
-// removed in the end.
+// Conformance tests for table (SSTable) policies.
 #pragma once
 
 #include <kvilt/testing/laws/table_harness.hpp>
@@ -59,9 +57,17 @@ std::string table_end(Harness& harness, const std::string& link_directory) {
 
 } // namespace detail
 
-// Runs `steps` random steps on tables of policy T. `context.directory` must be empty and used by nothing else;
-// `link_directory` is another empty directory on the same disk. Small sizes in `options` create many files and levels.
-// Returns an empty string if the laws hold, otherwise the broken law and the seed.
+/// Checks the table policy `T` with a random sequence of flushes, compactions, abandoned compactions and reopens.
+///
+/// Every reader must see the correct contents, no file may be leaked, and data that no reader can see must eventually
+/// be removed.
+///
+/// @param context The environment and directory of the SSTables. The directory must be empty and otherwise unused.
+/// @param options The configuration to test. Use small sizes to get many files and levels.
+/// @param link_directory A second empty directory on the same file system, for testing hard links.
+/// @param seed Seeds the random operations.
+/// @param steps The number of random operations.
+/// @return An empty string on success; otherwise the violated law and the seed.
 template <TablePolicy T, ThreadsTag Threads = threads::One>
 std::string check_table(const TableContext& context, const typename T::Options& options,
                         const std::string& link_directory, std::uint64_t seed, std::size_t steps = 100) {

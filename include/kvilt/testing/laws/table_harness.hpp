@@ -1,4 +1,4 @@
-// Drives tables and a model of their content through the same history, for testing/laws/table.hpp.
+// Drives a set of SSTables alongside a model of their contents, for testing/laws/table.hpp.
 #pragma once
 
 #include <kvilt/detail/core/merge.hpp>
@@ -51,7 +51,7 @@ private:
     std::size_t version_ = 0; // index of the version, from the newest
 };
 
-// Functions that return a string return what is wrong, or an empty string.
+// Functions that return a string return the violation, or an empty string.
 template <TablePolicy T, ThreadsTag Threads>
 class TableHarness {
     using Tables = typename T::template Tables<Threads>;
@@ -114,7 +114,7 @@ public:
             if (!done) return done.error().message();
             if (*done) break;
             if (!everything && random_.one_in(40)) return {};
-            if (!everything && random_.one_in(20)) { // writers continue during a compaction
+            if (!everything && random_.one_in(20)) { // writes continue during a compaction
                 write(random_.below(50), 20);
                 if (auto wrong = flush(); !wrong.empty()) return wrong;
             }
@@ -123,7 +123,7 @@ public:
         return {};
     }
 
-    // Verifies new files in the background, some of them or all.
+    // Runs the background verification on some or all of the new files.
     std::string check_ahead() {
         for (;;) {
             const auto more = tables_->check_ahead(1 + random_.below(8'000));
@@ -139,7 +139,7 @@ public:
     }
     void drop_snapshots() { snapshots_.clear(); }
 
-    // Checks that every reader sees the right content: the newest one, and that of each snapshot.
+    // Checks the contents that a reader sees at the latest sequence number and at each snapshot.
     std::string compare(const Tables& tables) {
         std::vector<Sequence> readers = snapshots_;
         readers.push_back(flushed_sequence_);
@@ -164,7 +164,7 @@ public:
         return {};
     }
 
-    // After compacting everything without snapshots: only live keys may be left.
+    // Checks that only live keys remain after a full compaction with no snapshots open.
     std::string inspect_settled() {
         std::size_t live = 0;
         for (const auto& [key, writes] : flushed_) live += writes.back().kind == Kind::put ? 1 : 0;
@@ -266,7 +266,7 @@ private:
             decided = record.key;
             if (record.cell.kind == Kind::put) seen[0].emplace_back(record.key, record.cell.value);
         }
-        // Backwards, the newest version of a key comes last.
+        // In a reverse scan, the newest version of a key comes last.
         for (merge.seek_before(middle); merge.valid(); merge.previous()) {
             const Record record = merge.record();
             if (record.sequence > at) continue;

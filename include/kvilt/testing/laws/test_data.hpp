@@ -1,4 +1,4 @@
-// Test data for the laws: random numbers, records, and keys that are edge cases.
+// Test data for the laws: random numbers, records and edge-case keys.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -12,12 +12,16 @@
 
 namespace kvilt::laws {
 
-// Random numbers that depend only on the seed.
+/// A deterministic random number generator for tests. Not thread-safe.
 class TestRandom {
 public:
+    /// Creates a generator whose sequence is determined by `seed`.
     explicit TestRandom(std::uint64_t seed) noexcept : seed_(seed) {}
+    /// Returns 64 random bits.
     std::uint64_t next() noexcept { return mix(seed_, ++rolled_); }
+    /// Returns a number from 0 to `bound - 1`. `bound` must not be 0.
     std::size_t below(std::size_t bound) noexcept { return static_cast<std::size_t>(next() % bound); }
+    /// Returns true with a probability of 1 in `odds`, which must not be 0.
     bool one_in(std::size_t odds) noexcept { return below(odds) == 0; }
 
 private:
@@ -25,7 +29,8 @@ private:
     std::uint64_t rolled_ = 0;
 };
 
-// Creates records and owns them. For one thread.
+/// @cond
+// Allocates and owns records. Not thread-safe.
 class RecordArena {
 public:
     // Creates a put with an empty value; sequence numbers count from 1.
@@ -62,6 +67,7 @@ inline std::string big_endian_key(std::uint64_t number) {
     coding::append(key, coding::byte_swap(number));
     return key;
 }
+/// @endcond
 
 namespace detail {
 
@@ -106,8 +112,10 @@ inline std::string edge_case_key(TestRandom& random) {
 
 } // namespace detail
 
-// Returns about `count` distinct keys in random order: the empty key, keys of zero and 0xff bytes, prefixes of other
-// keys, keys with long common prefixes, decimal and big-endian numbers, and a few keys of the maximum length.
+/// Returns about `count` distinct keys that tend to expose bugs, in random order.
+///
+/// They include the empty key, keys made of 0x00 and 0xff bytes, prefixes of other keys, keys with long common
+/// prefixes, decimal and big-endian numbers, and a few keys of the maximum length.
 inline std::vector<std::string> edge_case_keys(TestRandom& random, std::size_t count) {
     std::vector<std::string> keys{""};
     while (keys.size() < count) keys.push_back(detail::edge_case_key(random));

@@ -1,4 +1,4 @@
-// Calls to the in-memory environment, and faults that make them fail.
+// Describes the file system calls that a MemoryWorld receives, and the faults that can be injected into them.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -11,30 +11,33 @@
 
 namespace kvilt {
 
+/// The file system operations that a MemoryWorld counts and can make fail.
 enum class CallKind : std::uint8_t {
-    open,
-    create,
-    read,
-    write,
-    sync,
-    size,
-    resize,
-    reserve,
-    map,
-    close,
-    remove,
-    rename,
-    link,
-    exists,
-    list,
-    create_directory,
-    sync_directory,
-    open_directory,
-    lock,
+    open,             ///< FileSystem::open() of an existing file.
+    create,           ///< FileSystem::open() with OpenMode::create.
+    read,             ///< A call to File::read_at().
+    write,            ///< A call to File::write_at() or File::write_direct().
+    sync,             ///< A call to File::sync().
+    size,             ///< A call to File::size().
+    resize,           ///< A call to File::resize().
+    reserve,          ///< A call to File::reserve().
+    map,              ///< A call to File::map().
+    close,            ///< A call to File::close().
+    remove,           ///< A call to FileSystem::remove().
+    rename,           ///< A call to FileSystem::rename().
+    link,             ///< A call to FileSystem::link().
+    exists,           ///< A call to FileSystem::exists().
+    list,             ///< A call to FileSystem::list().
+    create_directory, ///< A call to FileSystem::create_directory().
+    sync_directory,   ///< A call to FileSystem::sync_directory().
+    open_directory,   ///< A call to FileSystem::open_directory().
+    lock,             ///< A call to FileSystem::lock().
 };
 
+/// The number of CallKind values.
 inline constexpr std::size_t call_kind_count = static_cast<std::size_t>(CallKind::lock) + 1;
 
+/// Returns the name of the enumerator, such as `"sync_directory"`.
 constexpr const char* name_of(CallKind kind) noexcept {
     constexpr const char* names[] = {
         "open",  "create", "read",   "write", "sync",   "size", "resize",           "reserve",        "map",
@@ -44,28 +47,30 @@ constexpr const char* name_of(CallKind kind) noexcept {
     return names[static_cast<std::size_t>(kind)];
 }
 
-// One call as a hook sees it. The hook is called twice: before the call has any effect, and after it has finished.
+/// A file system call, as passed to the MemoryWorld::on_call() hook. The hook sees each call twice: before it takes
+/// effect and after it has finished.
 struct Call {
-    CallKind kind = CallKind::open;
-    bool done = false;
-    bool failed = false;      // valid only if `done`
-    std::uint64_t number = 0; // number of the call in this environment, from 1
-    std::string path{};       // for calls with two paths, the first one
-    std::uint64_t offset = 0; // of reads and writes
-    std::uint64_t bytes = 0;  // bytes to read or write, or the new length for resize and reserve
+    CallKind kind = CallKind::open; ///< The operation.
+    bool done = false;              ///< False before the call and true after it.
+    bool failed = false;            ///< Whether the call failed. Valid only if `done` is true.
+    std::uint64_t number = 0;       ///< The position of the call among all calls in this world, counting from 1.
+    std::string path{};             ///< The path that the call applies to, or the source of a rename or link.
+    std::uint64_t offset = 0;       ///< The file offset of a read or write.
+    std::uint64_t bytes = 0;        ///< The size of a read or write, or the new length for `resize` and `reserve`.
 };
 
-// Makes a matching call fail with an errno.
+/// An I/O error to inject with MemoryWorld::inject(). A call matches the fault if it matches both `kind` and `path`.
 struct Fault {
-    std::optional<CallKind> kind{}; // empty: any kind of call
-    std::uint64_t call = 1;         // the first matching call to fail, counted from 1 after the fault was added
-    int os_code = EIO;
-    bool for_ever = false;        // all later matching calls fail too
-    std::uint64_t bytes_done = 0; // a failing write still writes this many bytes
-    std::string path{};           // only calls whose path contains this
+    std::optional<CallKind> kind{}; ///< The kind of call to match, or empty to match any kind.
+    std::uint64_t call = 1;         ///< Which matching call fails, counting from 1 after the injection.
+    int os_code = EIO;              ///< The `errno` value that the call fails with.
+    bool for_ever = false;          ///< Whether the fault is permanent, so that all later matching calls fail too.
+    std::uint64_t bytes_done = 0;   ///< The number of bytes that a failing write still writes.
+    std::string path{};             ///< Matches only calls whose path contains this string.
 };
 
-// The active faults, each with its count of matching calls. Not thread-safe.
+/// @cond
+// Tracks the active faults and how many calls each has matched. Not thread-safe.
 class FaultInjector {
 public:
     void add(Fault fault) { faults_.emplace_back(std::move(fault), 0); }
@@ -85,5 +90,6 @@ public:
 private:
     std::vector<std::pair<Fault, std::uint64_t>> faults_;
 };
+/// @endcond
 
 } // namespace kvilt

@@ -1,4 +1,4 @@
-// The bytes of one file of the in-memory environment: the durable ones and the current ones.
+// The current and the durable contents of one file in a MemoryWorld.
 #pragma once
 
 #include <kvilt/testing/memory_world/memory_image.hpp>
@@ -8,13 +8,14 @@
 #include <map>
 #include <optional>
 
+/// @cond
 namespace kvilt::memory {
 
 inline constexpr std::uint64_t unlimited = std::numeric_limits<std::uint64_t>::max();
 
-// Once the file has been opened, its current bytes lie in an image at a fixed address. So mappings are pointers into
-// the image, and stores through them are found by comparing it with the durable pages. Bytes beyond the length are
-// zero.
+// Once a file has been opened, its current contents live in an Image at a fixed address. Mappings are plain pointers
+// into the image, and writes through them are detected by comparing the image with the durable pages. Bytes past the
+// end of the file are zero.
 class Content {
 public:
     explicit Content(std::size_t bytes_max) noexcept : bytes_max_(bytes_max) {}
@@ -25,11 +26,10 @@ public:
 
     KVILT_DECL std::size_t read(std::uint64_t offset, char* to, std::size_t count);
 
-    // Like File::seek_data(), in whole pages.
+    // Like File::seek_data(), but with page granularity.
     KVILT_DECL std::uint64_t seek_data(std::uint64_t offset);
 
-    // Writes as many bytes as fit into the `pages_free` free pages and returns their number. The caller checks
-    // bytes_max().
+    // Writes as many bytes as fit in `pages_free` free pages and returns the count. The caller checks bytes_max().
     KVILT_DECL std::size_t write(std::uint64_t offset, Bytes bytes, std::uint64_t pages_free);
 
     KVILT_DECL void resize(std::uint64_t bytes);
@@ -39,18 +39,18 @@ public:
 
     KVILT_DECL std::uint64_t pages_taken() const noexcept;
 
-    // Makes all bytes durable, except pages that a failed sync has marked as clean. Returns false if a store through a
-    // mapping needs space that was not reserved, and the disk is full.
+    // Makes the contents durable, except for pages that a failed sync marked clean. Returns false if a write through a
+    // mapping needs unreserved space and the disk is full.
     KVILT_DECL bool sync(std::uint64_t pages_free);
 
-    // Called after a failed sync: dirty pages count as clean from now on, though they are not on the device.
+    // Called after a failed sync. Marks the dirty pages clean even though they never reached the disk.
     KVILT_DECL void mark_falsely_clean();
 
-    // Called after a write, even one that changed nothing: the next sync must write these pages again.
+    // Called after every write, even one that changed nothing, so that the next sync writes these pages again.
     KVILT_DECL void mark_dirty(std::uint64_t offset, std::size_t count);
 
-    // Returns the file after a power loss. Calls `ask` for each unsynced change, without a sector number for the length
-    // and with one for each sector. `ask` returns whether the change reached the device.
+    // Returns the file as it would be after a power loss. `ask` decides whether each unsynced change reached the disk;
+    // it receives a sector number, or no number for the file length.
     template <class Ask>
     std::shared_ptr<Content> after_crash(Ask ask) const {
         auto left = std::make_shared<Content>(bytes_max_);
@@ -66,8 +66,8 @@ public:
         return left;
     }
 
-    // Writes some dirty sectors to the device. Calls `ask` as after_crash() does, but not for pages marked as falsely
-    // clean.
+    // Writes the dirty sectors that `ask` selects to the disk. Unlike after_crash(), skips pages that a failed sync
+    // marked clean.
     template <class Ask>
     void write_back(Ask ask) {
         if (bytes_ != durable_bytes_ && ask(std::optional<std::uint64_t>{})) {
@@ -79,10 +79,10 @@ public:
                 set_page(durable_, page, merge_sectors(page, ask));
     }
 
-    // Returns a copy of the file after the death of the process: same current bytes, same durable bytes.
+    // Returns the file as it would be after the process is killed, with the same current and durable contents.
     KVILT_DECL std::shared_ptr<Content> after_kill() const;
 
-    // Flips bits both in the current and in the durable bytes.
+    // Flips bits in both the current and the durable contents.
     KVILT_DECL void flip(std::uint64_t offset, char mask);
 
 private:
@@ -94,7 +94,7 @@ private:
 
     KVILT_DECL bool is_unchanged(std::size_t page) const;
 
-    // The durable page, with those changed sectors for which `ask` returns true.
+    // Returns the durable page, overlaid with the changed sectors that `ask` keeps.
     template <class Ask>
     Page merge_sectors(std::size_t page, Ask& ask) const {
         const Page seen = visible_page(page);
@@ -116,13 +116,14 @@ private:
     std::uint64_t bytes_ = 0;
     std::uint64_t durable_bytes_ = 0;
     PageTable durable_;
-    PageTable initial_pages_;                   // current pages, until there is an image
+    PageTable initial_pages_;                   // the current contents, until the image is created
     std::unique_ptr<Image> image_;              // current bytes, once the file has been opened
     std::map<std::size_t, Page> falsely_clean_; // pages that count as clean but are not durable
-    std::vector<bool> allocated_;               // whether each page has space on the device
+    std::vector<bool> allocated_;               // whether each page has disk space allocated
 };
 
 } // namespace kvilt::memory
+/// @endcond
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/memory_world/memory_content.ipp>

@@ -1,4 +1,4 @@
-// State shared by all files of an in-memory environment: directory tree, space, locks, faults and call counters.
+// The state that all files in a MemoryWorld share: the directory tree, disk space, locks, faults and call counters.
 #pragma once
 
 #include <kvilt/detail/env/os_error.hpp>
@@ -9,9 +9,10 @@
 #include <functional>
 #include <mutex>
 
+/// @cond
 namespace kvilt::memory {
 
-// Files and mappings share ownership of it, so they may outlive the environment.
+// Open files and mappings share ownership of the disk, which lets them outlive the MemoryWorld.
 struct Disk {
     using Hook = std::function<void(const Call&)>;
 
@@ -26,8 +27,8 @@ struct Disk {
     std::uint64_t capacity_bytes = unlimited;
     std::size_t file_bytes_max = 0;
 
-    // Carries out one call: counts it, calls the hook, then either fails with an injected fault or calls `act` under
-    // the lock. The hook runs without the lock and may throw. `on_fault(fault)` applies the side effects of a failing
+    // Executes one call: counts it, runs the hook, and then either fails it with an injected fault or runs `act` under
+    // the lock. The hook runs without the lock and may throw. `on_fault(fault)` applies the side effects of a failed
     // call.
     template <class Act, class Spoil>
     std::invoke_result_t<Act> perform(Call call, Act act, Spoil on_fault) {
@@ -80,3 +81,4 @@ struct Disk {
 };
 
 } // namespace kvilt::memory
+/// @endcond

@@ -1,12 +1,13 @@
-// Files and mappings of the in-memory environment.
+// The File and Mapping implementations of MemoryWorld.
 #pragma once
 
 #include <kvilt/env/file_system.hpp>
 #include <kvilt/testing/memory_world/memory_disk.hpp>
 
+/// @cond
 namespace kvilt::memory {
 
-// Keeps the space of a file allocated while the handle lives, even if the file is removed.
+// Keeps a file's disk space allocated while the file is open, even if it has been removed.
 class Handle {
 public:
     // Call with the disk's lock held.
@@ -86,6 +87,7 @@ private:
 };
 
 } // namespace kvilt::memory
+/// @endcond
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/memory_world/memory_file.ipp>

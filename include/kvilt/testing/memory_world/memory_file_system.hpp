@@ -1,8 +1,9 @@
-// The file system of the in-memory environment.
+// The FileSystem implementation of MemoryWorld.
 #pragma once
 
 #include <kvilt/testing/memory_world/memory_file.hpp>
 
+/// @cond
 namespace kvilt::memory {
 
 class MemoryDirectoryLock final : public DirectoryLock {
@@ -41,7 +42,7 @@ public:
 
     KVILT_DECL Result<std::unique_ptr<FileSystem>> open_directory(const std::string& directory) const override;
 
-    // Is not counted as a call, and no fault applies to it.
+    // Not counted as a call, and never subject to injected faults.
     KVILT_DECL Result<FileId> identify(const std::string& path) const override;
 
 private:
@@ -67,11 +68,12 @@ private:
     KVILT_DECL Result<NodePtr> find_directory(const char* operation, const std::string& path) const;
 
     std::shared_ptr<Disk> disk_;
-    NodePtr base_{}; // the directory that open_directory() keeps open, and the path it had then
+    NodePtr base_{}; // the directory that open_directory() holds open, and its path at that time
     std::string base_path_{};
 };
 
 } // namespace kvilt::memory
+/// @endcond
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/memory_world/memory_file_system.ipp>

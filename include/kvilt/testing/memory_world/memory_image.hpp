@@ -1,4 +1,4 @@
-// The current bytes of a file in the in-memory environment: zero-filled address space of fixed address and size.
+// Holds the current contents of a MemoryWorld file in a zero-filled region of address space that never moves or grows.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -10,6 +10,7 @@
 #include <sys/mman.h>
 #include <utility>
 
+/// @cond
 namespace kvilt::memory {
 
 struct AddressSpace {
@@ -17,8 +18,8 @@ struct AddressSpace {
     std::size_t bytes = 0;
 };
 
-// Reuses the address space of small files, filled with zeros again. A simulation opens hundreds of thousands of files,
-// and mapping each anew took half of its time. Thread-safe.
+// Recycles the address space of small files after zeroing it. A simulation opens hundreds of thousands of files, and
+// mapping fresh memory for each of them took half of its run time. Thread-safe.
 class AddressSpacePool {
 public:
     static constexpr std::size_t count_max = 64;
@@ -51,7 +52,7 @@ public:
         return {static_cast<char*>(at), bytes};
     }
 
-    // The caller has stored nothing behind the first `touched_bytes`.
+    // The caller guarantees that it wrote nothing past the first `touched_bytes`.
     void release(AddressSpace space, std::size_t touched_bytes) noexcept {
         if (reuses_ && touched_bytes <= touched_bytes_max) {
             std::memset(space.data, 0, touched_bytes);
@@ -67,7 +68,7 @@ public:
 private:
     AddressSpacePool() { spare_.reserve(count_max); }
 
-    // With AddressSanitizer no space is reused, so that it reports reads from a mapping that was destroyed.
+    // Recycling is disabled under AddressSanitizer so that it can report reads from a destroyed mapping.
 #if defined(__SANITIZE_ADDRESS__)
     static constexpr bool reuses_ = false;
 #elif defined(__has_feature)
@@ -79,7 +80,7 @@ private:
     std::vector<AddressSpace> spare_;
 };
 
-// Only pages that are touched take memory. Throws std::bad_alloc.
+// Only touched pages consume memory. Throws std::bad_alloc.
 class Image {
 public:
     explicit Image(std::size_t bytes) : space_(AddressSpacePool::instance().acquire(bytes)) {}
@@ -89,7 +90,8 @@ public:
 
     char* data() const noexcept { return space_.data; }
 
-    // Call before storing to bytes below `end`. Stores behind the end of a mapping, in its last page, count too.
+    // Must be called before writing to bytes below `end`. Rounds up to a page because a mapping's last page is writable
+    // past the end of the file.
     void extend_used(std::size_t end) noexcept { used_bytes_ = std::max(used_bytes_, pages_for(end) * page_bytes); }
 
 private:
@@ -98,3 +100,4 @@ private:
 };
 
 } // namespace kvilt::memory
+/// @endcond

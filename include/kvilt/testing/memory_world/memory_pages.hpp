@@ -1,4 +1,4 @@
-// Pages of files in the in-memory environment. They are immutable and shared between environments.
+// The pages of MemoryWorld files. Pages are immutable, so a world and its crashed copies can share them.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -9,9 +9,10 @@
 #include <memory>
 #include <vector>
 
+/// @cond
 namespace kvilt::memory {
 
-inline constexpr std::size_t sector_bytes = 512; // a device writes a sector completely or not at all
+inline constexpr std::size_t sector_bytes = 512; // the unit that a disk writes atomically
 inline constexpr std::size_t page_bytes = 4096;  // the unit that a kernel marks as clean or dirty
 inline constexpr std::size_t page_sectors = page_bytes / sector_bytes;
 
@@ -36,8 +37,8 @@ inline void set_page(PageTable& table, std::size_t page, const Page& content) {
         table[page] = std::make_shared<const Page>(content);
 }
 
-// These functions read memory as a device does, while other threads may store to it through a mapping. This is no data
-// race of the tested program, so ThreadSanitizer must ignore it.
+// These functions read memory the way a disk controller does, while other threads may be writing to it through a
+// mapping. That is not a data race in the program under test, so it is hidden from ThreadSanitizer.
 #ifdef KVILT_THREAD_SANITIZER
 __attribute__((no_sanitize("thread"), noinline)) inline void device_copy(char* to, const char* from,
                                                                          std::size_t count) noexcept {
@@ -64,3 +65,4 @@ inline bool device_equal(const char* left, const char* right, std::size_t count)
 #endif
 
 } // namespace kvilt::memory
+/// @endcond

@@ -1,4 +1,4 @@
-// The directory tree of the in-memory environment: the durable entries, and the changes since then in order.
+// The directory tree of a MemoryWorld. Each directory has durable entries and an ordered list of unsynced changes.
 #pragma once
 
 #include <kvilt/testing/memory_world/crash_choice.hpp>
@@ -9,13 +9,14 @@
 #include <map>
 #include <set>
 
+/// @cond
 namespace kvilt::memory {
 
 struct Node;
 using NodePtr = std::shared_ptr<Node>;
 using Names = std::map<std::string, NodePtr>;
 
-// One atomic change of a directory: a power loss keeps all of its entries or none. A null node removes the name.
+// An atomic change to a directory: a power loss keeps either all of its entries or none. A null node removes the name.
 struct NameChange {
     std::uint64_t number = 0; // numbered across all directories
     std::string what{};
@@ -26,7 +27,7 @@ struct NameChange {
 
 inline std::atomic<std::uint64_t> last_inode{0};
 
-// A file has content, a directory has names. `names` equals `durable_names` after applying all of `pending`.
+// A file (with content) or a directory (with names). `names` always equals `durable_names` with `pending` applied.
 struct Node {
     std::shared_ptr<Content> content{};
     Names names{};
@@ -38,7 +39,7 @@ struct Node {
     bool is_directory() const noexcept { return content == nullptr; }
 };
 
-// A path and the directory where its lookup begins: the root, or a directory that is kept open.
+// A path, together with the directory where its lookup starts: either the root or a directory that is held open.
 struct Path {
     Path(std::string whole) : text(std::move(whole)) {} // NOLINT: most paths are strings
     Path(std::string whole, NodePtr directory, std::size_t name_bytes)
@@ -49,8 +50,8 @@ struct Path {
     std::size_t begin = 0;
 };
 
-// Paths are split at `/`. Empty parts and `.` are ignored, so "a" and "/a" are the same path. Functions return an errno
-// or 0. Not thread-safe.
+// Paths are split at `/`, and empty and `.` components are ignored, so "a" and "/a" are the same path. Operations
+// return 0 or an errno value. Not thread-safe.
 class Tree {
 public:
     KVILT_DECL NodePtr find(const Path& path) const;
@@ -59,12 +60,12 @@ public:
 
     KVILT_DECL int remove(const Path& path);
 
-    // A directory can only be renamed within its parent: EXDEV otherwise.
+    // Fails with EXDEV if a directory would move to a different parent.
     KVILT_DECL int rename(const Path& from, const Path& to);
 
     KVILT_DECL int link(const Path& from, const Path& to);
 
-    // The directory and its missing parents are durable at once.
+    // The directory and any missing parents become durable immediately.
     KVILT_DECL int create_directory(const Path& path);
 
     // Adds an entry as if it had always been there: it is durable, and pending changes of the name are dropped.
@@ -72,9 +73,9 @@ public:
 
     KVILT_DECL static void sync(Node& directory);
 
-    // Returns the tree after a power loss. Calls `choice` for every change of directory entries in order, then for the
-    // length and sectors of every file, even if no surviving name refers to it. So the order of the questions depends
-    // on nothing that `choice` answers.
+    // Returns the tree as it would be after a power loss. Consults `choice` about each directory change in order, and
+    // then about the length and sectors of every file, even files that lost their names. This makes the order of the
+    // questions independent of the answers.
     KVILT_DECL Tree after_crash(const CrashChoice& choice) const;
 
     // Writes file lengths and sectors only, no directory entries.
@@ -108,7 +109,7 @@ private:
 
     KVILT_DECL void change(Node& directory, std::string what, std::vector<std::pair<std::string, NodePtr>> sets);
 
-    // Every node once, in the order of a breadth-first walk, with the first path that leads to it.
+    // Lists each node once, in breadth-first order, with the first path that leads to it.
     KVILT_DECL std::vector<std::pair<std::string, NodePtr>> all_nodes() const;
 
     KVILT_DECL static void add_named(const NodePtr& node, std::set<NodePtr>& found);
@@ -118,6 +119,7 @@ private:
 };
 
 } // namespace kvilt::memory
+/// @endcond
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/memory_world/memory_tree.ipp>

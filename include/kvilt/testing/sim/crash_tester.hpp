@@ -1,5 +1,4 @@
-// Simulates a power loss and the death of the process before every call to an in-memory environment.
-// docs/design/testing.md
+// Simulates power loss and process crashes before every file system call in a MemoryWorld. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/memory_world.hpp>
@@ -12,34 +11,44 @@
 
 namespace kvilt::sim {
 
-// One way to crash at one crash point.
+/// One simulated crash, as passed to the check function of a CrashTester.
 struct CrashState {
-    std::uint64_t point = 0;   // number of the crash point in the run, from 1
-    std::uint64_t draw = 0;    // random number for this crash, which the check may use for random choices
-    bool power_lost = true;    // false if only the process died
-    std::string description{}; // "before call 17 (sync store/log-000001), half of the unsynced changes kept"
-    // Creates the environment that the crash leaves behind. The check may call it more than once.
+    std::uint64_t point = 0; ///< The number of the crash point, counting from 1.
+    std::uint64_t draw = 0;  ///< A random number that the check can use for its own choices.
+    bool power_lost = true;  ///< True for a power loss, false if only the process crashed.
+    /// Describes the crash, for example "before call 17 (sync store/log-000001), half of the unsynced changes kept".
+    std::string description{};
+    /// Creates the world as the crash leaves it. The check may call this more than once to get fresh copies.
     std::function<std::unique_ptr<MemoryWorld>()> world{};
 };
 
-// Watches an in-memory environment while a workload runs in it. It simulates crashes before every call, and wherever
-// the workload calls point(); the workload itself goes on undisturbed. For each crash it calls a check, which opens
-// what is left and returns what is wrong with it. The run ends with the first violation. It must outlive the
-// watched environment, or unwatch it. For one thread.
+/// Tests crash recovery at every file system call of your own workload.
+///
+/// The tester watches a MemoryWorld while the workload runs in it. Every file system call is a crash point, and point()
+/// adds more. At each one, the tester simulates a process crash and several kinds of power loss on copies of the world,
+/// so the workload itself continues undisturbed. A check function reopens each copy and verifies it. Testing stops at
+/// the first violation.
+///
+/// The tester must outlive the watched world unless unwatch() is called. Not thread-safe.
 class CrashTester {
 public:
+    /// Configures a CrashTester.
     struct Options {
-        std::uint64_t seed = 1;
-        std::uint64_t every = 1; // crash at one of so many crash points, chosen by chance
-        std::uint64_t only = 0;  // crash at this crash point only; 0: at all
+        std::uint64_t seed = 1; ///< Seeds the sampling of crash points and the choice of surviving changes.
+        /// Tests a random sample of one in this many crash points. Must be at least 1; higher values trade coverage for
+        /// speed.
+        std::uint64_t every = 1;
+        std::uint64_t only = 0; ///< If non-zero, tests only this crash point, to reproduce a failure.
     };
-    // Returns an empty string, or a sentence that says what is wrong.
+    /// Verifies the state after one crash, and returns a description of the violation or an empty string.
     using Check = std::function<std::string(const CrashState&)>;
 
+    /// Creates a tester that calls `check` for each simulated crash.
     CrashTester(const Options& options, Check check) : options_(options), check_(std::move(check)) {}
     CrashTester(const CrashTester&) = delete;
     CrashTester& operator=(const CrashTester&) = delete;
 
+    /// Starts treating each call in `world` as a crash point. This replaces the world's MemoryWorld::on_call() hook.
     void watch(MemoryWorld& world) {
         world.on_call([this, &world](const Call& call) {
             if (!call.done)
@@ -49,17 +58,21 @@ public:
                 });
         });
     }
+    /// Stops watching `world` by removing its hook.
     static void unwatch(MemoryWorld& world) { world.on_call({}); }
 
-    // Adds a crash point between two calls, for example after a commit that makes no call.
+    /// Adds a crash point at the current state of `world`, for example after a commit that makes no file system call.
     void point(const MemoryWorld& world, const std::string& description) {
         visit(world, [&description] { return description; });
     }
 
-    // What the check returned, and where the crash happened; empty if there was no violation.
+    /// Returns the first violation and the crash that caused it, or an empty string.
     const std::string& violation() const noexcept { return violation_; }
+    /// Returns the crash point of the violation, for use as Options::only, or 0 if there was none.
     std::uint64_t violation_point() const noexcept { return violation_.empty() ? 0 : points_; }
+    /// Returns the number of crash points so far, including those that sampling skipped.
     std::uint64_t points() const noexcept { return points_; }
+    /// Returns the number of crashes that have been checked.
     std::uint64_t crash_states() const noexcept { return crash_states_; }
 
 private:
@@ -95,8 +108,7 @@ private:
             violation_ = complaint + "; crashed " + crash_state.description;
     }
 
-    // Keeps the directory changes up to a random moment, as a file system with a journal does, and half of the other
-    // changes.
+    // Models a journaling file system: keeps the directory changes up to a random point, and half of the other changes.
     static CrashChoice journal(const std::vector<Unsynced>& unsynced, std::uint64_t draw) {
         std::vector<std::uint64_t> changes{0};
         for (const Unsynced& item : unsynced)

@@ -1,17 +1,18 @@
-// A running hash of all events of a simulation. Equal events give equal hashes on every compiler and machine.
-// docs/design/testing.md
+// A running hash of a simulation's events, which is identical on every compiler and machine. See
+// docs/design/testing.md.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
 
 #include <initializer_list>
 
+/// @cond
 namespace kvilt::sim {
 
 // To check that a simulation is deterministic, run a seed twice and compare the hashes.
 class EventHash {
 public:
-    // The user numbers the kinds of events.
+    // The caller chooses the numbering of `kind`.
     void add(std::uint64_t time_us, std::uint64_t kind, std::initializer_list<std::uint64_t> numbers = {},
              Bytes bytes = {}) noexcept {
         mix_in(time_us);
@@ -33,3 +34,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

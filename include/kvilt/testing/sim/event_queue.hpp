@@ -1,5 +1,4 @@
-// Virtual time for a simulation: a queue of events ordered by time. A simulation has one queue and no other clock.
-// docs/design/testing.md
+// The source of virtual time in a simulation. See docs/design/testing.md.
 #pragma once
 
 #include <compare>
@@ -11,15 +10,20 @@
 
 namespace kvilt::sim {
 
-// Events run in the order of (time, insertion), and may add and cancel other events. For one thread.
+/// The event loop of a discrete-event simulation, and its only clock.
+///
+/// Events run in order of time, and events with equal times run in the order in which they were added. An event may add
+/// or cancel other events. Times are in microseconds from the start of the simulation. Not thread-safe.
 class EventQueue {
 public:
+    /// The function that an event runs.
     using Action = std::function<void()>;
 
-    // Identifies an event; a default-constructed one identifies none.
+    /// A handle to a scheduled event. A default-constructed timer refers to no event.
     struct Timer {
-        std::uint64_t time_us = 0;
-        std::uint64_t number = 0; // number of the insertion, from 1
+        std::uint64_t time_us = 0; ///< The time at which the event is due.
+        std::uint64_t number = 0;  ///< The insertion number, counting from 1.
+        /// Compares timers in the order in which their events run.
         friend auto operator<=>(const Timer&, const Timer&) = default;
     };
 
@@ -27,23 +31,28 @@ public:
     EventQueue(const EventQueue&) = delete; // not movable: actions refer to it
     EventQueue& operator=(const EventQueue&) = delete;
 
+    /// Returns the current virtual time.
     std::uint64_t now_us() const noexcept { return now_us_; }
 
-    // An event whose time has passed runs next, but after all others that are due.
+    /// Schedules `action` for `time_us`. A time in the past is treated as now, so the action runs after the events that
+    /// are already due.
     Timer at(std::uint64_t time_us, Action action) {
         const Timer timer{time_us < now_us_ ? now_us_ : time_us, ++inserted_};
         events_.emplace(timer, std::move(action));
         return timer;
     }
+    /// Schedules `action` to run `delay_us` microseconds from now.
     Timer after(std::uint64_t delay_us, Action action) { return at(now_us_ + delay_us, std::move(action)); }
 
-    // Returns false if the event has run, is running, or was cancelled.
+    /// Cancels an event. Returns false if it has already started or been cancelled.
     bool cancel(Timer timer) { return events_.erase(timer) != 0; }
 
+    /// Returns the number of events that are waiting to run.
     std::size_t pending() const noexcept { return events_.size(); }
+    /// Returns the number of events that have run.
     std::uint64_t happened() const noexcept { return happened_; }
 
-    // Runs the next event. Returns false if there is none.
+    /// Advances the time to the next event and runs it. Returns false if there is none.
     bool run_one() {
         if (events_.empty()) return false;
         auto next = events_.extract(events_.begin());
@@ -53,14 +62,15 @@ public:
         return true;
     }
 
-    // Runs all events up to `time_us`, including those added meanwhile, and then sets the time to `time_us`.
+    /// Runs all events that are due by `time_us`, including newly added ones, and then advances the time to `time_us`.
     void run_until(std::uint64_t time_us) {
         while (!events_.empty() && events_.begin()->first.time_us <= time_us) run_one();
         if (now_us_ < time_us) now_us_ = time_us;
     }
 
-    // Runs events until none is left, but at most `events_max`. Returns false if some are left, for example because a
-    // timer restarts itself for ever.
+    /// Runs events until the queue is empty or `events_max` events have run.
+    ///
+    /// @return false if events remain, for example because a timer keeps rescheduling itself.
     bool run(std::size_t events_max = 10'000'000) {
         for (std::size_t n = 0; n < events_max; ++n)
             if (!run_one()) return true;

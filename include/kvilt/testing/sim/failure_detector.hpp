@@ -1,5 +1,4 @@
-// Tells a simulated node which other nodes it suspects to be down.
-// docs/design/testing.md
+// The failure detector of a simulated node. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/detail/ring/protocol/phi_accrual.hpp>
@@ -8,11 +7,12 @@
 
 #include <optional>
 
+/// @cond
 namespace kvilt::sim {
 
-// It normally suspects exactly the nodes that are down. After use_heartbeats() it suspects the nodes whose heartbeats
-// are overdue, after use() those that another detector suspects. While it is mistaken it answers at random. For one
-// thread.
+// By default, the detector is perfect: it suspects exactly the nodes that are down. After use_heartbeats(), it suspects
+// nodes whose heartbeats are overdue, and after use(), it defers to another detector. While marked as mistaken, it
+// answers at random. Not thread-safe.
 class SimulatedFailureDetector final : public cluster::FailureDetector {
 public:
     SimulatedFailureDetector(const Network& links, std::uint64_t seed) : links_(links), random_(seed) {}
@@ -23,10 +23,10 @@ public:
     void heard(NodeId from) {
         if (phi_) phi_->heard(from);
     }
-    // `other` must outlive the faults.
+    // `other` must stay alive until stop_faults() is called.
     void use(const cluster::FailureDetector& other) noexcept { other_ = &other; }
     void set_mistaken(bool mistaken) noexcept { mistaken_ = mistaken; }
-    // From now on it suspects exactly the nodes that are down.
+    // Makes the detector perfect again.
     void stop_faults() noexcept {
         mistaken_ = false;
         phi_.reset();
@@ -48,3 +48,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

@@ -43,7 +43,7 @@ KVILT_DECL Nemesis::Nemesis(const NemesisOptions& options) : options_(options), 
 
 KVILT_DECL Faults Nemesis::schedule() {
     Faults faults;
-    std::size_t tries = 20 * options_.faults; // a full schedule has no room for more
+    std::size_t tries = 20 * options_.faults; // bounded, because the limits may leave no room for more faults
     while (faults.size() < options_.faults && tries-- != 0)
         if (const Fault fault = draw(); fits(fault, faults)) faults.push_back(fault);
     std::sort(faults.begin(), faults.end(),

@@ -10,10 +10,11 @@
 #include <utility>
 #include <vector>
 
+/// @cond
 namespace kvilt::sim {
 
-// A message is a function that runs at the receiver. For one thread. The queue, the model and this object must outlive
-// the events that it adds.
+// A message is a function that runs at the receiver. The queue, the model and this object must outlive the events that
+// it schedules. Not thread-safe.
 class Network {
 public:
     using Message = std::function<void()>;
@@ -22,9 +23,9 @@ public:
     Network(const Network&) = delete; // not movable: events refer to it
     Network& operator=(const Network&) = delete;
 
-    // Runs `arrive` at `to` when the message arrives: never, once or twice. The message is lost if the link is cut or
-    // the receiver is down at that time; if the receiver is paused, it waits until the receiver resumes. A node that is
-    // down sends nothing.
+    // Runs `arrive` at `to` each time the message arrives, which may be zero, one or two times. The message is lost if,
+    // on arrival, the link is cut or the receiver is down. A paused receiver gets it on resuming. A node that is down
+    // sends nothing.
     void send(NodeId from, NodeId to, Message arrive) {
         if (nodes_[from.number].down) return;
         for (const std::uint64_t delay_us : model_.send(from, to))
@@ -33,14 +34,14 @@ public:
             });
     }
 
-    // A timer of a node. It waits while the node is paused, and does not run if the node has restarted since.
+    // Starts a timer on a node. The timer is held while the node is paused and discarded if the node restarts.
     EventQueue::Timer after(NodeId node, std::uint64_t delay_us, Message act) {
         return queue_.after(delay_us, [this, node, life = nodes_[node.number].life, act = std::move(act)] {
             if (nodes_[node.number].life == life) run(node, act);
         });
     }
 
-    // A node that is down loses the messages that wait for it and those that arrive. Its old timers never run.
+    // Takes a node down. It loses both queued and arriving messages, and its pending timers never run.
     void crash(NodeId node) {
         nodes_[node.number].down = true;
         ++nodes_[node.number].life;
@@ -50,8 +51,7 @@ public:
     bool down(NodeId node) const { return nodes_[node.number].down; }
     std::uint64_t crashes(NodeId node) const { return nodes_[node.number].life; }
 
-    // Call when the model has resumed a paused node: runs the waiting messages in order, as new events at the current
-    // time.
+    // Call this after the model resumes a paused node. Schedules the held messages, in order, at the current time.
     void wake(NodeId node) {
         std::vector<Message> waiting = std::exchange(nodes_[node.number].waiting, {});
         for (Message& message : waiting)
@@ -85,3 +85,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

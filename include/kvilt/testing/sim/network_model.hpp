@@ -1,5 +1,5 @@
-// Decides what happens to messages between nodes: delays, losses, duplicates, cuts and pauses. It sends nothing itself.
-// docs/design/testing.md
+// Models the delays, losses, duplicates, cuts and pauses of a network, without delivering any messages itself. See
+// docs/design/testing.md.
 #pragma once
 
 #include <kvilt/core/duration.hpp>
@@ -14,19 +14,21 @@
 
 namespace kvilt::sim {
 
-// A delay is `delay_min` plus up to `delay_spread`. For `tail_ppm` of the messages a heavy tail is added, which
-// exceeds k * `tail_delay` once in k times. Messages overtake each other according to their delays.
+/// The latency and reliability of a simulated network link. Messages with different delays overtake each other.
 struct LinkOptions {
-    Duration delay_min = 100us;
-    Duration delay_spread = 400us;
-    std::uint64_t tail_ppm = 20'000;
+    Duration delay_min = 100us;      ///< The minimum delay of a message.
+    Duration delay_spread = 400us;   ///< The maximum jitter, drawn uniformly and added to `delay_min`.
+    std::uint64_t tail_ppm = 20'000; ///< The share of messages that get an additional tail delay, in parts per million.
+    /// The scale of the tail delay, which follows a Pareto distribution: one in k tail delays exceeds k times this
+    /// value.
     Duration tail_delay = 2ms;
-    Duration delay_max = 2s;
-    std::uint64_t loss_ppm = 0;
-    std::uint64_t duplicate_ppm = 0;
+    Duration delay_max = 2s;         ///< The upper limit on the total delay.
+    std::uint64_t loss_ppm = 0;      ///< The share of messages that are lost, in parts per million.
+    std::uint64_t duplicate_ppm = 0; ///< The share of messages that are duplicated, in parts per million.
 };
 
-// The delays after which one message arrives: none if it is lost, two if it is duplicated.
+/// @cond
+// The delays after which a message arrives. A lost message has none, and a duplicated message has two.
 class Deliveries {
 public:
     void add(std::uint64_t delay_us) noexcept { delays_us_[size_++] = delay_us; }
@@ -40,10 +42,10 @@ private:
     std::size_t size_ = 0;
 };
 
-// Nodes are numbered from 0 to `nodes` - 1. The fate of the nth message of a directed link depends only on the seed,
-// the link and n, not on other links, so a history changes little when an operation is removed. A node's messages to
-// itself always arrive, without delay. Cuts, pauses and slowdowns are counted: each one needs its own opposite call,
-// and heal_all() ends all. For one thread.
+// Nodes are numbered from 0 to `nodes` - 1. The fate of the nth message on a directed link depends only on the seed,
+// the link and n, so removing an operation changes the rest of a history very little. Messages from a node to itself
+// always arrive immediately. Cuts, pauses and slowdowns nest: each must be undone by its own call, or all at once by
+// heal_all(). Not thread-safe.
 class NetworkModel {
 public:
     struct Options {
@@ -59,8 +61,7 @@ public:
 
     std::size_t nodes() const noexcept { return options_.nodes; }
 
-    // Decides the fate of a message that is sent now. Uses the same number of random numbers whether the link is cut or
-    // not.
+    // Decides the fate of a message that is sent now. Consumes the same random numbers whether or not the link is cut.
     Deliveries send(NodeId from, NodeId to) {
         Deliveries deliveries;
         if (from == to) {
@@ -80,7 +81,7 @@ public:
 
     LinkOptions& link(NodeId from, NodeId to) { return link_between(from, to).options; }
 
-    // Messages from `from` no longer arrive at `to`. For messages in flight the caller must check connected() on
+    // Drops future messages from `from` to `to`. For messages already in flight, the caller must check connected() on
     // arrival.
     void cut(NodeId from, NodeId to) { ++link_between(from, to).cuts; }
     void heal(NodeId from, NodeId to) {
@@ -98,7 +99,7 @@ public:
     }
     bool paused(NodeId node) const { return paused_[node.number] != 0; }
 
-    // All messages from and to the node take `more` times longer.
+    // Adds `more` times the normal delay to all messages to and from the node.
     void slow(NodeId node, std::uint64_t more) {
         for_each_link_of(node, [&](Link& link) { link.factor += more; });
     }
@@ -151,5 +152,6 @@ private:
     std::vector<Link> links_{};
     std::vector<std::size_t> paused_;
 };
+/// @endcond
 
 } // namespace kvilt::sim

@@ -1,5 +1,4 @@
-// The clock of one simulated node: virtual time, plus an error that the nemesis sets.
-// docs/design/testing.md
+// The clock of a simulated node: virtual time plus the skew that the nemesis injects. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/env/clock.hpp>
@@ -7,9 +6,10 @@
 
 #include <cstdint>
 
+/// @cond
 namespace kvilt::sim {
 
-// Only the wall clock has an error. For one thread; the queue must outlive it.
+// Only the wall clock is skewed. The queue must outlive the clock. Not thread-safe.
 class NodeClock final : public Clock {
 public:
     explicit NodeClock(const EventQueue& queue, WallTime start = WallTime(1'700'000'000s)) noexcept
@@ -19,10 +19,10 @@ public:
     WallTime wall_time() const override {
         return WallTime(saturating_add(from_us(wall_start_us_ + queue_.now_us()), skew_));
     }
-    // Returns at once: time moves only between events.
+    // Returns immediately, because time advances only between events.
     void sleep_for(Duration) override {}
 
-    // Adds to the error of the wall clock. A later call with the opposite amount corrects it.
+    // Adds to the skew of the wall clock. A later call with the opposite amount undoes it.
     void jump(Duration amount) noexcept { skew_ = saturating_add(skew_, amount); }
 
 private:
@@ -38,3 +38,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

@@ -1,5 +1,4 @@
-// A message between nodes with its own copy of the bytes, for messages in flight in a simulated network.
-// docs/design/testing.md
+// A Message that owns its bytes, so that it can stay in flight in a simulated network. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/env/message.hpp>
@@ -7,9 +6,10 @@
 #include <string>
 #include <utility>
 
+/// @cond
 namespace kvilt::sim {
 
-// Not copyable: the message refers to the other members.
+// Not copyable, because the message points into the other fields.
 class OwnedMessage {
 public:
     explicit OwnedMessage(const Message& message)
@@ -24,7 +24,7 @@ public:
 
     const Message& message() const noexcept { return message_; }
 
-    // For tests that inject faults. Bytes that the changed message refers to must live as long as it does.
+    // Lets fault injection tests modify the message. Any new bytes that it refers to must outlive it.
     Message& message() noexcept { return message_; }
     void set_cell(const Cell& cell) {
         std::string stamp(cell.stamp);
@@ -52,3 +52,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

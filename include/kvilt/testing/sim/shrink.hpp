@@ -1,5 +1,4 @@
-// Shrinks a failing list of steps until no step can be removed without the failure disappearing.
-// docs/design/testing.md
+// Minimizes a failing test case by delta debugging. See docs/design/testing.md.
 #pragma once
 
 #include <algorithm>
@@ -9,17 +8,23 @@
 
 namespace kvilt::sim {
 
+/// The result of shrink().
 template <class T>
 struct Shrunk {
-    std::vector<T> steps;  // the remaining steps, which still fail
-    std::size_t tried = 0; // number of calls of `still_fails`
-    bool minimal = true;   // false: the budget ran out
+    std::vector<T> steps;  ///< The remaining steps, which still reproduce the failure.
+    std::size_t tried = 0; ///< The number of calls to `still_fails`.
+    bool minimal = true;   ///< False if the budget ran out before the list was minimal.
 };
 
-// `still_fails(steps)` must return true for the given steps, and always the same for the same steps. It removes runs of
-// steps, then shorter and shorter ones, until no single step can be removed: Zeller and Hildebrandt, "Simplifying and
-// isolating failure-inducing input" (2002). The order of steps does not change. Calls: about m log n if m of n steps
-// remain, at worst the square of n.
+/// Removes steps from a failing test case until removing any single step would make the failure disappear.
+///
+/// This is delta debugging (Zeller and Hildebrandt, "Simplifying and isolating failure-inducing input", 2002): it
+/// removes ever shorter runs of steps and never reorders them. Reducing n steps to m takes about m log n calls, and
+/// O(n²) in the worst case.
+///
+/// @param steps The failing test case.
+/// @param still_fails A deterministic predicate on a list of steps, which must return true for `steps`.
+/// @param tries_max The maximum number of calls to `still_fails`.
 template <class T, class StillFails>
 Shrunk<T> shrink(std::vector<T> steps, StillFails&& still_fails, std::size_t tries_max = 10'000) {
     Shrunk<T> shrunk{std::move(steps)};

@@ -1,5 +1,4 @@
-// Tests what a whole store promises under power loss and death of the process, for any composition with a directory.
-// docs/design/testing.md
+// Tests the crash recovery guarantees of any persistent store. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/sim/crash_tester.hpp>
@@ -7,33 +6,43 @@
 
 namespace kvilt::sim {
 
-// Runs a random workload. Simulates a crash before every call to the environment, also during recoveries, and after
-// every action. Whichever unsynced changes survive, the following must hold:
-//   - Each shard has the state after some number of its commits, and all durable commits are among them. If only the
-//     process died and the log survives that, all acknowledged commits are.
-//   - Batches are there completely or not at all.
-//   - A recovery that is interrupted and started again finds the same, and what was recovered is durable.
-//   - A recovered store accepts writes, and has them when it is opened again.
-//   - A finished checkpoint opens with the content that it was made of.
+/// Tests the crash recovery of a persistent store type, such as one that uses your own policies.
+///
+/// The tester runs a random workload in a MemoryWorld. It simulates power loss and process crashes after every action
+/// and before every file system call, including calls made during recovery. Regardless of which unsynced changes
+/// survive:
+///
+/// - Each shard recovers a prefix of its commits that includes every durable commit. After a process crash, the prefix
+///   includes every acknowledged commit, provided that the log policy survives process crashes.
+/// - Batches are atomic.
+/// - A recovery that is interrupted and restarted finds the same data, and the recovered data is durable.
+/// - A recovered store accepts writes and still has them after it is reopened.
+/// - A completed checkpoint opens with the contents that the store had when it was taken.
 template <class Store>
 class StoreCrashTester {
 public:
+    /// Configures a StoreCrashTester.
     struct Options {
-        typename Store::Options store{};
-        std::uint64_t seed = 1;
-        std::uint64_t actions = 200;
-        std::size_t value_bytes_max = 3000;
-        std::uint64_t only_point = 0;   // test only this crash point; 0: all
-        std::uint64_t points_every = 1; // test one of so many crash points, chosen by chance
+        typename Store::Options store{}; ///< The options to open the store with.
+        std::uint64_t seed = 1;          ///< Seeds the workload and the crashes.
+        std::uint64_t actions = 200;     ///< The length of the workload, in writes, syncs, flushes and other actions.
+        std::size_t value_bytes_max = 3000; ///< The maximum size of a value in bytes. Most values are much smaller.
+        std::uint64_t only_point = 0;       ///< If non-zero, tests only this crash point, to reproduce a failure.
+        /// Tests a random sample of one in this many crash points. Must be at least 1; higher values trade coverage for
+        /// speed.
+        std::uint64_t points_every = 1;
     };
 
+    /// Creates a tester with its own MemoryWorld.
     explicit StoreCrashTester(const Options& options)
         : options_(options), world_({.seed = options.seed, .file_bytes_max = 4_MiB}),
           harness_({.store = options.store, .seed = options.seed, .value_bytes_max = options.value_bytes_max}, world_),
           tester_({.seed = options.seed, .every = options.points_every, .only = options.only_point},
                   [this](const CrashState& crash_state) { return check(crash_state, bounds(), 0); }) {}
 
-    // Returns an empty string if the promises hold, otherwise a sentence.
+    /// Runs the test. Call it only once per tester.
+    ///
+    /// @return An empty string on success; otherwise the first violation and the crash that caused it.
     std::string run() {
         tester_.watch(world_);
         std::string violation = harness_.open();
@@ -47,19 +56,25 @@ public:
         return tester_.violation().empty() ? violation : tester_.violation();
     }
 
+    /// Returns the number of crash points in the workload, including those that sampling skipped.
     std::uint64_t points() const noexcept { return tester_.points(); }
+    /// Returns the number of crashes that were checked, excluding crashes during recovery.
     std::uint64_t crash_states() const noexcept { return tester_.crash_states(); }
+    /// Returns the number of crashes during recovery that were checked.
     std::uint64_t crash_states_in_recovery() const noexcept { return crash_states_in_recovery_; }
+    /// Returns the crash point of the violation, for use as Options::only_point, or 0 if there was none.
     std::uint64_t violation_point() const noexcept { return tester_.violation_point(); }
+    /// Returns how much background work the workload triggered, as a struct with the counters `flushes`, `compactions`
+    /// and `cleaned_segments`.
     const auto& work() const noexcept { return harness_.work(); }
 
 private:
     using Harness = StoreHarness<Store>;
 
-    // How many commits must survive, and how many may.
+    // The minimum and maximum number of commits that survive a crash.
     struct Bounds {
         CommitCounts power;   // minimum after a power loss
-        CommitCounts process; // minimum after the death of the process
+        CommitCounts process; // minimum after a process crash
         CommitCounts most;
     };
 
@@ -88,8 +103,9 @@ private:
         return violation;
     }
 
-    // Crashes again during the recovery. A recovery has found `commits`, so after a power loss the next one must find
-    // the same. The hard case is what only the death of the process has left: it is read as if it were durable.
+    // Crashes again during recovery. An uninterrupted recovery found `commits`, so if the first crash was a power loss,
+    // the next recovery must find them too. The hard case is a process crash, which leaves unsynced data that recovery
+    // reads as if it were durable.
     std::string crash_in_recovery(const CrashState& outer, const Bounds& bounds, const CommitCounts& commits,
                                   unsigned depth) {
         const Bounds same{outer.power_lost ? commits : bounds.power, commits, commits};
@@ -97,7 +113,7 @@ private:
         CrashTester tester({.seed = outer.draw, .every = outer.power_lost ? 40u : 10u},
                            [&](const CrashState& crash_state) { return check(crash_state, same, depth); });
         tester.watch(*world);
-        static_cast<void>(harness_.reopen(*world)); // the result is known: it succeeded before
+        static_cast<void>(harness_.reopen(*world)); // known to succeed, since it did before
         CrashTester::unwatch(*world);
         crash_states_in_recovery_ += tester.crash_states();
         return tester.violation().empty() ? "" : tester.violation() + ", within the recovery";

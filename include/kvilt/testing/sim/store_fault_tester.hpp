@@ -1,5 +1,4 @@
-// Tests what a whole store promises when a call to the environment fails, for any composition with a directory.
-// docs/design/testing.md
+// Tests how any persistent store handles I/O errors. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/sim/store_harness.hpp>
@@ -8,38 +7,47 @@
 
 namespace kvilt::sim {
 
-// Runs one small workload again and again, each time with another failing call. The following must hold:
-//   - No acknowledged write is lost, neither in the running store nor after a power loss or the death of the process.
-//   - A failed write has taken effect completely or not at all.
-//   - If the log or the manifest may be damaged, the store refuses writes, gives the reason and still serves reads.
-//     Once the cause has ended, resume() repairs it. After any other failure the store goes on by itself.
+/// Tests how a persistent store type handles I/O errors.
+///
+/// The tester runs a small workload repeatedly in a MemoryWorld, failing a different file system call each time, and
+/// checks these guarantees:
+///
+/// - No acknowledged write is lost, either in the running store or after a power loss or process crash.
+/// - A failed write takes effect either completely or not at all.
+/// - If the WAL or the manifest may be damaged, the store becomes read-only and reports the cause. Once the fault is
+///   cleared, `resume()` makes it writable again. After any other failure, the store continues on its own.
 template <class Store>
 class StoreFaultTester {
 public:
+    /// Configures a StoreFaultTester.
     struct Options {
-        typename Store::Options store{};
-        std::uint64_t seed = 1;
-        std::uint64_t actions = 60;
-        std::uint64_t calls_every = 1; // let one of so many calls fail, chosen by chance
-        std::size_t value_bytes_max = 3000;
+        typename Store::Options store{}; ///< The options to open the store with.
+        std::uint64_t seed = 1;          ///< Seeds the workload and the sampling of calls.
+        std::uint64_t actions = 60;      ///< The length of the workload. Run time grows quadratically with it.
+        /// Fails a random sample of one in this many calls. Must be at least 1; higher values trade coverage for speed.
+        std::uint64_t calls_every = 1;
+        std::size_t value_bytes_max = 3000; ///< The maximum size of a value in bytes. Most values are much smaller.
     };
 
+    /// Creates a tester. Each run uses a fresh MemoryWorld.
     explicit StoreFaultTester(const Options& options) : options_(options) {}
 
-    // How a call fails.
+    /// A way in which a call can fail.
     struct FailureMode {
-        const char* name;
-        int os_code;
-        bool for_ever;
-        std::uint64_t bytes_done; // bytes that a failing write still writes
+        const char* name;         ///< The description used in reports.
+        int os_code;              ///< The `errno` value.
+        bool for_ever;            ///< Whether later calls of the same kind fail too.
+        std::uint64_t bytes_done; ///< The number of bytes that a failing write still writes.
     };
+    /// The failure modes that run() tries: transient and permanent `EIO` and `ENOSPC`.
     static constexpr FailureMode failure_modes[] = {{"once with EIO", EIO, false, 0},
                                                     {"for ever with EIO", EIO, true, 0},
                                                     {"once with ENOSPC", ENOSPC, false, 100},
                                                     {"for ever with ENOSPC", ENOSPC, true, ~std::uint64_t{0}}};
 
-    // Lets every call of every kind fail in every way. Returns an empty string if the promises hold, otherwise a
-    // sentence.
+    /// Fails each file system call of the workload in each of the failure modes, one per run.
+    ///
+    /// @return An empty string on success; otherwise the first violation and the fault that caused it.
     std::string run() {
         std::uint64_t draws = 0;
         for (std::size_t kind = 0; kind < call_kind_count; ++kind)
@@ -61,9 +69,14 @@ public:
         return {};
     }
 
+    /// Returns the number of faults that have been triggered.
     std::uint64_t faults() const noexcept { return faults_; }
-    std::uint64_t refusals() const noexcept { return refusals_; } // runs in which the store became read-only
+    /// Returns how many times the store became read-only.
+    std::uint64_t refusals() const noexcept { return refusals_; }
 
+    /// Runs the workload once with the given fault, whose `kind` must be set.
+    ///
+    /// @return An empty string on success; otherwise a description of the violation.
     std::string run(const kvilt::Fault& fault) {
         MemoryWorld world({.seed = options_.seed, .file_bytes_max = 4_MiB});
         world.inject(fault);
@@ -75,7 +88,9 @@ public:
         return run(world, fault, [](std::uint64_t) {}, clear_fault);
     }
 
-    // Fills the device again and again; after each failure there is space again.
+    /// Runs the workload while repeatedly filling the disk, and frees space after each failure.
+    ///
+    /// @return An empty string on success; otherwise a description of the violation.
     std::string run_out_of_space() {
         MemoryWorld world({.seed = options_.seed, .file_bytes_max = 4_MiB});
         const auto before = [&](std::uint64_t action) {
@@ -92,7 +107,7 @@ public:
 private:
     using Harness = StoreHarness<Store>;
 
-    // Calls `before(action)` before each action; `clear_fault()` ends the cause of the failures.
+    // Calls `before(action)` before each action. `clear_fault()` removes the cause of the failures.
     template <class Before, class Mend>
     std::string run(MemoryWorld& world, const kvilt::Fault& fault, Before before, Mend clear_fault) {
         Harness harness({.store = options_.store, .seed = options_.seed, .value_bytes_max = options_.value_bytes_max},
@@ -145,7 +160,7 @@ private:
         return fault_hit_ ? harness.recover() : violation;
     }
 
-    // Checks what a crash at this moment would leave.
+    // Checks the states that a crash could leave right now.
     std::string check_crash_states(const Harness& harness, const MemoryWorld& world) {
         std::string violation = check_crash_state(harness, world.kill(), false);
         if (violation.empty())
@@ -188,8 +203,8 @@ private:
         return harness.check_durable(world, harness.history().content(), "what was resumed");
     }
 
-    // Writes to every shard, but not to the keys of the failed batch. If one shard's log still contained its part of
-    // that batch, a recovery could now take the batch for complete.
+    // Writes to every shard, avoiding the keys of the failed batch. If a shard's log still held its part of that batch,
+    // recovery could now mistake the batch for complete.
     std::string write_to_each_shard(Harness& harness, const Batch& failed) const {
         std::set<std::string, std::less<>> spared;
         failed.for_each([&](const LogRecord& record) { spared.emplace(record.key()); });
@@ -202,7 +217,7 @@ private:
         return {};
     }
 
-    // Checks that writes are refused with the reason. Each shard refuses its own writes.
+    // Checks that writes are rejected with an error that names the cause. Each shard becomes read-only independently.
     std::string check_refusal(Harness& harness, const kvilt::Fault& fault) const {
         for (const std::string& key : harness.workload().keys()) {
             const auto put = harness.attempt({.kind = Action::Kind::write, .batch = harness.workload().put(key)});

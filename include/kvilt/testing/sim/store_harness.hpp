@@ -1,5 +1,4 @@
-// Drives a store together with a model of what it must contain.
-// docs/design/testing.md
+// Drives a store alongside a model of its expected contents. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>
@@ -12,6 +11,7 @@
 #include <string>
 #include <utility>
 
+/// @cond
 namespace kvilt::sim {
 
 // Functions that return a string return the violation, or an empty string.
@@ -50,7 +50,7 @@ public:
     Store& store() noexcept { return *store_; }
     bool is_open() const noexcept { return store_.has_value(); }
 
-    // Background work up to the last close.
+    // The background work done up to the last close.
     struct Work {
         std::uint64_t flushes = 0;
         std::uint64_t compactions = 0;
@@ -82,8 +82,8 @@ public:
         return {};
     }
 
-    // Drops the store without closing it and opens it again in the same environment, as after the death of the process.
-    // The model then takes over what the store contains.
+    // Simulates a process crash by dropping the store without closing it and reopening it in the same environment. The
+    // model then adopts the recovered contents.
     std::string recover() {
         snapshot_.reset();
         store_.reset();
@@ -104,8 +104,7 @@ public:
         return history_.check(found, all ? history_.acknowledged() : history_.durable(), history_.begun(), commits);
     }
 
-    // After a failed write the running store must show all of it or nothing. The model takes over which of the two it
-    // is.
+    // Checks that a failed write is either fully visible or not visible at all, and updates the model to match.
     std::string settle_failed_write() {
         if (history_.begun() == history_.acknowledged()) return check_content();
         Content found;
@@ -260,12 +259,12 @@ private:
     static constexpr const char* directory = "store";
     static constexpr std::uint64_t later_values = 1'000'000'000; // greater than any value number of a run
 
-    // Each node has one engine, and so one history of commits.
+    // Each node has its own engine, and therefore its own commit history.
     CommitHistory::ShardOf engine_of() const {
         return [this](Bytes key) { return std::size_t{map_.owner(map_.shard_of(key)).number}; };
     }
 
-    // Reads so often without a write that the store may merge tables to speed up reads.
+    // Issues enough reads without a write to let the store start a read-triggered compaction.
     std::string read_repeatedly() {
         for (int times = 0; times < 3; ++times) {
             if (std::string violation = check_content(); !violation.empty()) return violation;
@@ -274,7 +273,7 @@ private:
         return {};
     }
 
-    // store.erase_range() erases few keys one by one; a batch writes a range tombstone in any case.
+    // store.erase_range() deletes small ranges key by key, whereas a batch always writes a range tombstone.
     static Result<void> erase_range(Store& store, const Batch& batch, bool synced) {
         Range range;
         batch.for_each([&](const LogRecord& record) {
@@ -351,3 +350,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

@@ -1,5 +1,5 @@
-// Runs the membership protocol of many simulated nodes, over links that lose and delay packets.
-// docs/design/testing.md
+// Runs the SWIM membership protocol on many simulated nodes, over links that drop and delay packets. See
+// docs/design/testing.md.
 #pragma once
 
 #include <kvilt/detail/ring/gossip/swim.hpp>
@@ -12,18 +12,19 @@
 #include <utility>
 #include <vector>
 
+/// @cond
 namespace kvilt::sim {
 
 struct SwimNodesOptions {
     cluster::SwimOptions protocol{};
     std::uint64_t seed = 1;
-    std::function<void(NodeId at, const cluster::PeerChange&)> on_change{}; // a node has learned something
-    // Sees each packet when it arrives, and may change it. Returns false if the packet is to be dropped.
+    std::function<void(NodeId at, const cluster::PeerChange&)> on_change{}; // called when a node's view changes
+    // Inspects and may modify each packet on arrival. Returns false to drop the packet.
     std::function<bool(NodeId at, std::string& packet)> tamper{};
 };
 
-// A node that crashes remembers only which other nodes there are: when it restarts it joins through them. For one
-// thread. The network must outlive this object, and this object the events that it adds.
+// A crashed node remembers only the list of its peers, and rejoins through them when it restarts. The network must
+// outlive this object, which in turn must outlive the events that it schedules. Not thread-safe.
 class SwimNodes {
 public:
     struct Sent {
@@ -36,7 +37,7 @@ public:
     SwimNodes(const SwimNodes&) = delete; // events refer to it
     SwimNodes& operator=(const SwimNodes&) = delete;
 
-    // Without contacts it knows all nodes from the start.
+    // If `contacts` is empty, the node knows all other nodes from the start.
     void start(NodeId self, std::vector<NodeId> contacts = {}) {
         if (contacts.empty())
             for (std::uint32_t node = 0; node < nodes_.size(); ++node) contacts.push_back(NodeId{node});
@@ -47,7 +48,7 @@ public:
     void start_all() {
         for (std::uint32_t node = 0; node < nodes_.size(); ++node) start(NodeId{node});
     }
-    // No node does anything from now on, so that the queue becomes empty.
+    // Stops all nodes so that the event queue can drain.
     void stop() noexcept { stopped_ = true; }
 
     // Calls act(protocol, now_us, output) at a node that is running, and sends the packets.
@@ -127,7 +128,7 @@ private:
                 node);
     }
 
-    // Keeps an earlier timer: a call of tick() when nothing is due does no harm.
+    // Leaves an earlier timer in place, since calling tick() when nothing is due is harmless.
     void wake_at(std::uint64_t time_us, NodeId self, Node& node) {
         if (node.timer.number != 0 && node.timer.time_us <= time_us) return;
         links_.queue().cancel(node.timer);
@@ -137,8 +138,9 @@ private:
     Network& links_;
     SwimNodesOptions options_;
     std::deque<Node> nodes_;
-    cluster::SwimOutput output_{}; // of the call that runs
+    cluster::SwimOutput output_{}; // the output of the current call
     bool stopped_ = false;
 };
 
 } // namespace kvilt::sim
+/// @endcond

@@ -1,5 +1,5 @@
-// A random workload for a store: every kind of call, on few keys, so that the calls affect each other.
-// docs/design/testing.md
+// A random workload that exercises every kind of store operation. It uses few keys so that operations interact. See
+// docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/commit_history.hpp>
@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+/// @cond
 namespace kvilt::sim {
 
 struct Action {
@@ -34,16 +35,16 @@ constexpr const char* name_of(Action::Kind kind) noexcept {
     return names[static_cast<std::size_t>(kind)];
 }
 
-// The nth action depends only on the seed and n. No value is written twice; CommitHistory explains what batches
-// contain.
+// The nth action depends only on the seed and n. No value is written twice, and batches meet the requirements of
+// CommitHistory.
 class Workload {
 public:
     struct Options {
         std::uint64_t seed = 1;
         std::size_t keys = 48;
-        std::size_t value_bytes_max = 3000; // most are far smaller
+        std::size_t value_bytes_max = 3000; // most values are much smaller
         bool syncs = true;                  // also use {.sync = true}
-        bool erases_ranges = false;         // then all keys may be erased
+        bool erases_ranges = false;         // range deletions can remove any key
         std::uint64_t values_before = 0;    // number of values written by earlier workloads on the same store
     };
 
@@ -115,13 +116,13 @@ private:
         to.put(key, value);
     }
 
-    // Mostly a few keys, sometimes half of them or all from one on.
+    // Usually deletes a few keys, but sometimes half of them or an unbounded range.
     void erase_range(Batch& to, std::uint64_t draw) {
         const int letters = draw % 8 == 0 ? 13 : 1 + static_cast<int>(draw % 4);
         const std::string first = keys_[draw / 8 % keys_.size()];
         const std::string last = draw % 64 == 1 ? "" : std::string(1, static_cast<char>(first[0] + letters));
         to.add({.key = first, .cell = {.kind = Kind::range_tombstone, .value = last}});
-        // Over several shards, a new value in each shows whether the batch is there.
+        // With multiple shards, a new value in each shard reveals whether its part of the batch was applied.
         std::map<std::size_t, std::string> one_of_each;
         for (std::size_t n = 0; n < keys_.size(); n += 2) one_of_each.emplace(shard_of_(keys_[n]), keys_[n]);
         if (one_of_each.size() > 1)
@@ -148,3 +149,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

@@ -1,5 +1,4 @@
-// Creates random changes of a ring's members, as steps of a schedule of faults.
-// docs/design/testing.md
+// Generates random membership changes for a ring's fault schedule. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/core/duration.hpp>
@@ -11,22 +10,25 @@
 
 namespace kvilt::sim {
 
+/// Configures the membership changes that churn() generates.
 struct ChurnOptions {
-    std::uint64_t seed = 1;
-    std::size_t nodes = 3; // at the beginning
-    Duration duration = 200ms;
-    std::size_t changes = 3;
-    std::size_t joins_max = 2;
-    std::int64_t capacity_max = 3;
-    // In addition to `changes`:
-    std::size_t replacements = 0;
-    std::size_t moves = 0;
-    std::size_t splits = 0; // only if the partition policy can split shards
-    std::uint64_t keys = 1; // of the clients
+    std::uint64_t seed = 1;        ///< Determines the changes.
+    std::size_t nodes = 3;         ///< The initial number of nodes.
+    Duration duration = 200ms;     ///< The period within which the changes start. Must be positive.
+    std::size_t changes = 3;       ///< The total number of joins, leaves, removals and capacity changes.
+    std::size_t joins_max = 2;     ///< The maximum number of joins among `changes`.
+    std::int64_t capacity_max = 3; ///< The maximum capacity that a node is given. Must be at least 1.
+    std::size_t replacements = 0;  ///< The number of node replacements, in addition to `changes`.
+    std::size_t moves = 0;         ///< The number of shard moves, in addition to `changes`.
+    /// The number of shard splits, in addition to `changes`. The partition policy must support splitting.
+    std::size_t splits = 0;
+    std::uint64_t keys = 1; ///< The number of client keys to choose from for moves and splits; see ClientOptions::keys.
 };
 
-// The changes in the order of their times. One of them at least is a join, if there are any. A simulation leaves out a
-// change that is impossible when its time comes, such as the leave of a node that has not joined yet.
+/// Returns random membership changes, sorted by start time, to add to RingOptions::faults.
+///
+/// At least one of them is a join, unless `changes` or `joins_max` is 0. The simulation skips any change that is
+/// impossible when it falls due, such as the departure of a node that has not joined yet.
 inline Faults churn(const ChurnOptions& options) {
     DeterministicRandom random(mix(options.seed, 0x6368));
     Faults changes;

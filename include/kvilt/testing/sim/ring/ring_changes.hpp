@@ -1,5 +1,4 @@
-// Changes the members of a simulated ring while everything else happens.
-// docs/design/testing.md
+// Applies membership changes to a simulated ring, concurrently with clients and faults. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/sim/ring/ring_operator.hpp>
@@ -10,10 +9,11 @@
 #include <memory>
 #include <utility>
 
+/// @cond
 namespace kvilt::sim {
 
-// An operator that makes one change after the other. Each step runs on some member of the ring; if that crashes or gets
-// no answers, another one continues. Only for rings whose members can change.
+// An operator that applies membership changes one at a time. Each step runs on one of the nodes, and another node takes
+// over if that node crashes or times out. Requires a ring with dynamic membership.
 template <class Ring>
 class RingChanges {
 public:
@@ -21,13 +21,12 @@ public:
     using Node = typename State::Node;
     using MemberChange = cluster::MemberChange;
 
-    // Calls start(Node&) to start a new node, and rebuild(Node&) to start one with an empty disk that has been
-    // replaced.
+    // Calls start(Node&) to start a new node, and rebuild(Node&) to start a replaced node with an empty disk.
     RingChanges(State& state, RingOperator<Ring>& others, std::function<void(Node&)> start,
                 std::function<void(Node&)> rebuild)
         : state_(state), operator_(others), start_(std::move(start)), rebuild_(std::move(rebuild)) {}
 
-    // Begins the change, unless it is impossible at present.
+    // Starts the change, unless it is currently impossible.
     void begin(const Fault& step) {
         const NodeSpec spec{.capacity = static_cast<double>(std::max<std::int64_t>(1, step.amount))};
         if (step.kind == Fault::Kind::join) {
@@ -59,8 +58,8 @@ public:
                  .spec = {.directory = "another"}});
     }
 
-    // Begins to give each key as many replicas as the type of the ring says. The new ones belong to nodes that have
-    // never been there.
+    // Starts changing the replication factor to that of the ring's type. The new replicas are initially assigned to
+    // nodes that have never existed.
     void begin_to_change_copies() {
         const NodeId fresh{static_cast<std::uint32_t>(state_.nodes.size())};
         for (std::size_t added = state_.new_copies(); added != 0; --added) state_.retire(state_.add_node(), true);
@@ -68,7 +67,7 @@ public:
     }
     bool has_begun_all() const noexcept { return changes_.empty(); } // all nodes know what will move
 
-    // Call it when there are no more faults, and no more events. Returns an error if a change did not end.
+    // Call this once all faults have ended and the event queue is empty. Returns an error if a change did not complete.
     Result<void> finish() {
         if (!settled_ || scheduled_) return failure(Errc::unknown, "change members", "the changes did not end");
         for (Node& node : state_.nodes)
@@ -92,7 +91,7 @@ private:
         request({.kind = MemberChange::Kind::move, .node = to, .moves = {{shard, from, to}}});
     }
 
-    // Without a dead node nothing else can go on, so its removal comes first.
+    // A dead node blocks all other changes, so its removal goes first.
     void request(const MemberChange& change) {
         if (change.kind == MemberChange::Kind::remove || change.kind == MemberChange::Kind::replace)
             changes_.push_front(change);
@@ -110,14 +109,14 @@ private:
             const bool receives = receive_shards();
             deliver_hints_of_leaving();
             if (settled_) return;
-            // Each step is a fence, which interrupts what others do. Usually they are left in peace.
+            // Each step raises a fence, which interrupts transfers in progress, so usually wait for them to finish.
             if (receives && state_.random.below(20) != 0) return schedule(pause_us);
             if (state_.must_rebuild() && state_.random.below(4) != 0) return schedule(retry_delay_us);
             change_members();
         });
     }
 
-    // Does the next step at one of the members.
+    // Runs the next step on one of the nodes.
     void change_members() {
         Node* const via = any_member();
         if (via == nullptr || !operator_.take_turn()) return schedule(retry_delay_us);
@@ -143,8 +142,8 @@ private:
         retire_gone();
     }
 
-    // The ring would have too few nodes: then a node that was to be removed starts again. Or a node that was to be
-    // replaced had already given all its shards away: then it must be removed.
+    // Handles a rejected change. If a removal would leave too few nodes, the node is restarted instead. If a node to be
+    // replaced has already handed over all of its shards, it is removed instead.
     void refuse(const MemberChange& change) {
         forget(change);
         if (change.kind == MemberChange::Kind::replace)
@@ -187,7 +186,7 @@ private:
         }
     }
 
-    // Stops the nodes that are gone. A dead one counts as a lost replica until now.
+    // Stops the nodes that are no longer members. Until this point, a dead node counts as a lost replica.
     void retire_gone() {
         for (std::uint32_t number = 0; number < table_.members.size(); ++number) {
             if (table_.members[number].state != cluster::MemberState::gone) continue;
@@ -204,7 +203,7 @@ private:
 
     // ---- shards that move
 
-    // Every node that lacks data of its shards fetches them. Returns whether there is such a node.
+    // Makes every node fetch the shard data that it is missing. Returns whether any node was missing data.
     bool receive_shards() {
         bool receives = false;
         receiving_.resize(state_.nodes.size());
@@ -240,11 +239,12 @@ private:
     RingOperator<Ring>& operator_;
     std::function<void(Node&)> start_;
     std::function<void(Node&)> rebuild_;
-    std::deque<MemberChange> changes_{}; // to be made
-    cluster::MemberTable table_{};       // that the last successful step has left
+    std::deque<MemberChange> changes_{}; // pending changes
+    cluster::MemberTable table_{};       // the result of the last successful step
     std::vector<bool> receiving_{};
     bool scheduled_ = false;
     bool settled_ = true;
 };
 
 } // namespace kvilt::sim
+/// @endcond

@@ -1,5 +1,4 @@
-// Clients of a simulated ring. They record their operations and the results.
-// docs/design/testing.md
+// The clients of a simulated ring, which record their operations and results. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/core/duration.hpp>
@@ -15,26 +14,30 @@
 
 namespace kvilt::sim {
 
-// Operation number `number` of a client. Its content depends only on the seed and these two fields, so that other
-// operations can be removed.
+/// Identifies one client operation in a simulation. The operation depends only on the seed and these two fields, so
+/// shrinking can remove other operations without changing it.
 struct ClientStep {
-    std::uint32_t client = 0;
-    std::uint32_t number = 0;
+    std::uint32_t client = 0; ///< The client, counting from 0.
+    std::uint32_t number = 0; ///< The position in the client's sequence of operations, counting from 0.
 };
 
+/// Configures the client workload of a RingSimulation. Operations that are neither writes nor erases are reads.
 struct ClientOptions {
-    std::uint32_t clients = 4;
-    std::uint32_t operations = 10; // operations of each client
-    std::uint32_t keys = 1;
-    Duration think_time_max = 1ms;
-    std::uint64_t write_percent = 45;
-    std::uint64_t erase_percent = 10;
-    std::uint64_t context_percent = 80;   // share of writes that pass a context, if they have one
-    std::size_t value_bytes = 0;          // minimum size of a value
-    Duration ttl_max = 0s;                // half of the values expire after at most this time; 0: none does
-    std::uint64_t every_site_percent = 0; // share of operations that ask every site, in a ring with several
+    std::uint32_t clients = 4;          ///< The number of concurrent clients.
+    std::uint32_t operations = 10;      ///< The number of operations per client.
+    std::uint32_t keys = 1;             ///< The number of distinct keys, at least 1. Fewer keys cause more conflicts.
+    Duration think_time_max = 1ms;      ///< The maximum pause between a client's operations. Must be positive.
+    std::uint64_t write_percent = 45;   ///< The percentage of operations that are writes.
+    std::uint64_t erase_percent = 10;   ///< The percentage of operations that are erases.
+    std::uint64_t context_percent = 80; ///< The percentage of writes and erases that pass the last read's context.
+    std::size_t value_bytes = 0;        ///< The minimum size of a value in bytes.
+    /// If positive, half of the written values get a random TTL of up to this length. Requires a conflict policy with
+    /// TTL support.
+    Duration ttl_max = 0s;
+    std::uint64_t every_site_percent = 0; ///< In a multi-site ring, the percentage of operations that use all sites.
 };
 
+/// Returns all operations of the workload, as a starting point for RingOptions::steps.
 inline std::vector<ClientStep> steps_of(const ClientOptions& options) {
     std::vector<ClientStep> steps;
     for (std::uint32_t number = 0; number < options.operations; ++number)
@@ -42,16 +45,18 @@ inline std::vector<ClientStep> steps_of(const ClientOptions& options) {
     return steps;
 }
 
+/// The histories of several keys in a store that keeps siblings, indexed by key.
 using SiblingHistories = std::map<std::string, SiblingOperations, std::less<>>;
 
-// Converts a history for the checkers of single values.
+/// Drops the sibling information from a history, so that the register checkers can verify it.
 inline Operations registers_of(const SiblingOperations& operations) {
     Operations registers;
     for (const SiblingOperation& each : operations) registers.push_back(each.operation);
     return registers;
 }
 
-// An operation of a client while it runs.
+/// @cond
+// A client operation in progress.
 struct ClientCall {
     std::uint32_t client = 0;
     std::uint64_t next = 0; // index of the client's next step
@@ -69,8 +74,8 @@ struct LastRead {
     ValueIds values{};
 };
 
-// Each client runs one operation after the other, with at least a microsecond between them, and picks a random node as
-// the coordinator of each. For one thread. The nodes must outlive this object, and it must outlive their operations.
+// Each client runs its operations sequentially, at least a microsecond apart, and picks a random coordinator for each.
+// The nodes must outlive this object, which in turn must outlive their operations. Not thread-safe.
 template <class Ring>
 class RingClients {
 public:
@@ -98,7 +103,7 @@ public:
 
     static std::string key_of(std::uint64_t number) { return "key-" + std::to_string(number); }
 
-    // Reads a key in addition to the steps, to find the final value. All sites are equal then.
+    // Issues an extra read to find the final value of a key. All sites have converged by then.
     void read(const std::string& key, Node& via) {
         auto call = std::make_shared<Call>();
         call->client = options_.clients;
@@ -201,7 +206,8 @@ private:
         finish(call, Operation::Outcome::ok, read);
     }
 
-    // If the store says that nothing was written, we believe it. So the checkers notice if the value shows up later.
+    // Trusts the store when it reports that nothing was written, so the checkers will notice if the value appears
+    // later.
     void finish_write(const Shared& call, typename Ring::Write* write) {
         if (write == nullptr) return finish(call, Operation::Outcome::unknown, write);
         if (write->cell()) call->result.operation.version = version_of(*write->cell());
@@ -255,5 +261,6 @@ private:
     std::uint64_t failed_ = 0;
     std::map<Errc, std::uint64_t> errors_{};
 };
+/// @endcond
 
 } // namespace kvilt::sim

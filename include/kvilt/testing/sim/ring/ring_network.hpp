@@ -1,6 +1,5 @@
-// The network of a simulated ring. It carries the messages of real nodes and delays, loses, duplicates or cuts them off
-// as a NetworkModel decides.
-// docs/design/testing.md
+// The network of a simulated ring. It carries the nodes' real messages, and delays, drops or duplicates them as a
+// NetworkModel dictates. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/env/network.hpp>
@@ -13,9 +12,10 @@
 #include <utility>
 #include <vector>
 
+/// @cond
 namespace kvilt::sim {
 
-// A node that serves requests and receives the replies to its own.
+// A node that serves requests and also receives the replies to its own requests.
 class RingEndpoint : public Endpoint {
 public:
     virtual void receive_reply(const Message& reply) = 0;
@@ -24,12 +24,12 @@ protected:
     ~RingEndpoint() = default;
 };
 
-// It does not know which nodes are up or reachable. An update arrives at most once, as env/network.hpp requires; all
-// other messages may arrive twice. For one thread. The queue, the model and the endpoints must outlive the events that
-// it adds, and so must this object.
+// Reports every node as reachable. An update is delivered at most once, as env/network.hpp requires; any other message
+// may arrive twice. The queue, the model, the endpoints and this object must outlive the events that it schedules. Not
+// thread-safe.
 class RingNetwork final : public kvilt::Network {
 public:
-    // What happens to a request or reply when it is sent. Used by tests that inject faults.
+    // The action that a fault injection hook chooses for a message as it is sent.
     enum class Fate : std::uint8_t {
         send,
         drop,
@@ -111,3 +111,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

@@ -1,6 +1,5 @@
-// One node of a simulated ring: a real cluster member, a disk that may lose unsynced data, and a clock that may be
-// wrong.
-// docs/design/testing.md
+// One node of a simulated ring: the production node code, on a disk that can lose unsynced data and with a clock that
+// can be skewed. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/core/duration.hpp>
@@ -20,25 +19,28 @@
 
 namespace kvilt::sim {
 
-// The options that a ring is opened with.
+/// The options that a simulated ring is opened with.
 template <class Ring>
 struct RingSetting {
-    engine::OptionsOf<typename Ring::P> engine{};
-    typename Ring::Partition::Options partition{};
-    typename Ring::Replication::Options replication{};
-    typename Ring::Conflict::Options conflict{};
+    engine::OptionsOf<typename Ring::P> engine{};      ///< The options of each node's storage engine.
+    typename Ring::Partition::Options partition{};     ///< The options of the partition policy.
+    typename Ring::Replication::Options replication{}; ///< The options of the replication policy.
+    typename Ring::Conflict::Options conflict{};       ///< The options of the conflict policy.
 };
 
-// Makes some reads wait until the node's next device sync begins, or for a limited time. They are then served before
-// the data being synced is durable, and power may be lost at that moment.
+/// Makes reads race with syncs in a RingSimulation.
+///
+/// A selected read is held until the node starts its next sync, so that it is served while the data is visible but not
+/// yet durable. The node may then lose power before the sync completes.
 struct ReadsDuringSync {
-    unsigned reads_percent = 0;
-    Duration wait_max = 3ms;
-    unsigned power_lost_percent = 0; // share of the syncs during which a read was served
-    unsigned unsynced_kept_percent = 30;
+    unsigned reads_percent = 0;          ///< The percentage of reads that are held. 0 disables the feature.
+    Duration wait_max = 3ms;             ///< The longest that a read is held if no sync starts.
+    unsigned power_lost_percent = 0;     ///< The chance, in percent, of a power loss after held reads are served.
+    unsigned unsynced_kept_percent = 30; ///< The percentage of unsynced changes that survive that power loss.
 };
 
-// For one thread. Everything that the context refers to must outlive the node.
+/// @cond
+// Everything that the context refers to must outlive the node. Not thread-safe.
 template <class Ring>
 class RingNode final : public RingEndpoint {
 public:
@@ -48,7 +50,7 @@ public:
 
     struct Context {
         const RingSetting<Ring>& setting;
-        const typename Ring::Placement& placement; // that the node begins with
+        const typename Ring::Placement& placement; // the initial placement
         RingNetwork& network;
         typename Ring::StampClock* shared_clock;
         std::uint64_t seed;
@@ -74,8 +76,8 @@ public:
 
     // ---- start, restart and crash
 
-    // Starts with an empty disk. Set `is_complete` for a node of a new ring, which has all its data from the start.
-    // `placement` is what an operator tells the node; null: that of a new ring.
+    // Starts the node with an empty disk. `is_complete` is true in a new ring, where there is no data to rebuild.
+    // `placement` is the placement that the operator supplies, or null for the initial one.
     Result<void> begin(bool is_complete, const typename Ring::Placement* placement = nullptr) {
         placement_ = placement == nullptr ? context_.placement : *placement;
         world_ = std::make_unique<MemoryWorld>(
@@ -86,16 +88,16 @@ public:
         knows_fences_ = false;
         return {};
     }
-    // For a node with an empty disk. From now on it takes part in changes of the ring's members, although it serves
-    // nothing else before its rebuild is complete: otherwise a table that only some nodes have would block the rebuild.
+    // Lets a node with an empty disk take part in membership changes, although it serves nothing else until its rebuild
+    // is complete. Otherwise, a member table that only some nodes have adopted would block the rebuild.
     Result<void> enter_fence_epoch(std::uint64_t fence_epoch) {
         KVILT_TRY(member_->enter_fence_epoch(fence_epoch));
         knows_fences_ = true;
         return {};
     }
 
-    // Restarts with the existing disk. The node serves requests if its data is complete. Errc::corruption: the disk is
-    // damaged.
+    // Restarts the node with its existing disk. It serves requests if its data is complete. Returns Errc::corruption if
+    // the disk is damaged.
     Result<void> restart() {
         knows_fences_ = false;
         placement_ = context_.placement; // a node remembers only what is on its disk
@@ -112,13 +114,13 @@ public:
         return {};
     }
 
-    // Simulates a power loss. The node's own operations get no answer, and its disk keeps what was synced and some of
-    // the rest.
+    // Simulates a power loss. The operations that the node coordinates get no response, and its disk keeps the synced
+    // data plus the changes that `choice` selects.
     void crash(const CrashChoice& choice) { end(world_->crash(choice)); }
 
-    // Flips a bit in a byte that was there when the node last started. Such a byte is durable and cannot be taken for a
-    // torn tail, so the damage must be detected. Returns false if there is no such byte. Crash the node afterwards: the
-    // running engine may have read the byte before.
+    // Flips a bit in a byte that was already on disk when the node last started. Such a byte is durable and cannot be
+    // mistaken for a torn tail, so the corruption must be detected. Returns false if there is no such byte. Crash the
+    // node afterwards, because the running engine may already have read the byte.
     Result<bool> flip(DeterministicRandom& random) {
         KVILT_TRY_ASSIGN(names, world_->files().list("node"));
         std::vector<std::pair<std::string, std::uint64_t>> files;
@@ -145,7 +147,7 @@ public:
         operations_.launch(std::move(operation), timeouts, std::move(done));
     }
 
-    // Ends concurrent reads and wrong failure detection.
+    // Stops holding reads for syncs and makes failure detection accurate again.
     void stop_faults() {
         context_.reads_during_sync = {};
         detector_.stop_faults();
@@ -185,7 +187,7 @@ private:
         context_.power_lost(self_);
     }
 
-    // A device sync for a request begins: readers can see the data, though it is not durable yet.
+    // Called when a request starts a sync. At this point, readers can see data that is not yet durable.
     void on_device_sync() {
         if (!syncing_request_ || waiting_.empty()) return;
         syncing_request_ = false;
@@ -198,7 +200,7 @@ private:
         context_.network.links().crash(self_); // messages that it sends from now on are lost
     }
 
-    // The process ends. The next one will start with `world`.
+    // Ends the node's process. The next process starts with `world`.
     void end(std::unique_ptr<MemoryWorld> world) {
         serving_ = false;
         waiting_.clear();
@@ -226,8 +228,8 @@ private:
         return fresh ? record_files() : Result<void>{};
     }
 
-    // Remembers the files without their trailing zeros. Their content is followed by a synced frame, at the latest when
-    // the node is complete.
+    // Records the contents of the files, minus trailing zeros. By the time the node is complete, a synced frame follows
+    // the recorded bytes.
     Result<void> record_files() {
         files_at_start_.clear();
         KVILT_TRY_ASSIGN(names, world_->files().list("node"));
@@ -250,11 +252,12 @@ private:
     std::unique_ptr<MemoryWorld> after_power_loss_{}; // the environment after a power loss during a request
     std::unique_ptr<Member> member_{};                // uses world_
     bool serving_ = false;
-    bool knows_fences_ = false;    // only of interest while it does not serve
+    bool knows_fences_ = false;    // relevant only while the node is not serving
     bool syncing_request_ = false; // serving a request that may sync
     std::vector<std::shared_ptr<OwnedMessage>> waiting_{};
     std::map<std::string, std::string> files_at_start_{}; // content of its files when the node last started
     RunningOperations operations_;                        // they refer to member_
 };
+/// @endcond
 
 } // namespace kvilt::sim

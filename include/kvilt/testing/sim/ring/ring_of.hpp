@@ -1,5 +1,4 @@
-// Gives the type of a store's ring, for simulations.
-// docs/design/testing.md
+// Maps a store type to the ring type that the simulator runs. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/ring.hpp>
@@ -18,7 +17,8 @@ struct RingOf<Store<MemTable, Log, Table, Partition, Replication, Conflict>> {
 };
 } // namespace detail
 
-// The type argument for RingSimulation<> and RingTester<>. They run the same node code as the store.
+/// The ring of the replicated store type `S`, for use as the template argument of RingSimulation and RingTester. The
+/// simulation then runs the same node code as the store.
 template <class S>
 using RingOf = typename detail::RingOf<S>::type;
 

@@ -9,9 +9,10 @@
 #include <memory>
 #include <utility>
 
+/// @cond
 namespace kvilt::sim {
 
-// Runs one rebuild or purge at a time. Each runs on a node, which may crash before it ends.
+// Runs one rebuild or purge at a time. Each runs on a node, which may crash before it finishes.
 template <class Ring>
 class RingOperator {
 public:
@@ -24,7 +25,7 @@ public:
     static constexpr std::uint64_t retry_delay_us = 5'000;
 
     bool is_busy() const noexcept { return busy_; }
-    // Returns false if something else runs. Call end_turn() afterwards.
+    // Returns false if another operation is running. After a successful call, the caller must call end_turn().
     bool take_turn() noexcept { return !std::exchange(busy_, true); }
     void end_turn() noexcept { busy_ = false; }
 
@@ -32,7 +33,8 @@ public:
 
     // ---- rebuilds
 
-    // Rebuilds a node that has begun with an empty disk: one at a time, and only if all nodes with intact disks are up.
+    // Rebuilds a node that started with an empty disk. Rebuilds run one at a time, and only while all nodes with intact
+    // disks are up.
     void rebuild(Node& node, std::uint64_t delay_us = 0) {
         links().after(node.self(), delay_us, [this, &node] {
             for (Node& other : state_.nodes)
@@ -46,7 +48,7 @@ public:
         });
     }
 
-    // ---- maintenance, also while there are faults
+    // ---- maintenance, which also runs during faults
 
     void schedule_maintenance() {
         state_.queue.after(1 + state_.random.below(2 * to_us(state_.options.maintenance_interval)), [this] {
@@ -66,7 +68,7 @@ public:
         });
     }
 
-    // With `certain` it is a violation if the operation fails.
+    // If `certain` is true, a failure counts as a violation.
     void deliver_hints(Node& from, Node& to, bool certain) {
         using DeliverHints = typename Ring::DeliverHints;
         from.launch(std::unique_ptr<DeliverHints>(new DeliverHints(from.member().deliver_hints_to(to.self()))),
@@ -98,7 +100,7 @@ public:
 private:
     static constexpr std::uint64_t expire_us = 50'000;
 
-    // As cluster::Rebuild does it.
+    // Mirrors the behavior of cluster::Rebuild.
     void undo_moves_of(Node& node) {
         using ChangeMembers = typename Ring::ChangeMembers;
         const NodeSpec spec = node.placement().members().members[node.self().number].spec;
@@ -125,7 +127,7 @@ private:
                     });
     }
 
-    // The members of the ring may have changed since the node began with its empty disk.
+    // The membership may have changed since the node started with its empty disk.
     void begin_with_latest(Node& node) {
         const typename Ring::Placement& latest = state_.latest_placement();
         if (latest.placement_version() > node.placement().placement_version()) {
@@ -164,7 +166,7 @@ private:
         state_.require_success(node.finish_rebuild(), "completing a rebuild");
     }
 
-    // After a failure it is tried again later, unless the node has crashed.
+    // Schedules a retry if the operation failed, unless the node has crashed.
     bool succeeded(Node& node, const cluster::Operation* operation) {
         if (operation != nullptr && operation->result()) return true;
         busy_ = false;
@@ -199,3 +201,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

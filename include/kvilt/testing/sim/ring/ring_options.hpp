@@ -1,5 +1,4 @@
-// Options of a simulated ring and its faults.
-// docs/design/testing.md
+// The options and event counters of a simulated ring. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/core/duration.hpp>
@@ -13,66 +12,78 @@
 
 namespace kvilt::sim {
 
-// How a node that has lost its data is rebuilt.
+/// Selects how the simulation brings back a node that has lost its data.
 enum class Rebuild : std::uint8_t {
-    fenced, // the others start a new fence epoch, then the node copies its data from them, then it serves requests
-    none,   // an error on purpose: the node serves requests at once
+    fenced, ///< The other nodes start a new fence epoch, and the node copies its data from them before serving.
+    none,   ///< The node serves requests immediately. This is deliberately unsafe, to test the checkers.
 };
 
+/// @cond
 template <class Ring>
 struct RingState;
+/// @endcond
 
+/// Configures one run of a RingSimulation. Equal options produce identical runs.
 template <class Ring>
 struct RingOptions {
-    std::uint64_t seed = 1;
-    RingSetting<Ring> setting{};
-    ClientOptions clients{};
+    std::uint64_t seed = 1;      ///< Seeds all random choices in the run.
+    RingSetting<Ring> setting{}; ///< The options that the ring is opened with.
+    ClientOptions clients{};     ///< The client workload.
+    /// The behavior of every link. By default, 20% of messages get a tail delay.
     LinkOptions link{.tail_ppm = 200'000};
-    Duration skew_max = 0s;        // constant error of each node's clock, in either direction
-    Duration clock_reset_max = 0s; // each restart sets the node's clock to a new error of at most this size
-    Faults faults{};
-    // Interval of heartbeats between all nodes, evaluated by `detector`; 0: nodes know who is down.
+    Duration skew_max = 0s;        ///< The maximum constant skew of each node's wall clock, in either direction.
+    Duration clock_reset_max = 0s; ///< If positive, each restart gives the node a new clock skew of at most this size.
+    Faults faults{};               ///< The fault schedule; see ring_faults(), Nemesis and churn().
+    /// The interval between the heartbeats that each node sends to all others. If 0, no heartbeats are sent and failure
+    /// detection is perfect.
     Duration heartbeat_interval = 0s;
-    cluster::PhiOptions detector{};
-    std::optional<cluster::SwimOptions> gossip{}; // instead of heartbeats: nodes learn from one another who is down
-    // Average time between two repairs, hint deliveries or purges; 0: none before the end.
+    cluster::PhiOptions detector{}; ///< Configures the phi accrual failure detector that evaluates heartbeats.
+    std::optional<cluster::SwimOptions> gossip{}; ///< If set, nodes detect failures by SWIM gossip instead.
+    /// The average time between maintenance operations: repairs, hint deliveries and tombstone purges. If 0, no
+    /// maintenance runs until RingSimulation::heal().
     Duration maintenance_interval = 0s;
-    bool purges = true;
-    // Replicas of each key before this program opened the ring; 0: as many as now. Only for rings that can be opened
-    // with another number.
+    bool purges = true; ///< Whether maintenance includes tombstone purges.
+    /// If non-zero, the ring starts with this replication factor and switches to the factor of `Ring` during the run.
+    /// Applies only to rings that support changing their replication factor.
     std::size_t previous_replication_factor = 0;
-    std::size_t joins_max = 0;           // more nodes do not join, whatever `faults` says
-    std::size_t moves_max = 3;           // shards that move between nodes at the same time, if the members change
-    unsigned unsynced_kept_percent = 30; // share of the unsynced changes that survive a crash
-    std::size_t bit_flips =
-        0; // number of flipped bits, each while all nodes are up, and at least `bit_flip_interval` apart
-    Duration bit_flip_interval = 40ms;
-    Rebuild rebuild = Rebuild::fenced;
-    // The only site whose disks are lost. All of them may be lost at once, and then nothing is promised to its clients.
+    std::size_t joins_max = 0; ///< The maximum number of nodes that can join. Further joins in `faults` are skipped.
+    std::size_t moves_max = 3; ///< The maximum number of shards that move concurrently during a membership change.
+    unsigned unsynced_kept_percent = 30; ///< The percentage of unsynced changes that survive a crash.
+    /// The number of attempts to corrupt a node's disk by flipping a bit. An attempt is skipped unless all nodes are
+    /// up.
+    std::size_t bit_flips = 0;
+    Duration bit_flip_interval = 40ms; ///< The time between two bit flips.
+    Rebuild rebuild = Rebuild::fenced; ///< How a node that has lost its data is brought back.
+    /// If set, only disks at this site are lost. The site may then lose all of its disks at once, so no guarantees are
+    /// checked for its clients.
     std::optional<std::size_t> lost_site{};
-    ReadsDuringSync reads_during_sync{};
+    ReadsDuringSync reads_during_sync{}; ///< Makes some reads race with a sync, to expose dirty reads.
+    /// An optional hook that can modify, drop, duplicate or falsely acknowledge each message as it is sent. kvilt's own
+    /// tests use it to inject protocol bugs.
     RingNetwork::Tamper tamper{};
-    // Is called before each step of a change of members. For tests that inject faults.
+    /// An optional hook that runs before each step of a membership change, so that a test can inject faults at that
+    /// point.
     std::function<void(RingState<Ring>&)> before_member_step{};
-    std::optional<std::vector<ClientStep>> steps{}; // operations to run; not set: all
+    /// If set, only these client operations run. RingTester::shrunk() uses this to minimize a failure.
+    std::optional<std::vector<ClientStep>> steps{};
 };
 
-// Counts of events.
+/// Counts the events in one run of a RingSimulation.
 struct RingCounts {
-    std::uint64_t crashes = 0;
-    std::uint64_t bit_flips = 0;
-    std::uint64_t damages = 0; // damaged disks that were detected
-    std::uint64_t rebuilds = 0;
-    std::uint64_t hints_delivered = 0;
-    std::uint64_t repaired = 0; // repaired cells
-    std::uint64_t purges = 0;
-    std::uint64_t purged_keys = 0;
-    std::uint64_t joins = 0;
-    std::uint64_t leaves = 0;
-    std::uint64_t removals = 0; // of dead nodes
-    std::uint64_t replacements = 0;
-    std::uint64_t splits = 0; // of shards
-    std::uint64_t moved_shards = 0;
+    std::uint64_t crashes = 0;         ///< Node crashes, including lost disks and power losses.
+    std::uint64_t bit_flips = 0;       ///< Bits flipped on disk.
+    std::uint64_t damages = 0;         ///< Corrupted disks that were detected.
+    std::uint64_t rebuilds = 0;        ///< Rebuilds of a node from its peers.
+    std::uint64_t hints_delivered = 0; ///< Hints delivered by hinted handoff.
+    std::uint64_t repaired = 0;        ///< Cells repaired by anti-entropy.
+    std::uint64_t purges = 0;          ///< Tombstone purges.
+    std::uint64_t purged_keys = 0;     ///< Tombstones that the purges removed.
+    std::uint64_t joins = 0;           ///< Nodes that joined the ring.
+    std::uint64_t leaves = 0;          ///< Nodes that left the ring gracefully.
+    std::uint64_t removals = 0;        ///< Dead nodes that were removed from the ring.
+    std::uint64_t replacements = 0;    ///< Nodes that were replaced.
+    std::uint64_t splits = 0;          ///< Shards that were split.
+    std::uint64_t moved_shards = 0;    ///< Shards that moved between nodes.
 };
 
 } // namespace kvilt::sim

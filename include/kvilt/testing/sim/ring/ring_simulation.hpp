@@ -1,5 +1,5 @@
-// Simulates a whole ring in virtual time: its nodes, faults and maintenance, and the healing at the end.
-// docs/design/testing.md
+// Simulates a whole ring in virtual time, including its faults, maintenance and final healing. See
+// docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/sim/nemesis.hpp>
@@ -15,14 +15,24 @@
 
 namespace kvilt::sim {
 
-// Each object runs once. For one thread.
+/// A deterministic simulation of a replicated ring under faults.
+///
+/// The nodes run the same code as a real ring, on simulated disks, clocks and network links. Call run() and then
+/// heal(), or pass the simulation to RingChecker::check(), which calls both and verifies the result. A simulation runs
+/// only once and is not thread-safe.
+///
+/// @tparam Ring The ring to simulate; use `RingOf<Store>`.
 template <class Ring>
 class RingSimulation {
 public:
+    /// A simulated node, with its disk, clock and failure detector.
     using Node = RingNode<Ring>;
+    /// The production node code that runs inside each simulated node.
     using Member = cluster::Member<Ring>;
+    /// The simulated clients.
     using Clients = RingClients<Ring>;
 
+    /// Sets up the simulation. The nodes do not start until run() is called.
     explicit RingSimulation(const RingOptions<Ring>& options)
         : state_(options, [this](Node& node) { lose_power(node); }),
           clients_(options.clients, options.seed, state_.queue, state_.nodes),
@@ -31,10 +41,13 @@ public:
           clocks_off_us_(state_.model.nodes()) {}
     ~RingSimulation() {
         for (Node& node : state_.nodes)
-            if (node.is_running()) node.crash(CrashChoice::everything()); // ends operations that use members
+            if (node.is_running()) node.crash(CrashChoice::everything()); // ends the operations that refer to the node
     }
 
-    // Runs until all faults and clients are done. Returns an unexpected failure, or an empty string.
+    /// Starts the nodes, and runs until the clients have finished and the fault schedule is complete.
+    ///
+    /// @return An empty string, or a description of an operation that failed unexpectedly. Consistency is checked
+    ///     separately, by RingChecker.
     const std::string& run() {
         const RingOptions<Ring>& options = state_.options;
         for (Node& node : state_.nodes) {
@@ -62,7 +75,12 @@ public:
         return state_.violation;
     }
 
-    // Ends all faults and starts all nodes. Then each node delivers its hints, and every two nodes repair once.
+    /// Ends all faults and lets the ring converge. Call this after run().
+    ///
+    /// Restarts the nodes that are down, completes membership changes, delivers all hints and runs anti-entropy between
+    /// every pair of nodes. Finally, it reads every key through every node and adds those reads to the histories.
+    ///
+    /// @return An empty string, or a description of an operation that failed unexpectedly.
     const std::string& heal() {
         if (!state_.violation.empty()) return state_.violation;
         NetworkModel& model = state_.model;
@@ -78,7 +96,7 @@ public:
         run_until_idle();
         if constexpr (Ring::has_member_table)
             state_.require_success(changes_.finish(), "changing members without faults");
-        for (const bool certain : {false, true}) // the first refusal may tell a node about a fence
+        for (const bool certain : {false, true}) // the first rejection may be how a node learns of a fence
             each_pair([&](Node& from, Node& to) {
                 operator_.deliver_hints(from, to, certain);
                 run_until_idle();
@@ -97,16 +115,28 @@ public:
         return state_.violation;
     }
 
+    /// Returns all nodes, indexed by node number and including retired ones.
     std::deque<Node>& nodes() noexcept { return state_.nodes; }
+    /// Returns the latest assignment of shards to nodes that any running node knows.
     const typename Ring::Placement& placement() const { return state_.latest_placement(); }
+    /// Returns whether `node` has left the ring or died permanently.
     bool is_retired(const Node& node) const { return state_.is_retired(node); }
+    /// Returns the clients. Their `histories()` holds the operations on each key, and `answered()`, `unknown()` and
+    /// `failed()` count the outcomes.
     const Clients& clients() const noexcept { return clients_; }
+    /// Returns the fault schedule.
     const Faults& faults() const noexcept { return state_.options.faults; }
+    /// Returns the options that the simulation was created with.
     const RingOptions<Ring>& options() const noexcept { return state_.options; }
+    /// Returns the simulated network. Its `delivered()` counts messages, and `hash().value()` is a fingerprint of the
+    /// run for checking determinism.
     RingNetwork& network() noexcept { return state_.network; }
+    /// Returns the event queue, which holds the virtual time.
     EventQueue& queue() noexcept { return state_.queue; }
 
+    /// The type that counts() returns.
     using Counts = RingCounts;
+    /// Returns the counts of crashes, repairs and other events so far.
     const Counts& counts() const noexcept { return state_.counts; }
 
 private:
@@ -155,7 +185,7 @@ private:
         return CrashChoice::seeded(state_.random.next(), state_.options.unsynced_kept_percent);
     }
 
-    // Power was lost during a request; it comes back soon.
+    // Handles a power loss during a request. Power returns shortly afterwards.
     void lose_power(Node& node) {
         ++state_.counts.crashes;
         state_.queue.after(1 + state_.random.below(RingOperator<Ring>::retry_delay_us), [this, &node] {
@@ -163,7 +193,7 @@ private:
         });
     }
 
-    // Damages one disk, and only while all other nodes are complete.
+    // Corrupts one disk, but only while every node has all of its data.
     void flip_a_bit(Node& node) {
         for (Node& other : state_.nodes)
             if (operator_.is_busy() || (!other.is_serving() && !state_.is_retired(other)) || state_.is_lost(other))
@@ -210,8 +240,8 @@ private:
         operator_.rebuild(node);
     }
 
-    // As when a program opens the ring that wants another number of replicas: no client uses the ring before all nodes
-    // know their number. Then shards move while everything else happens.
+    // Simulates reopening the ring with a different replication factor. Clients wait until every node knows the new
+    // factor; shards then move concurrently with the rest of the simulation.
     void change_copies() {
         changes_.begin_to_change_copies();
         while (state_.violation.empty() && !changes_.has_begun_all() && state_.queue.run_one()) {
@@ -219,7 +249,7 @@ private:
         state_.placement.adopt(state_.latest_placement().members());
     }
 
-    // A new node, which knows nothing of the ring but its first members.
+    // Starts a new node, which knows only the ring's initial members.
     void join(Node& node) {
         state_.network.links().restart(node.self());
         set_first_clock(node);
@@ -288,7 +318,7 @@ private:
     RingOperator<Ring> operator_{state_};
     Clients clients_;
     RingChanges<Ring> changes_;
-    std::vector<std::int64_t> clocks_off_us_; // error set at the last restart
+    std::vector<std::int64_t> clocks_off_us_; // the skew set at the last restart
     std::size_t steps_left_ = 0;
     std::optional<SwimNodes> gossip_{};
 };

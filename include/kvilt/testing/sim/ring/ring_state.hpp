@@ -1,5 +1,5 @@
-// What the parts of a simulated ring share: its nodes, their network, and what has happened so far.
-// docs/design/testing.md
+// The state that all parts of a ring simulation share: the nodes, the network and the event counts. See
+// docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/sim/ring/ring_options.hpp>
@@ -12,9 +12,10 @@
 #include <utility>
 #include <vector>
 
+/// @cond
 namespace kvilt::sim {
 
-// Not movable: nodes and events refer to it. For one thread.
+// Not movable, because nodes and events refer to it. Not thread-safe.
 template <class Ring>
 struct RingState {
     using Node = RingNode<Ring>;
@@ -35,7 +36,7 @@ struct RingState {
     RingState(const RingState&) = delete;
     RingState& operator=(const RingState&) = delete;
 
-    // The node gets the next number, and a disk when it begins.
+    // Adds a node with the next free number. It gets a disk when it starts.
     Node& add_node() {
         const NodeId added{static_cast<std::uint32_t>(nodes.size())};
         lost.push_back(false);
@@ -46,7 +47,7 @@ struct RingState {
                                           [this](NodeId of) { power_lost(nodes[of.number]); }});
     }
 
-    // Replicas that each key gets in addition to those that it had before this program opened the ring.
+    // The number of replicas by which the replication factor grows during this run.
     std::size_t new_copies() const noexcept {
         return Ring::Replication::replication_factor -
                std::min(Ring::Replication::replication_factor, placement.copies());
@@ -61,8 +62,8 @@ struct RingState {
         return others;
     }
 
-    // Whether the data of another disk can be lost without losing an acknowledged write. A whole site may be lost, if
-    // the options name it.
+    // Whether this node's disk can be lost without losing an acknowledged write. RingOptions::lost_site allows a whole
+    // site to be lost.
     bool can_lose_disk_of(const Node& node) const {
         const std::vector<NodeId> others = lost_besides(node);
         if constexpr (sites_of<typename Ring::Replication> > 1)
@@ -76,7 +77,7 @@ struct RingState {
 
     // ---- rings whose members change
 
-    // Nobody starts the node again. With `is_lost` it still counts as a lost replica.
+    // Stops a node permanently. If `is_lost` is true, it still counts as a lost replica.
     void retire(const Node& node, bool is_lost) {
         retired[node.self().number] = true;
         set_lost(node, is_lost);
@@ -86,7 +87,7 @@ struct RingState {
         set_lost(node, false);
     }
     bool is_retired(const Node& node) const { return retired[node.self().number]; }
-    // Whether the node has no data to offer, and may never have.
+    // Whether the node has lost its disk or is retired, and so has no data to serve.
     bool is_out(const Node& node) const { return is_lost(node) || is_retired(node); }
 
     // Whether a node with an empty disk waits for its data.
@@ -118,12 +119,12 @@ struct RingState {
     std::function<void(Node&)> power_lost;
     DeterministicRandom random;
     EventQueue queue{};
-    typename Ring::Placement placement; // at the beginning
+    typename Ring::Placement placement; // the initial placement
     NetworkModel model;
     RingNetwork network;
     std::optional<StampClock> stamp_clock{}; // if all nodes share one
     std::vector<bool> lost{};                // nodes whose disk is lost and not rebuilt yet
-    std::vector<bool> retired{};             // nodes that have left, or are dead: nobody starts them again
+    std::vector<bool> retired{};             // nodes that have left or died and are never restarted
     std::deque<Node> nodes{};
     RingCounts counts{};
     std::string violation{}; // the first unexpected failure
@@ -131,3 +132,4 @@ struct RingState {
 };
 
 } // namespace kvilt::sim
+/// @endcond

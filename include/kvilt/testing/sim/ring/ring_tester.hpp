@@ -1,6 +1,4 @@
-// Simulates many rings, one for each seed. Counts how many break a promise, and finds the few faults that are needed
-// for it.
-// docs/design/testing.md
+// Runs one ring simulation per seed, counts guarantee violations and minimizes failures. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/sim/ring/ring_verdict.hpp>
@@ -13,29 +11,30 @@
 
 namespace kvilt::sim {
 
-// Totals of a run.
+/// The totals over all simulations of one RingTester::run().
 struct RingTally {
-    std::uint64_t runs = 0;
-    std::uint64_t broken = 0; // runs that broke the tested promise
-    std::uint64_t undecided = 0;
-    std::uint64_t first_broken = 0; // seed of the first broken run
-    std::uint64_t answered = 0;
-    std::uint64_t unknown = 0;
-    std::uint64_t failed = 0;
-    std::uint64_t delivered = 0; // messages
-    std::uint64_t crashes = 0;
-    std::uint64_t rebuilds = 0;
-    std::uint64_t damages = 0;
-    std::uint64_t hints_delivered = 0;
-    std::uint64_t repaired = 0;
-    std::uint64_t purged_keys = 0;
-    std::uint64_t joins = 0;
-    std::uint64_t leaves = 0;
-    std::uint64_t removals = 0;
-    std::uint64_t replacements = 0;
-    std::uint64_t splits = 0;
-    std::uint64_t moved_shards = 0;
+    std::uint64_t runs = 0;            ///< Simulations that ran.
+    std::uint64_t broken = 0;          ///< Simulations that violated the tested guarantee.
+    std::uint64_t undecided = 0;       ///< Simulations in which a linearizability check ran out of budget.
+    std::uint64_t first_broken = 0;    ///< The seed of the first violation. Valid only if `broken` is non-zero.
+    std::uint64_t answered = 0;        ///< Client operations that succeeded.
+    std::uint64_t unknown = 0;         ///< Client operations whose outcome is unknown.
+    std::uint64_t failed = 0;          ///< Client operations that failed without taking effect.
+    std::uint64_t delivered = 0;       ///< Messages that were delivered.
+    std::uint64_t crashes = 0;         ///< Node crashes, including lost disks and power losses.
+    std::uint64_t rebuilds = 0;        ///< Rebuilds of a node from its peers.
+    std::uint64_t damages = 0;         ///< Corrupted disks that were detected.
+    std::uint64_t hints_delivered = 0; ///< Hints delivered by hinted handoff.
+    std::uint64_t repaired = 0;        ///< Cells repaired by anti-entropy.
+    std::uint64_t purged_keys = 0;     ///< Tombstones that were purged.
+    std::uint64_t joins = 0;           ///< Nodes that joined a ring.
+    std::uint64_t leaves = 0;          ///< Nodes that left a ring gracefully.
+    std::uint64_t removals = 0;        ///< Dead nodes that were removed from a ring.
+    std::uint64_t replacements = 0;    ///< Nodes that were replaced.
+    std::uint64_t splits = 0;          ///< Shards that were split.
+    std::uint64_t moved_shards = 0;    ///< Shards that moved between nodes.
 
+    /// Formats the totals as a one-line summary.
     std::string text() const {
         return std::to_string(broken) + " of " + std::to_string(runs) + " rings break the promise; " +
                std::to_string(answered) + " operations answered, " + std::to_string(unknown) + " unknown, " +
@@ -46,6 +45,7 @@ struct RingTally {
                changes();
     }
 
+    /// Formats the membership counters as a suffix for text(), or returns an empty string if membership never changed.
     std::string changes() const {
         if (joins + leaves + removals + replacements + splits == 0) return {};
         return ", " + std::to_string(joins) + " joins, " + std::to_string(leaves) + " leaves, " +
@@ -54,7 +54,10 @@ struct RingTally {
     }
 };
 
-// A schedule with all kinds of faults, but no more than a ring can survive without breaking its promises.
+/// Returns a standard fault schedule for a ring of `nodes` nodes.
+///
+/// The schedule has up to 10 faults of any kind within 200 ms. At most two nodes are down at the same time, and at most
+/// `lost_disks` disks are lost.
 inline Faults ring_faults(std::uint64_t seed, std::size_t nodes, std::size_t lost_disks) {
     return Nemesis({.seed = seed,
                     .nodes = nodes,
@@ -67,17 +70,25 @@ inline Faults ring_faults(std::uint64_t seed, std::size_t nodes, std::size_t los
         .schedule();
 }
 
+/// Tests a consistency guarantee by running one RingSimulation per seed, and shrinks failures to a minimal example.
+///
+/// @tparam Ring The ring to simulate; use `RingOf<Store>`.
 template <class Ring>
 class RingTester {
 public:
+    /// The options of one simulation.
     using Options = RingOptions<Ring>;
+    /// A function that builds the options for a seed. It must be deterministic.
     using Make = std::function<Options(std::uint64_t seed)>;
-    // Returns what is broken, or an empty string if the verdict contains nothing that this run tests.
+    /// A function that picks the guarantees under test from a verdict. It returns the violation, or an empty string if
+    /// the run passes.
     using Promise = std::function<std::string(const RingVerdict&)>;
 
+    /// Creates a tester that configures each run with `make` and judges it with `promise`.
     RingTester(Make make, Promise promise) : make_(std::move(make)), promise_(std::move(promise)) {}
 
-    // With `stops`, stops after the first seed that breaks the promise.
+    /// Simulates `seeds` consecutive seeds, starting at `first_seed`, and returns the totals. If `stops` is true,
+    /// testing ends at the first violation.
     RingTally run(std::uint64_t first_seed, std::uint64_t seeds, bool stops) {
         RingTally tally;
         for (std::uint64_t seed = first_seed; seed < first_seed + seeds; ++seed) {
@@ -108,7 +119,9 @@ public:
         return tally;
     }
 
-    // Reduces a failing seed to the faults and operations that are necessary for the failure, and describes it.
+    /// Shrinks the run of a failing seed to the faults and client operations that are needed to reproduce the failure.
+    ///
+    /// @return A report with the remaining faults, the number of remaining operations and the violation.
     std::string shrunk(std::uint64_t seed) {
         Options options = make_(seed);
         if (!options.steps) options.steps = steps_of(options.clients);

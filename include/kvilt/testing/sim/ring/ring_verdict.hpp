@@ -1,5 +1,4 @@
-// Checks a simulated ring after it has run and healed.
-// docs/design/testing.md
+// Verifies a simulated ring after it has run and healed. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/expiry.hpp>
@@ -16,7 +15,8 @@
 
 namespace kvilt::sim {
 
-// A node must have nothing of shards that have moved away, and all must know the same members.
+/// @cond
+// Checks that all nodes agree on the membership, and that none still holds hints or data for a shard that moved away.
 template <class Ring>
 std::string find_leftovers(RingSimulation<Ring>& simulation, const typename Ring::Placement& placement) {
     for (auto& node : simulation.nodes()) {
@@ -34,9 +34,12 @@ std::string find_leftovers(RingSimulation<Ring>& simulation, const typename Ring
     }
     return {};
 }
+/// @endcond
 
-// Checks that all replicas of each shard hold the same cells, and that the digests of every two nodes agree. Returns a
-// sentence, or an empty string.
+/// Checks that a healed ring has converged: all replicas of each shard hold the same cells, and all nodes agree on the
+/// digests of the shards that they share.
+///
+/// @return A description of the divergence, or an empty string.
 template <class Ring>
 std::string check_converged(RingSimulation<Ring>& simulation) {
     const typename Ring::Placement placement = simulation.placement();
@@ -74,7 +77,7 @@ std::string check_converged(RingSimulation<Ring>& simulation) {
     return violation;
 }
 
-// The siblings of a key at the end.
+/// Returns the siblings of `key` on its first replica. Call this after the ring has converged.
 template <class Ring>
 ValueIds final_values(RingSimulation<Ring>& simulation, const std::string& key) {
     ValueIds values;
@@ -87,21 +90,30 @@ ValueIds final_values(RingSimulation<Ring>& simulation, const std::string& key) 
     return values;
 }
 
-// The violations, one field for each promise; empty if the promise was kept.
+/// The result of RingChecker::check(), with one field per guarantee.
+///
+/// Each string describes the first violation of its guarantee, and is empty if the guarantee held or was not checked. A
+/// ring need not provide all of them, so test only the fields that your configuration promises.
 struct RingVerdict {
-    std::string failed{};   // a maintenance operation failed that must succeed
-    std::string diverged{}; // replicas differ after healing
-    std::string unlinearizable{};
-    std::string irregular{};
-    std::string resurrected{};
-    std::string lost{};
-    std::string false_siblings{}; // a read shows a value that an acknowledged write had replaced
-    bool undecided = false;
+    /// An operation that must succeed, such as a restart or a repair, failed. If this is set, nothing else was checked.
+    std::string failed{};
+    std::string diverged{};       ///< The replicas still differ after healing; see check_converged().
+    std::string unlinearizable{}; ///< A history is not linearizable; see LinearizabilityChecker.
+    std::string irregular{};      ///< A read missed an acknowledged write; see check_regular().
+    std::string resurrected{};    ///< A deleted value reappeared; see check_resurrection().
+    std::string lost{};           ///< An acknowledged write was lost; see check_lost_updates().
+    std::string false_siblings{}; ///< A read returned a sibling that an acknowledged write had replaced.
+    bool undecided = false;       ///< A linearizability check ran out of budget.
 };
 
+/// Runs a RingSimulation and applies the checkers that suit the ring's policies. Not thread-safe.
+///
+/// Rings with siblings are checked for lost updates, resurrections and false siblings. Other rings are checked for
+/// regularity and resurrections and, if they have a single site, for linearizability.
 template <class Ring>
 class RingChecker {
 public:
+    /// Runs and heals `simulation`, which must not have run yet, and checks its convergence and client histories.
     RingVerdict check(RingSimulation<Ring>& simulation) {
         RingVerdict verdict;
         verdict.failed = simulation.run();
@@ -136,7 +148,7 @@ private:
         note_first(verdict.resurrected, key, check_resurrection(operations));
     }
 
-    // Reads are regular at each site, and so are those that ask every site.
+    // Reads must be regular within each site, and so must reads that query every site.
     static void check_sites(const std::string& key, const Operations& operations, std::optional<std::size_t> lost_site,
                             RingVerdict& verdict) {
         for (std::uint32_t site = 0; site <= sites_of<typename Ring::Replication>; ++site) {

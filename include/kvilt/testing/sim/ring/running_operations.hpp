@@ -9,6 +9,7 @@
 #include <memory>
 #include <utility>
 
+/// @cond
 namespace kvilt::sim {
 
 struct OperationTimeouts {
@@ -16,7 +17,7 @@ struct OperationTimeouts {
     std::uint64_t expire_us = 60'000;
 };
 
-// Independent of the ring's type, so it is compiled once. For one thread. `links` must outlive this object.
+// Does not depend on the ring's type, so it is compiled only once. `links` must outlive this object. Not thread-safe.
 class RunningOperations {
 public:
     RunningOperations(NodeId node, Network& links) : node_(node), links_(links) {}
@@ -89,3 +90,4 @@ private:
 };
 
 } // namespace kvilt::sim
+/// @endcond

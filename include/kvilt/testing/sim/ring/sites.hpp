@@ -1,4 +1,4 @@
-// What a ring with several sites promises the clients of each site. docs/design/testing.md
+// Adapts the histories of a multi-site ring to the single-key checkers. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>
@@ -7,12 +7,13 @@
 
 namespace kvilt::sim {
 
-// The site of an operation that a majority of the replicas at every site must answer.
+/// The value of Operation::site for an operation that requires a quorum at every site.
 inline constexpr std::uint32_t every_site = ~std::uint32_t{0};
 
-// Returns the part of a history that the checkers of single keys can judge: the reads at this site, and all writes. A
-// read must see a write that was acknowledged before it only if both were at one site, or one of them at every site.
-// Any other write may take effect at any later time, as if it had no answer.
+/// Returns the history as the clients at `site` must see it: the reads at that site, plus all writes.
+///
+/// A read is guaranteed to see an earlier acknowledged write only if both ran at the same site or one of them ran at
+/// `every_site`. All other writes get the outcome `unknown`, since they may become visible at any later time.
 inline Operations seen_from(std::uint32_t site, Operations operations) {
     std::erase_if(operations,
                   [site](const Operation& operation) { return !operation.changes() && operation.site != site; });
