@@ -10,7 +10,7 @@ namespace kvilt {
 /// A Clock for tests. Thread-safe.
 class ManualClock final : public Clock {
 public:
-    /// Starts at monotonic time 0 and wall-clock time `start`, by default in November 2023.
+    /// Starts at monotonic time 0 and wall-clock time `start`, which defaults to a date in November 2023.
     explicit ManualClock(WallTime start = WallTime(1'700'000'000s)) noexcept : wall_offset_us_(to_us(start)) {}
 
     std::chrono::microseconds monotonic_time() const override { return from_us(now_us_); }

@@ -26,7 +26,7 @@ KVILT_DECL std::vector<std::string> keys_changed_by(const LogRecord& record, con
 
 KVILT_DECL void apply(Content& content, const LogRecord& record);
 
-// Describes the first difference between two contents; empty if they are equal.
+// Describes the first difference between the two maps, or returns an empty string if they are equal.
 KVILT_DECL std::string difference(const Content& wanted, const Content& found);
 
 // States are stored as fingerprints, so a value must never be written twice. A cross-shard batch counts as one commit
@@ -64,7 +64,7 @@ public:
     const CommitCounts& acknowledged() const noexcept { return acknowledged_; }
     const CommitCounts& durable() const noexcept { return durable_; }
 
-    // The content after all commits that have begun.
+    // The store's contents after all commits that have started.
     const Content& content() const noexcept { return content_; }
 
     // Checks that each shard of `found` matches its state after between `least` and `most` commits, and that no batch
@@ -89,7 +89,7 @@ private:
     static std::uint64_t fingerprint(Bytes key, Bytes value) noexcept { return mix(hash_key(key), hash_key(value)); }
     KVILT_DECL std::uint64_t fingerprint_of(Bytes key) const;
 
-    // Finds the most similar state of the history and describes the difference.
+    // Finds the closest state in the history and describes how `found` differs from it.
     KVILT_DECL std::string explain(const Content& found, std::size_t shard, std::size_t least, std::size_t most) const;
 
     KVILT_DECL static std::size_t distance_of(const Content& a, const Content& b);

@@ -52,7 +52,7 @@ public:
 private:
     using State = typename Model::State;
 
-    // A state on the current path. The candidates from `next` on have not been tried yet.
+    // A state on the current path. Candidates starting at `next` have not been tried yet.
     struct Frame {
         State state;
         std::size_t number;       // number of the state in required_

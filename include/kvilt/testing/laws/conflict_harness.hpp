@@ -170,7 +170,7 @@ private:
         return merge_into(replica, client);
     }
 
-    // Creates the model of a write from the cells that it was given.
+    // Builds the model of a write from the coordinator's cell and the client's context.
     Copy modelled(const Copy& present, const Copy& told, Kind kind, const Cell& left) const {
         Copy fresh{.owned = OwnedCell(left), .known = told.known, .there = true};
         if (C::needs_current_value) {
@@ -184,7 +184,7 @@ private:
     }
 
     void send(std::size_t to, const Copy& copy) {
-        // Zero, one or two copies.
+        // The network delivers zero, one or two copies.
         for (std::size_t times = random_.below(4); times > 1; --times) sent_.push_back({to, copy});
     }
 

@@ -19,7 +19,7 @@ namespace kvilt::laws {
 /// The expected contents of a store.
 using Entries = std::map<std::string, std::string, std::less<>>;
 
-/// Parameters of check_cursor().
+/// Configures check_cursor().
 struct CursorTest {
     std::uint64_t seed = 1;   ///< Seeds the random writes and moves.
     std::size_t cursors = 40; ///< The number of cursors to open, each over a random range.

@@ -73,7 +73,7 @@ public:
         return {};
     }
 
-    // Changes keys of a random range, wide or narrow. About `erased` percent of the changes are tombstones.
+    // Changes the keys in a range of random width. About `erased` percent of the changes are tombstones.
     void write(std::size_t times, std::size_t erased) {
         const std::size_t width = random_.one_in(2) ? keys_.size() : 1 + random_.below(keys_.size() / 8);
         const std::size_t first = random_.below(keys_.size() - width + 1);

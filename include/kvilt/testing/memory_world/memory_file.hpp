@@ -34,7 +34,7 @@ public:
     char* data() const noexcept override { return data_; }
     std::size_t bytes() const noexcept override { return bytes_; }
 
-    // will_write marks pages as dirty, as the write faults that it causes on a real system do.
+    // will_write marks pages dirty, because on a real system it triggers write faults.
     KVILT_DECL bool advise(Advice advice, std::size_t offset, std::size_t count) const noexcept override;
 
 private:

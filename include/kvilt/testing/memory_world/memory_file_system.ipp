@@ -75,7 +75,7 @@ KVILT_DECL Result<std::unique_ptr<DirectoryLock>> MemoryFileSystem::lock(const s
         if (mode == LockMode::exclusive && !node->names.contains("LOCK")) {
             auto file = std::make_shared<Node>();
             file->content = std::make_shared<Content>(disk_->file_bytes_max);
-            Tree::make_durable(*node, "LOCK", file); // as on a real system; crashes need not consider this file
+            Tree::make_durable(*node, "LOCK", file); // durable at once, so that crashes can ignore it
         }
         return std::make_unique<MemoryDirectoryLock>(disk_, node);
     });

@@ -169,7 +169,7 @@ public:
         return {};
     }
 
-    // Reads the whole content. A scan must agree with the gets.
+    // Reads the entire store, and checks that a scan agrees with point lookups.
     std::string read(const Store& store, Content& content) const {
         for (const std::string& key : workload_.keys()) {
             auto value = store.get(key);
@@ -237,7 +237,7 @@ public:
         return other.empty() ? "" : "the checkpoint has wrong content: " + other;
     }
 
-    // Writes single records by put and erase, and half of the batches by a transaction that first reads their keys.
+    // Single records use put() or erase(). Half of the batches use a transaction that first reads their keys.
     static Result<void> commit(Store& store, const Batch& batch, bool synced) {
         if constexpr (erases_ranges)
             if (batch.erases_ranges()) return erase_range(store, batch, synced);

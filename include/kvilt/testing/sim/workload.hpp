@@ -66,7 +66,7 @@ public:
         return action;
     }
 
-    // Creates a write. The same `draw` gives another batch each time.
+    // Creates a write. Values are unique, so repeating a `draw` still yields a different batch.
     Batch batch(std::uint64_t draw) {
         Batch made;
         if (draw % 5 == 0) {
@@ -101,7 +101,7 @@ private:
         return write;
     }
 
-    // Keys are "a0" to "z0" and so on. Keys with an even number are never erased, the others may be.
+    // Keys are "a0" to "z0" and so on. Keys with an even number are never erased; the others may be.
     static std::string key_of(std::size_t n) {
         return std::string(1, static_cast<char>('a' + n / 2 % 26)) + std::to_string(n / 52 * 2 + n % 2);
     }

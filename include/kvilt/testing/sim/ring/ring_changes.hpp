@@ -46,7 +46,7 @@ public:
         if (step.kind == Fault::Kind::move_shard) return move_shard_of(key, node.self());
         const bool other_is_dead = std::any_of(changes_.begin(), changes_.end(), [](const MemberChange& each) {
             return each.kind == MemberChange::Kind::remove || each.kind == MemberChange::Kind::replace;
-        }); // two dead members would prevent each other's removal
+        }); // two dead nodes would block each other's removal
         if (other_is_dead || state_.is_lost(node) || !state_.can_lose_disk_of(node)) return;
         ++state_.counts.crashes;
         state_.retire(node, true);

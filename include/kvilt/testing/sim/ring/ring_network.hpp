@@ -49,7 +49,7 @@ public:
     }
     bool reachable(NodeId, NodeId) const override { return true; }
 
-    // For a receiver that replies after the call.
+    // The sink for receivers that reply asynchronously.
     ReplySink& reply_sink() noexcept { return reply_sink_; }
 
     sim::Network& links() noexcept { return links_; }

@@ -243,7 +243,7 @@ private:
 
     NodeId self_;
     Context context_;
-    typename Ring::Placement placement_; // as this node knows it
+    typename Ring::Placement placement_; // this node's view of the placement
     NodeClock clock_;
     SimulatedFailureDetector detector_;
     DeterministicRandom random_;
@@ -256,7 +256,7 @@ private:
     bool syncing_request_ = false; // serving a request that may sync
     std::vector<std::shared_ptr<OwnedMessage>> waiting_{};
     std::map<std::string, std::string> files_at_start_{}; // content of its files when the node last started
-    RunningOperations operations_;                        // they refer to member_
+    RunningOperations operations_;                        // the operations refer to member_
 };
 /// @endcond
 

@@ -90,7 +90,7 @@ struct RingState {
     // Whether the node has lost its disk or is retired, and so has no data to serve.
     bool is_out(const Node& node) const { return is_lost(node) || is_retired(node); }
 
-    // Whether a node with an empty disk waits for its data.
+    // Whether any node with an empty disk is waiting to be rebuilt.
     bool must_rebuild() const {
         return std::any_of(nodes.begin(), nodes.end(),
                            [this](const Node& node) { return is_lost(node) && !is_retired(node); });
@@ -122,7 +122,7 @@ struct RingState {
     typename Ring::Placement placement; // the initial placement
     NetworkModel model;
     RingNetwork network;
-    std::optional<StampClock> stamp_clock{}; // if all nodes share one
+    std::optional<StampClock> stamp_clock{}; // set if all nodes share a clock
     std::vector<bool> lost{};                // nodes whose disk is lost and not rebuilt yet
     std::vector<bool> retired{};             // nodes that have left or died and are never restarted
     std::deque<Node> nodes{};

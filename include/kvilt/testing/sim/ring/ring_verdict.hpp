@@ -167,7 +167,7 @@ private:
         note_first(verdict.false_siblings, key, check_resurrection(replacing(operations)));
     }
 
-    // Adds to each write an erase of the values that it replaces.
+    // For each write, adds an erase of the values that the write replaces.
     static SiblingOperations replacing(SiblingOperations operations) {
         const std::size_t count = operations.size();
         for (std::size_t at = 0; at < count; ++at) {
