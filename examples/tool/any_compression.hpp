@@ -1,5 +1,5 @@
-// Reads tables of any compression whose library is there. A build that finds the header but not the library defines
-// KVILT_TOOL_WITHOUT_LZ4 or KVILT_TOOL_WITHOUT_ZSTD.
+// Decompresses SSTables with whichever compression libraries are installed. If the build finds a library's header but
+// not the library itself, it defines KVILT_TOOL_WITHOUT_LZ4 or KVILT_TOOL_WITHOUT_ZSTD.
 #pragma once
 
 #include <kvilt/table/compression.hpp>
@@ -18,7 +18,7 @@ using kvilt::compression::Kind;
 
 struct AnyCompression {
     static constexpr std::string_view name = "AnyCompression";
-    static constexpr Kind kind = Kind::none; // what it writes
+    static constexpr Kind kind = Kind::none; // new SSTables are written uncompressed
     static bool compress(kvilt::Bytes, std::string&) noexcept { return false; }
 
     static bool decompress(kvilt::Bytes, char*, std::size_t) noexcept { return false; }

@@ -1,4 +1,4 @@
-// Backups of a store, and the way back.
+// The commands that back up and restore a store.
 #include <kvilt/backup.hpp>
 
 #include "commands.hpp"
@@ -24,7 +24,7 @@ std::string time_of(const Backup& backup) {
     return text;
 }
 
-// Without links and `..`, so that a place within the store is recognized.
+// Resolves symbolic links and `..`, so that we can detect a path that is inside the store.
 std::string real_path(const std::string& path) {
     std::error_code error;
     const std::string real = std::filesystem::weakly_canonical(path, error).string();
@@ -34,7 +34,7 @@ std::string real_path(const std::string& path) {
 } // namespace
 
 Result<void> back_up(const std::string& directory, const std::string& backups, std::size_t keep) {
-    KVILT_TRY_ASSIGN(store, Store::open(real_path(directory))); // it stays locked until the backup is complete
+    KVILT_TRY_ASSIGN(store, Store::open(real_path(directory))); // holds the lock until the backup is complete
     KVILT_TRY(store->verify());
     kvilt::Backups all(real_path(backups));
     Progress progress;
@@ -76,7 +76,7 @@ Result<void> restore(const std::string& directory, const std::string& backups, s
     progress.end();
     const std::string done = "restored backup " + std::to_string(restored.number);
     const auto store = Store::open(directory);
-    if (!store && store.error() == Errc::incompatible) { // restore() has checked each file
+    if (!store && store.error() == Errc::incompatible) { // restore() has already verified every file
         std::cout << done << ", which only its program can open\n";
         return {};
     }

@@ -15,7 +15,7 @@ bool is_table(const Collection& collection) { return collection.kind == "table";
 
 namespace catalogue = kvilt::collections;
 
-// Also reads the list of kvilt 0.6.0, which is authoritative until its import is complete.
+// Also reads the catalogue of kvilt 0.6.0, which remains authoritative until it has been fully imported.
 kvilt::Result<std::vector<catalogue::CatalogueEntry>> entries_of(const Store& store) {
     std::vector<catalogue::CatalogueEntry> entries;
     const std::string key(kvilt::map_catalogue_key);
@@ -104,7 +104,7 @@ bool Collection::show_key(kvilt::Bytes bytes, std::string& to) const {
     bytes.remove_prefix(prefix.size());
     if (is_table(*this)) {
         if (bytes.size() < 2) return false;
-        bytes.remove_suffix(2); // how many bytes decide about the shard
+        bytes.remove_suffix(2); // the `placed` suffix
     } else if (is_bytes(key_type_.root())) {
         append_json_string(to, bytes);
         return true;
@@ -143,7 +143,7 @@ kvilt::Result<kvilt::Range> Collection::range_of(const std::string& text) const 
     if (!json) return refuse("must be written in JSON, and not as " + text);
     if (one_member) json = Json{.kind = Json::Kind::array, .items = {*json}};
     if (const auto refusal = JsonReader<KeyFormat>(bytes).read(*json, type)) return refuse(*refusal);
-    if (is_table(*this)) return kvilt::prefix(bytes); // two more bytes follow
+    if (is_table(*this)) return kvilt::prefix(bytes); // the `placed` suffix follows
     return kvilt::between(bytes, bytes);
 }
 

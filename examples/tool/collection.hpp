@@ -1,4 +1,4 @@
-// The maps and tables of a store, as its catalogue describes them, and their rows as JSON.
+// Reads the maps and tables from a store's catalogue, and converts their rows to and from JSON.
 // docs/formats/maps.md
 #pragma once
 
@@ -11,13 +11,13 @@ namespace tool {
 struct Json;
 
 struct IndexOfTable {
-    std::string members; // their shape
+    std::string members; // the schema of the indexed fields
     bool unique = false;
-    bool complete = false; // whether all rows have their entries
-    std::string prefix;    // with which the keys of all entries begin
+    bool complete = false; // true if every row has been indexed
+    std::string prefix;    // the key prefix of the index's entries
 };
 
-// What a row consists of on disk.
+// The key-value pairs that make up one row on disk.
 struct StoredRow {
     Pair row{};
     std::vector<Pair> entries{}; // one for each index
@@ -25,39 +25,41 @@ struct StoredRow {
 
 class Collection {
 public:
-    // Returns those of a store, sorted by name.
+    // Returns all collections in the store, sorted by name.
     static kvilt::Result<std::vector<Collection>> all_of(const Store& store);
 
-    // Errc::not_found: there is none with this name.
+    // Fails with Errc::not_found if no collection has this name.
     static kvilt::Result<Collection> find(const Store& store, const std::string& name);
 
     std::string name{};
     std::string kind{}; // "map" or "table"
-    std::string key{};  // the shapes of the types
+    std::string key{};  // `key` and `value` are schemas
     std::string value{};
-    std::vector<std::string> older_values{}; // rows may still have these
+    std::vector<std::string> older_values{}; // earlier schemas that some rows may still have
     std::vector<IndexOfTable> indexes{};
-    std::string prefix{}; // with which the keys of all rows begin
+    std::string prefix{}; // the key prefix of the rows
     bool is_migrating = false;
     bool has_other_fields = false; // rows may have fields that `value` lacks
 
-    // A row of a map is {"key":...,"value":...}, that of a table the struct. Errc::corruption: it is no such row.
+    // Formats a row as JSON: {"key":...,"value":...} for a map, or the struct itself for a table. Fails with
+    // Errc::corruption if the bytes are not a valid row.
     kvilt::Result<std::string> show(kvilt::Bytes stored_key, kvilt::Bytes stored_value) const;
 
-    // The way back. Errc::invalid_argument: it is no such row.
+    // The inverse of show(). Fails with Errc::invalid_argument if the JSON does not match the schema.
     kvilt::Result<StoredRow> read(const Json& row) const;
 
-    // Whether read() gives the bytes that the program writes: it does not know codecs of the user, whose keys and
-    // values may differ, nor what older rows are in the present type.
+    // Returns true if read() produces the same index entries as the application would. The tool cannot run custom
+    // codecs, and it cannot convert rows from an older schema.
     bool knows_indexes() const noexcept;
 
-    // The range that contains at most the row with this key. A key that is one string is written as it is, any other
-    // one as JSON, with an array for several members. Errc::invalid_argument: it is no key of this collection.
+    // Returns a range that contains only the row with this key, if there is one. A key that is a single string is given
+    // verbatim. Any other key is given as JSON, using an array if it has several fields. Fails with
+    // Errc::invalid_argument if the text is not a valid key for this collection.
     kvilt::Result<kvilt::Range> range_of(const std::string& text) const;
 
 private:
     struct Shape {
-        std::uint32_t schema; // with which values of this type begin
+        std::uint32_t schema; // the tag at the start of each value of this type
         kvilt::typed::SchemaTree type;
     };
 
@@ -65,7 +67,7 @@ private:
     bool show_value(kvilt::Bytes bytes, std::string& to) const;
 
     kvilt::typed::SchemaTree key_type_{};
-    std::vector<Shape> value_types_{}; // the present one first
+    std::vector<Shape> value_types_{}; // the current type comes first
 };
 
 } // namespace tool

@@ -18,7 +18,7 @@ using kvilt::Errc;
 using kvilt::Range;
 using kvilt::Result;
 
-// Calls visit(key, value) for each pair, until it returns false or an error.
+// Calls visit(key, value) for each entry, stopping if it returns false or an error.
 template <class Visit>
 Result<void> for_each(const Store& store, Range range, Visit visit) {
     const auto cursor = store.scan(std::move(range));
@@ -29,7 +29,7 @@ Result<void> for_each(const Store& store, Range range, Visit visit) {
     return cursor->status();
 }
 
-// The keys of the store itself, before and behind the rows.
+// Visits the store's raw keys, skipping the range that is reserved for maps and tables.
 template <class Visit>
 Result<void> for_each_own(const Store& store, const Visit& visit) {
     bool more = true;
@@ -71,7 +71,7 @@ std::unexpected<kvilt::Error> damaged_index(const Collection& table, const Index
                               "anew");
 }
 
-// Whether each index has an entry for this row.
+// Checks that every index has an entry for this row.
 Result<void> verify_entries(const Store& store, const Collection& table, const std::string& row) {
     const auto json = Json::parse(row);
     KVILT_TRY_ASSIGN(stored, table.read(json.value()));

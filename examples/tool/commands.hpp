@@ -1,4 +1,4 @@
-// What kvilt the tool can do. Each function prints its result.
+// The commands of the kvilt tool. Each function prints its own result.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -8,35 +8,35 @@
 
 namespace tool {
 
-// The name that stands for the keys of the store itself, which are in no map or table.
+// The collection name that selects the store's raw keys, which do not belong to any map or table.
 inline constexpr const char* own_keys = "-";
 
 kvilt::Result<void> info(const std::string& store);
 kvilt::Result<void> list(const std::string& store);
-// Errc::not_found: there is no such row.
+// Fails with Errc::not_found if the row does not exist.
 kvilt::Result<void> get(const std::string& store, const std::string& collection, const std::string& key);
 kvilt::Result<void> scan(const std::string& store, const std::string& collection, std::uint64_t rows_max);
 kvilt::Result<void> verify(const std::string& store);
 kvilt::Result<void> stats(const std::string& store);
-// Reads a row from each line of the standard input, as scan() prints it.
+// Reads one row per line from standard input, in the format that scan() prints.
 kvilt::Result<void> import_rows(const std::string& store, const std::string& collection);
-// Copies a store to an empty one. Each is a directory, or as in "etcd://HOST:PORT/PREFIX".
+// Copies a store into an empty store. Each is either a directory or a URL such as "etcd://HOST:PORT/PREFIX".
 kvilt::Result<void> copy(const std::string& from, const std::string& to);
-// Removes what was erased or overwritten.
+// Reclaims the space used by erased and overwritten data.
 kvilt::Result<void> compact(const std::string& store);
 struct SalvageChoices {
     std::string older_copy{};    // see kvilt::SalvageOptions
-    bool without_tables = false; // the composition of a store whose manifests are all lost
+    bool without_tables = false; // the policies to assume if every manifest has been lost
     bool without_log = false;
 };
-// Copies what is readable of a damaged store to a new directory, and prints what is lost.
+// Copies all readable data from a corrupt store to a new directory, and reports what was lost.
 kvilt::Result<void> salvage(const std::string& store, const std::string& to, const SalvageChoices& choices);
-// Measures a temporary store in this directory.
+// Benchmarks a temporary store in the given directory.
 kvilt::Result<void> bench(const std::string& directory, std::uint64_t rows, std::size_t value_bytes);
-// `backups` is a directory of backups, of which the newest `keep` stay; 0: all.
+// Adds a backup to the directory `backups` and keeps only the newest `keep` backups, or all of them if `keep` is 0.
 kvilt::Result<void> back_up(const std::string& store, const std::string& backups, std::size_t keep);
 kvilt::Result<void> list_backups(const std::string& backups, bool verified);
-// `store` must be empty or absent. 0 is the newest backup.
+// Restores backup `number`, or the newest backup if `number` is 0. `store` must be empty or not exist.
 kvilt::Result<void> restore(const std::string& store, const std::string& backups, std::uint64_t number);
 
 } // namespace tool

@@ -1,4 +1,4 @@
-// Copies a store to another one, each in a directory or on other machines.
+// The copy command. The source and the destination can each be a local directory or a remote server.
 #include <kvilt/copy.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/remote/options.hpp>
@@ -28,7 +28,7 @@ std::unexpected<kvilt::Error> refuse_copy(Errc code, std::string why) {
     return kvilt::failure(code, "copy", std::move(why));
 }
 
-// A store in a directory, with the calls that copy() makes.
+// Adapts a store in a local directory to the backend interface that copy() uses.
 class Directory {
     class Backend;
 
@@ -72,7 +72,8 @@ private:
         }
         Result<void> close() { return store_->close(); }
 
-        // A copy reads the rows of maps and tables too, so it never asks for the store's own keys alone.
+        // The key space argument is ignored, because a copy always reads all keys, including the rows of maps and
+        // tables.
         ScanCursor cursor(kvilt::Range range, kvilt::ReadAt<ReadPoint>, kvilt::KeySpace) const {
             return {store_->scan(std::move(range))};
         }
@@ -123,11 +124,11 @@ private:
 };
 
 struct Place {
-    std::string scheme{}; // empty: a directory
+    std::string scheme{}; // empty for a local directory
     std::vector<std::string> endpoints{};
     std::string prefix{};
 
-    // "etcd://10.0.0.1:2379,10.0.0.2:2379/shop/"
+    // Parses a directory path, or a URL such as "etcd://10.0.0.1:2379,10.0.0.2:2379/shop/".
     static Place parse(const std::string& text) {
         Place place;
         const std::size_t colon = text.find("://");
@@ -147,7 +148,7 @@ struct Place {
     }
 };
 
-// A command line can be read by other users of the machine.
+// Credentials come from the environment, because other users of the machine can see the command line.
 [[maybe_unused]] kvilt::remote::Credentials credentials() {
     const auto variable = [](const char* name) {
         const char* const text = std::getenv(name);
@@ -156,7 +157,7 @@ struct Place {
     return {.user = variable("KVILT_USER"), .password = variable("KVILT_PASSWORD")};
 }
 
-// With a log and sorted files. A program that wants something else makes the empty store itself.
+// Creates an LSM store with a WAL. To copy into a different kind of store, create the empty store beforehand.
 Result<void> create_if_absent(const std::string& directory) {
     using Empty = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
     KVILT_TRY_ASSIGN(there, kvilt::Environment::system().files->exists(directory));
@@ -165,7 +166,7 @@ Result<void> create_if_absent(const std::string& directory) {
     return store.close();
 }
 
-// Calls use(store) with the store at `text`, and closes it.
+// Opens the store named by `text`, calls use(store), and closes it.
 template <class Use>
 Result<void> with_store(const std::string& text, Access access, Use use) {
     const auto use_and_close = [&](auto store) -> Result<void> {

@@ -1,5 +1,5 @@
-// The engines of a store. A log is read in the same way whichever policy wrote it, and what has a
-// format on disk is taken from there. So it matters only whether the store has tables.
+// Implements tool::Store on top of the storage engine. All log policies share one file format, and the remaining
+// formats are taken from the manifest, so the only compile-time choice is whether the store has SSTables.
 #pragma once
 
 #include <kvilt/backup.hpp>
@@ -101,7 +101,7 @@ private:
         kvilt::cluster::MergedScan<P> scan_;
     };
 
-    std::unique_ptr<Engine> engine_{}; // or, if the store has shards,
+    std::unique_ptr<Engine> engine_{}; // a sharded store uses router_ instead
     std::unique_ptr<Router> router_{};
     std::vector<Engine*> engines_{};
 };

@@ -1,4 +1,4 @@
-// The bytes of keys and values that are given as JSON: what to_json.hpp shows, back.
+// Encodes keys and values that are given as JSON. This is the inverse of to_json.hpp.
 // docs/formats/typed.md
 #pragma once
 
@@ -17,12 +17,12 @@ namespace tool {
 using kvilt::typed::SchemaNode;
 using kvilt::typed::SchemaPart;
 
-// Whether it is stored as its bytes, if it is a whole key or value.
+// Returns true if the type is stored as raw bytes when it makes up the whole key or value.
 inline bool is_bytes(const SchemaPart& type) {
     return type.type->kind == SchemaNode::Kind::string || type.type->kind == SchemaNode::Kind::user;
 }
 
-// Appends the parts of a value.
+// Appends components in the encoding used for values.
 struct ValueFormat {
     static void number(std::string& to, const SchemaNode& type, std::uint64_t bits) {
         to.append(reinterpret_cast<const char*>(&bits), type.bytes_min);
@@ -33,7 +33,7 @@ struct ValueFormat {
     static void end(std::string&) {}
 };
 
-// The same of a key.
+// Appends components in the order-preserving encoding used for keys.
 struct KeyFormat {
     static void number(std::string& to, const SchemaNode& type, std::uint64_t bits) {
         const std::uint64_t sign = std::uint64_t{1} << (8 * type.bytes_min - 1);
@@ -41,9 +41,9 @@ struct KeyFormat {
             const std::uint64_t all = sign | (sign - 1);
             const std::uint64_t infinity = type.bytes_min == 4 ? 0x7f80'0000 : 0x7ff0'0000'0000'0000;
             if ((bits & ~sign) > infinity)
-                bits = all; // not a number
+                bits = all; // NaN
             else if (bits == sign)
-                bits = sign; // -0 is 0
+                bits = sign; // -0 is encoded as 0
             else
                 bits = (bits & sign) != 0 ? ~bits & all : bits | sign;
         } else if (type.is_signed) {
@@ -63,7 +63,7 @@ struct KeyFormat {
     static void end(std::string& to) { to.push_back('\0'); }
 };
 
-// Appends values to `to`. If one has not the type, returns a sentence that names the place and what is wanted there.
+// Appends encoded values to `to`. On a type mismatch, returns a message that gives the location and the expected type.
 template <class Format>
 class JsonReader {
     using Kind = SchemaNode::Kind;
@@ -191,7 +191,7 @@ private:
                         from);
     }
 
-    // An array of the members is good, too.
+    // Accepts either an object or an array of the field values.
     Refusal structure(const Json& from, const SchemaNode& node) {
         if (from.kind == Json::Kind::array && from.items.size() == node.parts.size()) return fixed(from, node);
         if (from.kind != Json::Kind::object) return expected("an object", from);
@@ -218,7 +218,8 @@ private:
         return {};
     }
 
-    // A sequence, set or map. Two equal elements of a set, or keys of a map, could not be read.
+    // Encodes a sequence, set or map. Duplicate set elements and map keys are rejected, because decoding would fail on
+    // them.
     Refusal container(const Json& from, const SchemaNode& node) {
         const bool map = node.kind == Kind::map;
         const bool object = map && node.parts[0].type->kind == Kind::string;
@@ -246,7 +247,7 @@ private:
         return {};
     }
 
-    // "must be ..." gets the place before it, and a longer place what is around it.
+    // Prepends a path component to an error message. The message starts either with "must" or with a partial path.
     static std::string at(const std::string& place, const std::string& refusal) {
         return refusal.starts_with("must") ? place + " " + refusal : place + refusal;
     }

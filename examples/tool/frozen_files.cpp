@@ -22,7 +22,7 @@ using kvilt::Result;
 using kvilt::engine::Manifest;
 
 std::string* real_paths() {
-    static std::string paths[2]; // of the copy, and of the store
+    static std::string paths[2]; // the copy's path, then the store's path
     return paths;
 }
 
@@ -35,14 +35,14 @@ std::unexpected<kvilt::Error> changed(const std::string& file) {
                           file + " changes faster than it can be read: let the program make a backup, and read that");
 }
 
-// A file with the header of a log segment, open for reading.
+// An open file that has a valid WAL segment header.
 struct LogFile {
     std::string name;
     std::unique_ptr<kvilt::File> file;
     FileHeader header;
 };
 
-// Aligned, as frames are.
+// A buffer with the 8-byte alignment that frames require.
 struct Content {
     std::vector<std::uint64_t> words{};
     std::size_t bytes = 0;
@@ -74,7 +74,7 @@ Result<Content> read(const std::string& path) {
 
 Result<std::unique_ptr<FrozenFiles>> FrozenFiles::take(const std::string& store) {
     rlimit files{};
-    if (::getrlimit(RLIMIT_NOFILE, &files) == 0) { // each table stays open
+    if (::getrlimit(RLIMIT_NOFILE, &files) == 0) { // every SSTable needs an open descriptor
         files.rlim_cur = files.rlim_max;
         ::setrlimit(RLIMIT_NOFILE, &files);
     }
@@ -152,9 +152,9 @@ Result<void> FrozenFiles::link_tables(const std::string& place) {
     return {};
 }
 
-// A program frees a segment only after its manifest says so. So the copy of a manifest, with all segments that count
-// there and later ones, is a state in which a crash could have left the store. It does not matter what the program
-// frees or writes meanwhile, unless it has used the file of such a segment again.
+// The application frees a segment only after recording that in its manifest. A copy of the manifest, together with its
+// live segments and all later ones, is therefore a state that a crash could have produced. Concurrent writes and frees
+// are harmless, unless the application recycles the file of one of those segments.
 Result<void> FrozenFiles::copy_log(const std::string& place) {
     kvilt::FileSystem& files = *kvilt::Environment::system().files;
     KVILT_TRY_ASSIGN(manifest, Manifest::read(kvilt::Environment::system(), directory_ + "/" + place));
@@ -196,7 +196,7 @@ Result<void> FrozenFiles::add_copy(const std::string& path, Bytes bytes) {
     std::string name = directory_ + "/copy-XXXXXX";
     const int file = ::mkstemp(name.data());
     if (file == -1) return system_failure(name);
-    ::unlink(name.c_str()); // nothing is left of it if this process is killed
+    ::unlink(name.c_str()); // leaves nothing behind if this process is killed
     KVILT_TRY(add(path, file));
     while (!bytes.empty()) {
         const ssize_t count = ::write(file, bytes.data(), bytes.size());

@@ -1,4 +1,4 @@
-// The files of a store that a program has open, as of one moment.
+// A point-in-time copy of the files of a store that another process has open.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -10,11 +10,13 @@
 
 namespace tool {
 
-// A directory that opens as a store, for reading. Tables never change, so it has links to them, which also work when
-// the program removes them. The rest is copied. Nothing of the program is locked or written.
+// A temporary directory that can be opened as a read-only store. SSTables are immutable, so they are linked rather than
+// copied, and the links keep working if the application deletes the files. All other files are copied. The original
+// store is never locked or modified.
 class FrozenFiles {
 public:
-    // Errc::not_found, corruption: also if the program changes its files faster than they can be copied.
+    // May fail with Errc::not_found or Errc::corruption if the application changes its files faster than we can copy
+    // them.
     static kvilt::Result<std::unique_ptr<FrozenFiles>> take(const std::string& store);
 
     FrozenFiles(const FrozenFiles&) = delete;
@@ -23,13 +25,13 @@ public:
 
     const std::string& directory() const noexcept { return directory_; }
 
-    // For messages: the text, with the paths of the store instead of those of its copy.
+    // Replaces the paths of the temporary copy in an error message with the store's real paths.
     static std::string with_real_paths(std::string text);
 
 private:
     FrozenFiles(std::string store, std::string directory);
 
-    // Errc::not_found, corruption: also if the program has changed the files meanwhile.
+    // Makes one attempt. A concurrent change to the files can cause Errc::not_found or Errc::corruption.
     kvilt::Result<void> try_to_take();
     kvilt::Result<void> copy_manifest(const std::string& place);
     kvilt::Result<void> copy_log(const std::string& place);
@@ -41,7 +43,7 @@ private:
 
     std::string store_;
     std::string directory_;
-    std::vector<std::string> names_{}; // to be removed
+    std::vector<std::string> names_{}; // the paths to delete during cleanup
     std::vector<int> files_{};
 };
 

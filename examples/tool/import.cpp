@@ -1,4 +1,4 @@
-// Writes rows that are given as JSON, with their entries in the indexes of their table.
+// The import command, which writes rows given as JSON and updates their index entries.
 #include <kvilt/detail/core/row_key.hpp>
 
 #include "collection.hpp"
@@ -42,7 +42,7 @@ Result<void> check_writable(const Collection& collection) {
                              "the program");
 }
 
-// The row replaces the one with its key. Both the row and its entries change together.
+// Writes a row, replacing any row with the same key. The row and its index entries are updated atomically.
 Result<void> write_row(Store& store, const Collection& collection, const Json& json) {
     KVILT_TRY_ASSIGN(made, collection.read(json));
     std::vector<std::string> erased;

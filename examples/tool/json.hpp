@@ -1,5 +1,5 @@
-// Reads and writes JSON. Strings of a store are bytes, and may not be UTF-8: a byte that belongs to no character is
-// written as \udc80 to \udcff, as Python's "surrogateescape" does. No character has these numbers, so it reads back.
+// Reads and writes JSON. Stored strings are arbitrary bytes, so any byte that is not valid UTF-8 is escaped as \udc80
+// to \udcff, like Python's "surrogateescape". No character uses these code points, so the conversion is lossless.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -16,15 +16,15 @@ struct Json {
     enum class Kind : std::uint8_t { null, boolean, number, string, array, object };
 
     Kind kind = Kind::null;
-    std::string text{};               // of a string its bytes, of a number its digits; "true" or "false"
-    std::vector<Json> items{};        // of an array or object
-    std::vector<std::string> names{}; // of the items of an object
+    std::string text{};               // a string's bytes, a number's digits, "true" or "false"
+    std::vector<Json> items{};        // the elements of an array, or the values of an object
+    std::vector<std::string> names{}; // the keys of an object
 
-    // Returns an empty optional if `text` is not one value in JSON.
+    // Returns std::nullopt unless `text` is exactly one JSON value.
     static std::optional<Json> parse(kvilt::Bytes text);
 };
 
-// The number of bytes of the character in UTF-8 with which `text` begins, or 0 if there is none.
+// Returns the length in bytes of the UTF-8 character at the start of `text`, or 0 if it is invalid.
 inline std::size_t utf8_bytes(kvilt::Bytes text) {
     const auto byte = [&](std::size_t n) { return static_cast<unsigned char>(text[n]); };
     if (text.empty()) return 0;
@@ -73,7 +73,7 @@ public:
     }
 
 private:
-    static constexpr std::size_t levels_max = 1'000; // so many fit on a stack
+    static constexpr std::size_t levels_max = 1'000; // limits recursion to avoid a stack overflow
 
     void skip_spaces() { rest_.remove_prefix(std::min(rest_.find_first_not_of(" \t\r\n"), rest_.size())); }
     bool take(kvilt::Bytes text) {
@@ -172,11 +172,11 @@ private:
     bool code_point(std::string& to) {
         std::uint32_t code = 0;
         if (!hex(code)) return false;
-        if (code >= 0xdc80 && code <= 0xdcff) { // a byte that is part of no character
+        if (code >= 0xdc80 && code <= 0xdcff) { // an escaped byte that is not valid UTF-8
             to.push_back(static_cast<char>(code));
             return true;
         }
-        if (code >= 0xd800 && code < 0xdc00) { // the first half of a character above 0xffff
+        if (code >= 0xd800 && code < 0xdc00) { // the first half of a surrogate pair
             std::uint32_t low = 0;
             if (!rest_.starts_with("\\u")) return false;
             rest_.remove_prefix(2);

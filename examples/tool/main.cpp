@@ -1,4 +1,4 @@
-// kvilt: shows what is in a store without the program that wrote it.
+// The kvilt command-line tool, which inspects and maintains a store without the application that wrote it.
 // docs/reference/tool.md
 #include <kvilt/version.hpp>
 
@@ -25,7 +25,7 @@ std::string at_most_1_gib(const std::string& text) {
 
 std::string not_empty(const std::string& text) { return text.empty() ? "it is an empty string" : ""; }
 
-// The commands, with the words that were typed.
+// Defines the commands and holds their parsed arguments.
 class CommandLine {
 public:
     CLI::App app{"Shows what is in a store of kvilt.", "kvilt"};

@@ -1,4 +1,4 @@
-// Compacts a store, and measures what a disk can do.
+// The compact and bench commands.
 #include <kvilt/env/posix.hpp>
 
 #include "commands.hpp"
@@ -28,7 +28,7 @@ struct Grouped : std::numpunct<char> { // 1,234,567
 
 Result<void> compact(const std::string& directory) {
     KVILT_TRY_ASSIGN(store, Store::open(directory, Access::compact));
-    KVILT_TRY_ASSIGN(before, store->verify()); // a damaged store stays as it is
+    KVILT_TRY_ASSIGN(before, store->verify()); // never compact a corrupt store
     const auto compacted = store->compact();
     const auto after = store->verify();
     KVILT_TRY(store->close());

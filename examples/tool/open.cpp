@@ -1,4 +1,4 @@
-// Finds out of which parts a store is made.
+// Opens a store after working out its policies from the manifest.
 #include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/detail/table/format.hpp>
 #include <kvilt/env/posix.hpp>
@@ -26,8 +26,8 @@ std::unexpected<kvilt::Error> refuse(Errc code, std::string why) {
     return kvilt::failure(code, "open store", std::move(why));
 }
 
-// As the layout says, which may be "hash_mod/4", "range/f,m" or "ring/64/nodes/3:1,2,1"; otherwise as many as there
-// are.
+// Derives the shard count from a layout such as "hash_mod/4", "range/f,m" or "ring/64/nodes/3:1,2,1". For any other
+// layout, counts the shard directories.
 std::size_t count_shards(const std::string& layout, const std::vector<std::string>& names) {
     const auto number_behind = [&](const std::string& text) {
         const std::size_t at = layout.find(text);
@@ -44,8 +44,8 @@ std::size_t count_shards(const std::string& layout, const std::vector<std::strin
     return count;
 }
 
-// The tool writes tables without compression and with the usual filter. If the program has chosen something else, it
-// would have to write them again.
+// The tool writes SSTables without compression and with the default filter. Rejects a store that uses other settings,
+// because the application would have to rewrite those files.
 Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory) {
     using kvilt::table_file::Footer;
     KVILT_TRY_ASSIGN(manifest, kvilt::engine::Manifest::read(kvilt::Environment::system(), directory));
@@ -66,7 +66,7 @@ Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory
     return {};
 }
 
-// Only the program can write to some stores.
+// Fails if only the application itself can safely write to this store.
 Result<void> check_writable(kvilt::FileSystem& files, const std::string& directory, const Formats& formats,
                             const StoredPartition::Options& partition, Access access) {
     if (access == Access::write && partition.shards > 0 && !StoredPartition::Map(partition).known())
@@ -119,7 +119,7 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& given, Access acce
     const std::string& holder = store.error().subject;
     std::cerr << "kvilt: " << holder.substr(0, holder.rfind(": "))
               << ", so this is what it has written to its files until now\n";
-    for (int attempts = 5;; --attempts) { // a torn copy can look damaged
+    for (int attempts = 5;; --attempts) { // an inconsistent copy can look corrupt
         KVILT_TRY_ASSIGN(frozen, FrozenFiles::take(directory));
         store = open_files(frozen->directory(), access);
         if (store) (*store)->frozen_ = std::move(frozen);
@@ -130,7 +130,7 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& given, Access acce
 Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, Access access) {
     const kvilt::Environment& environment = kvilt::Environment::system();
     kvilt::FileSystem& files = *environment.files;
-    KVILT_TRY_ASSIGN(lock, files.lock(directory, kvilt::LockMode::shared)); // nobody replaces the manifest meanwhile
+    KVILT_TRY_ASSIGN(lock, files.lock(directory, kvilt::LockMode::shared)); // keeps writers from replacing the manifest
     const auto manifest = kvilt::engine::Manifest::read(environment, directory);
     if (!manifest && manifest.error() == Errc::not_found) return refuse(Errc::not_found, directory + " holds no store");
     if (!manifest) return std::unexpected(manifest.error());
@@ -144,10 +144,10 @@ Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, A
     const StoredPartition::Options partition{format_of(formats, "partition layout"), shards};
     if (access != Access::read) KVILT_TRY(check_writable(files, directory, formats, partition, access));
     const bool tables = format_of(formats, "table") != "none";
-    std::erase_if(formats, [](const auto& one) { // the engine adds those that the store has
+    std::erase_if(formats, [](const auto& one) { // the engine adds these markers itself
         return one.first == kvilt::engine::expiry_format || one.first == kvilt::engine::range_tombstone_format;
     });
-    if (access != Access::read) lock = nullptr; // the engine takes its own
+    if (access != Access::read) lock = nullptr; // the engine takes its own lock
     KVILT_TRY_ASSIGN(store, (tables ? open_with_tables : open_without_tables)(directory, formats, partition, access));
     store->formats_ = manifest->state().formats;
     store->shards_ = shards;

@@ -1,4 +1,4 @@
-// Stores with tables, with or without a log.
+// Instantiates the engine for stores that have SSTables, with or without a WAL.
 #include <kvilt/table/lsm.hpp>
 
 #include "any_compression.hpp"
@@ -16,7 +16,7 @@ std::string key_of(std::uint64_t number) {
     return key.insert(0, 16 - std::min<std::size_t>(key.size(), 16), '0');
 }
 
-// Calls act(n) for all n below `count`. Returns how many calls a second were made.
+// Calls act(n) for each n below `count`, and returns the number of calls per second.
 template <class Act>
 kvilt::Result<double> speed_of(std::uint64_t count, Act act) {
     const auto begin = std::chrono::steady_clock::now();

@@ -1,4 +1,4 @@
-// Stores of which everything is in the log.
+// Instantiates the engine for stores that keep all their data in the log.
 #include <kvilt/table/none.hpp>
 
 #include "engine_store.hpp"

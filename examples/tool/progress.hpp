@@ -1,4 +1,4 @@
-// Shows how far a command is.
+// A progress indicator for long-running commands.
 #pragma once
 
 #include <chrono>
@@ -10,7 +10,7 @@
 
 namespace tool {
 
-// Writes one line to the standard error, and removes it in the end; nothing if that is no terminal.
+// Shows a status line on standard error and clears it when done. Prints nothing unless standard error is a terminal.
 class Progress {
 public:
     Progress() = default;
@@ -18,7 +18,7 @@ public:
     Progress& operator=(const Progress&) = delete;
     ~Progress() { end(); }
 
-    // Call it before you print a result.
+    // Clears the status line. Call this before printing a result.
     void end() {
         if (std::exchange(shown_, false)) std::fputs("\r\033[K", stderr);
     }
@@ -32,7 +32,7 @@ public:
         std::fprintf(stderr, "\r%s %3u %%", bar.c_str(), static_cast<unsigned>(percent));
     }
 
-    // For work whose end nobody knows.
+    // Shows a running count, for work whose total size is unknown.
     void count(std::uint64_t rows) {
         if (due()) std::fprintf(stderr, "\r%llu rows", static_cast<unsigned long long>(rows));
     }
@@ -40,7 +40,7 @@ public:
 private:
     using Clock = std::chrono::steady_clock;
 
-    // The first line comes after a moment: a short command shows none.
+    // The first update is delayed, so that short commands show no progress at all.
     bool due() {
         if (!terminal_ || Clock::now() < next_) return false;
         next_ = Clock::now() + std::chrono::milliseconds(100);

@@ -1,4 +1,4 @@
-// Salvages a damaged store.
+// The salvage command, which recovers data from a corrupt store.
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/detail/salvage/salvager.hpp>
 #include <kvilt/log/mapped.hpp>
@@ -16,7 +16,7 @@ namespace tool {
 
 namespace {
 
-// For a store whose manifests are all lost. Salvage refuses these formats if the files contradict them.
+// Returns the formats to assume if every manifest has been lost. Salvage fails if the files contradict them.
 Formats assumed_formats(const SalvageChoices& choices) {
     Formats formats;
     if (!choices.without_log) formats.emplace_back("log", kvilt::log::Mapped::format);

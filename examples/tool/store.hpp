@@ -1,5 +1,5 @@
-// A store without the program that wrote it. What it is made of stands in its directory, except the index in memory,
-// which leaves no trace there.
+// Opens a store without the application that wrote it. The directory records every policy that affects the files. It
+// does not record the in-memory index, which leaves no trace on disk.
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -23,10 +23,10 @@ namespace tool {
 
 using Formats = std::vector<std::pair<std::string, std::string>>; // slot, format
 
-// The number of shards of the store in `directory`; 0 if it is not sharded.
+// Returns the number of shards in the store at `directory`, or 0 if it is not sharded.
 kvilt::Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& directory, const Formats& formats);
 
-// `compact`: to write files anew, but no rows.
+// Access::compact allows rewriting files, but not changing rows.
 enum class Access : std::uint8_t { read, write, compact };
 
 struct Pair {
@@ -34,7 +34,7 @@ struct Pair {
     std::string value{};
 };
 
-// Entries in key order: see the section on cursors in docs/design/backend.md.
+// Iterates over entries in key order. See the section on cursors in docs/design/backend.md.
 class Cursor {
 public:
     virtual ~Cursor() = default;
@@ -43,54 +43,56 @@ public:
     virtual bool prev() = 0;
     virtual kvilt::Bytes key() const = 0;
     virtual kvilt::Bytes value() const = 0;
-    virtual kvilt::Bytes stamp() const = 0;         // when the value expires: docs/formats/stamps.md
-    virtual kvilt::Result<void> status() const = 0; // after a step has returned false
+    virtual kvilt::Bytes stamp() const = 0;         // holds the deadline; see docs/formats/expiry.md
+    virtual kvilt::Result<void> status() const = 0; // check this after a step returns false
 };
 
 struct DiskUse {
     std::uint64_t log_bytes = 0;
     std::uint64_t table_bytes = 0;
     std::uint64_t tables = 0;
-    std::uint64_t cut_bytes = 0; // of writes that a crash has torn
+    std::uint64_t cut_bytes = 0; // the size of the torn tail that recovery discarded
 };
 
 class Store {
 public:
-    // With Access::read no file is ever changed. If a program has the store open then, this is what it had written to
-    // its files, and a sentence on the standard error says so. Errc: not_found, locked, incompatible (this program
-    // cannot read or write such a store, or it is of a later version), corruption, io.
+    // Access::read never modifies a file. If another process has the store open, the tool reads what that process has
+    // written to disk so far, and prints a notice on standard error.
+    //
+    // Fails with Errc::not_found, locked, corruption or io. Fails with Errc::incompatible if the tool cannot read or
+    // write this kind of store, or if the store has a newer format.
     static kvilt::Result<std::unique_ptr<Store>> open(const std::string& directory, Access access = Access::read);
 
     virtual ~Store() = default;
 
     const Formats& formats() const noexcept { return formats_; }
-    std::size_t shards() const noexcept { return shards_; } // 0: the store is not sharded
+    std::size_t shards() const noexcept { return shards_; } // 0 if the store is not sharded
 
-    // Also returns the rows of maps and tables, whose keys docs/formats/maps.md describes. What has expired is absent.
+    // Includes the rows of maps and tables (see docs/formats/maps.md), and skips expired entries.
     virtual std::unique_ptr<Cursor> scan(kvilt::Range range) const = 0;
-    // Reads all files and checks them. Returns the number of bytes.
+    // Reads and verifies every file. Returns the number of bytes checked.
     virtual kvilt::Result<std::uint64_t> verify() const = 0;
     virtual DiskUse disk_use() const = 0;
-    // `location` is the absolute path of the store, which is read from a temporary copy if a program has it open.
+    // `location` is the store's real absolute path. It is needed because the tool may be reading a temporary copy.
     virtual kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to, const std::string& location) = 0;
 
-    // With Access::write: writes all of it or nothing.
+    // Applies the batch atomically. Requires Access::write.
     virtual kvilt::Result<void> apply(const kvilt::Batch& batch) = 0;
     kvilt::Result<void> apply(const std::vector<std::string>& erased, const std::vector<Pair>& put);
-    // With Access::compact: removes what was erased or overwritten.
+    // Reclaims the space used by erased and overwritten data. Requires Access::compact.
     virtual kvilt::Result<void> compact() = 0;
-    // Makes what was written durable.
+    // Makes all writes durable and closes the store.
     virtual kvilt::Result<void> close() = 0;
 
 private:
     static kvilt::Result<std::unique_ptr<Store>> open_files(const std::string& directory, Access access);
 
-    std::shared_ptr<void> frozen_{}; // the files, if a program has the store open
+    std::shared_ptr<void> frozen_{}; // the temporary copy, if another process has the store open
     Formats formats_{};
     std::size_t shards_ = 0;
 };
 
-// How many calls a second, and how many rows a scan returns in one.
+// Throughput in calls per second, or in rows per second for scans.
 struct Speeds {
     double puts = 0;
     double synced_puts = 0;
@@ -98,10 +100,10 @@ struct Speeds {
     double scanned = 0;
 };
 
-// Makes a new store with so many rows.
+// Creates a store with `rows` rows and benchmarks it.
 kvilt::Result<Speeds> measure_speeds(const std::string& directory, std::uint64_t rows, std::size_t value_bytes);
 
-// Both kinds of engines: see engine_store.hpp. The partition has no shards if the store is one engine.
+// Open the two kinds of engine; see engine_store.hpp. For an unsharded store, `partition.shards` is 0.
 kvilt::Result<std::unique_ptr<Store>> open_with_tables(const std::string& directory, const Formats& formats,
                                                        const StoredPartition::Options& partition, Access access);
 kvilt::Result<std::unique_ptr<Store>> open_without_tables(const std::string& directory, const Formats& formats,

@@ -1,4 +1,4 @@
-// Which shard a key belongs to, as the directory of a store says.
+// Maps keys to shards using the partition layout recorded in the store's manifest.
 #pragma once
 
 #include <kvilt/partition/hash_mod.hpp>
@@ -9,7 +9,7 @@
 
 namespace tool {
 
-// A partition policy that reads the layout of another one. Of those whose layout it does not know, it finds no shard.
+// A partition policy that emulates HashMod or Range from a recorded layout. It cannot place keys for any other layout.
 struct StoredPartition {
     struct Options {
         std::string layout{};

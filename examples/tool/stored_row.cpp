@@ -1,4 +1,4 @@
-// The bytes of a row that is given as JSON, and of its entries in the indexes of its table.
+// Encodes a row given as JSON, along with its index entries.
 // docs/formats/maps.md
 #include <kvilt/detail/core/row_key.hpp>
 
@@ -14,11 +14,11 @@ const Json* member_of(const Json& row, std::string_view name) {
     return found == row.names.end() ? nullptr : &row.items[static_cast<std::size_t>(found - row.names.begin())];
 }
 
-// A key that consists of members of a row.
+// A key built from some of a row's fields.
 struct MemberKey {
     std::string bytes;
-    std::size_t placed = 0; // the first member, with all before it, decides about the shard
-    bool has_empty = false; // whether a member is an empty optional
+    std::size_t placed = 0; // the length up to the end of the first field, which determines the shard
+    bool has_empty = false; // true if any field is an empty optional
 };
 
 std::optional<std::string> append_members(MemberKey& to, const Json& row, const SchemaPart& members) {
@@ -32,7 +32,7 @@ std::optional<std::string> append_members(MemberKey& to, const Json& row, const 
     return {};
 }
 
-// As IndexOn::entry_of() of collections/secondary_index.hpp. `row_key` begins behind the number of the table.
+// Must match collections::IndexEntry::finish(). `row_key` excludes the table prefix.
 Pair entry_of(const IndexOfTable& index, MemberKey key, kvilt::Bytes row_key) {
     const kvilt::Bytes members = row_key.substr(0, row_key.size() - 2);
     Pair entry;

@@ -1,5 +1,5 @@
-// Shows stored keys and values as JSON, by the shapes of their types. docs/reference/tool.md has a table of what
-// becomes what. docs/formats/typed.md
+// Formats stored keys and values as JSON, using their schemas.
+// See docs/reference/tool.md for the JSON form of each type, and docs/formats/typed.md for the encodings.
 #pragma once
 
 #include <kvilt/detail/codec/schema_tree.hpp>
@@ -16,12 +16,12 @@ namespace tool {
 using kvilt::typed::SchemaNode;
 using kvilt::typed::SchemaPart;
 
-// The parts of a stored value, one after the other.
+// Reads the components of an encoded value in order.
 class ValueParts {
 public:
     explicit ValueParts(kvilt::Bytes bytes) : from_(bytes) {}
 
-    // The bits of a number that takes so many bytes.
+    // Reads the raw bits of a number of the given type.
     std::uint64_t number(const SchemaNode& type) {
         std::uint64_t bits = 0;
         const kvilt::Bytes stored = from_.bytes(type.bytes_min);
@@ -32,7 +32,7 @@ public:
         to = from_.length_prefixed();
         return from_.ok();
     }
-    // Calls each() for each element of a container.
+    // Calls each() once per element of a container.
     template <class Each>
     bool elements(Each each) {
         for (std::uint64_t count = from_.varint(); count > 0; --count)
@@ -48,7 +48,7 @@ private:
     kvilt::coding::Reader from_;
 };
 
-// The same for a key, whose bytes sort as the keys do.
+// Reads the components of a key, which uses the order-preserving encoding.
 class KeyParts {
 public:
     explicit KeyParts(kvilt::Bytes bytes) : from_(bytes) {}
@@ -80,7 +80,7 @@ public:
             if (!each()) return false;
         }
     }
-    std::uint64_t alternative() { return std::numeric_limits<std::uint64_t>::max(); } // no key has any
+    std::uint64_t alternative() { return std::numeric_limits<std::uint64_t>::max(); } // keys cannot contain variants
     std::uint8_t flag() { return from_.fixed<std::uint8_t>(); }
     bool ok() const { return from_.ok(); }
     bool done() const { return from_.done(); }
@@ -89,7 +89,7 @@ private:
     kvilt::coding::Reader from_;
 };
 
-// Safe for any bytes and shapes. Each function returns false if the bytes are no value of the type.
+// Safe on arbitrary bytes and schemas. Each function returns false if the bytes are not a valid value of the type.
 template <class Parts>
 class JsonWriter {
     using Kind = SchemaNode::Kind;
@@ -100,10 +100,10 @@ public:
     bool write(const SchemaPart& type, std::string& to) { return part(type, to) && parts_.done(); }
 
 private:
-    static constexpr std::size_t levels_max = 1'024; // so many fit on a stack
+    static constexpr std::size_t levels_max = 1'024; // limits recursion to avoid a stack overflow
 
     bool part(const SchemaPart& type, std::string& to) {
-        if (work_left_ == 0 || ++levels_ > levels_max) return false; // damaged: so many parts take more bytes
+        if (work_left_ == 0 || ++levels_ > levels_max) return false; // too complex for its size, so corrupt
         --work_left_;
         const bool good = any(*type.type, to);
         --levels_;
@@ -156,7 +156,7 @@ private:
             type.is_signed ? std::to_string(static_cast<std::int64_t>(bits << unused) >> unused) : std::to_string(bits);
     }
 
-    // The shortest text that is read as the same number.
+    // Writes the shortest text that parses back to the same number.
     void real(const SchemaNode& type, std::string& to) {
         const std::uint64_t bits = parts_.number(type);
         const auto append = [&](auto number) {
@@ -175,7 +175,7 @@ private:
             append(std::bit_cast<double>(bits));
     }
 
-    // An optional in an optional is an array, so that one can tell which of the two is empty.
+    // A nested optional is wrapped in an array, so that the output shows which of the two is empty.
     bool optional(const SchemaNode& type, std::string& to) {
         const std::uint8_t present = parts_.flag();
         if (present == 0) to += "null";
@@ -196,7 +196,7 @@ private:
         return true;
     }
 
-    // An object if the keys are strings, else an array of pairs.
+    // Writes an object if the keys are strings, and an array of pairs otherwise.
     bool map(const SchemaNode& type, std::string& to) {
         const bool object = type.parts[0].type->kind == Kind::string;
         to.push_back(object ? '{' : '[');

@@ -1,12 +1,12 @@
-"""Reads a kvilt store, checks every checksum, and prints each entry as key, tab, value.
+"""An independent reader for kvilt stores, written using only the specifications in docs/formats/.
 
-This reader was written from docs/formats/ alone.
+It verifies every checksum and prints one line per entry: the key, a tab and the value.
 
 reader.py <directory>              prints the entries
 reader.py <directory> <expected>   compares the entries with a file and reports the first difference
 
-The store must be uncompressed and not in use by another program. The reader changes nothing. It can recover an intact
-store whose process was killed, by ending each log at its first invalid frame.
+The store must be uncompressed, and no other process may have it open. The reader never modifies it. If the writer was
+killed, the reader treats the first invalid frame as the end of the WAL, which is correct unless the store is corrupt.
 """
 
 import struct
@@ -39,7 +39,7 @@ def mix(a, b=0):
 
 
 def log_records(body):
-    """Returns (sequence, kind, stamp, key, value, checksummed bytes) of each record; None if one is malformed."""
+    """Returns (sequence, kind, stamp, key, value, checksummed bytes) for each record, or None on bad input."""
     records, at = [], 0
     while at < len(body):
         if len(body) - at < 24:
@@ -58,7 +58,7 @@ def log_records(body):
 
 
 def frames(data, identity, number, at=64):
-    """Yields (kind, records, end) of each frame from `at` on, up to the first invalid one."""
+    """Yields (kind, records, end) for each frame from offset `at`, stopping at the first invalid frame."""
     while at + 16 <= len(data):
         checksum, length, synced = struct.unpack_from("<IIQ", data, at)
         if checksum == 0 or length % 8 or at + 16 + length > len(data) or synced & 7 > COPY:
@@ -189,7 +189,7 @@ def log_frames(directory, manifest):
             found = list(frames(data, manifest.identity, expected))
             counted += found
             if following and (found[-1][2] if found else 64) != u32(following, 32):
-                break  # a torn end: recovery drops everything after it
+                break  # torn tail: recovery discards everything after it
         expected += 1
     return counted
 
@@ -198,7 +198,7 @@ def log_frames(directory, manifest):
 
 
 def time_in(directory, manifest):
-    """The time of a store whose values may expire, as its file says; None for other stores."""
+    """Returns the time in the store's CLOCK file, or None if the store does not use TTLs."""
     if "expiry" not in manifest.formats:
         return None
     data = (directory / "CLOCK").read_bytes()
@@ -238,7 +238,7 @@ def block_entries(body, count, skip):
 
 
 def in_filter(kind, filter_, hash_, place):
-    """Whether the filter contains a key; a locator must also give the place of its newest entry."""
+    """Returns whether the filter contains a key. A locator must also point to the key's newest entry."""
     if kind == 3:
         n, probes = len(filter_) // 64 - 1, u32(filter_, len(filter_) - 64)
         block, x, hit = (hash_ >> 32) * n >> 32, hash_ & 0xFFFFFFFF, True
@@ -311,7 +311,7 @@ def table_entries(directory, table, identity):
     return entries
 
 
-# ---- A store.
+# ---- The whole store
 
 
 class Shard:
@@ -324,7 +324,7 @@ class Shard:
         return max(sequences + [self.manifest.sequence])
 
     def cut(self, shards):
-        """Cuts the log before an incomplete batch over shards; returns whether it did."""
+        """Truncates the log before the first incomplete cross-shard batch. Returns whether there was one."""
         for at, (kind, records, _) in enumerate(self.frames):
             if kind == PART:
                 parts = struct.iter_unpack("<QQ", records[0][4])
