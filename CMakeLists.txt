@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.23) # the presets need 3.25
 
-# include/kvilt/version.hpp is the one place that states the version.
+# The version is defined only in include/kvilt/version.hpp.
 foreach(part MAJOR MINOR PATCH)
     file(STRINGS include/kvilt/version.hpp line REGEX "define KVILT_VERSION_${part} ")
     string(REGEX MATCH "[0-9]+$" version_${part} "${line}")
@@ -10,13 +10,13 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS include/kvilt/ver
 project(kvilt
     VERSION ${version_MAJOR}.${version_MINOR}.${version_PATCH}
     DESCRIPTION "A key-value store pieced together from policies at compile time"
-    HOMEPAGE_URL "https://github.com/OWNER/kvilt" # the one place that states the address; OWNER is a placeholder
+    HOMEPAGE_URL "https://github.com/OWNER/kvilt" # the URL is defined only here; OWNER is a placeholder
     LANGUAGES CXX)
 
 include(CMakePackageConfigHelpers)
 include(GNUInstallDirs)
 
-# An application developer who only configures and installs needs no test framework.
+# Users who only configure and install kvilt should not need the test framework.
 set(build_tests ${PROJECT_IS_TOP_LEVEL})
 if(PROJECT_IS_TOP_LEVEL AND NOT DEFINED KVILT_BUILD_TESTS)
     find_package(doctest QUIET)
@@ -32,11 +32,11 @@ option(KVILT_BUILD_TESTS "Build the tests" ${build_tests})
 option(KVILT_BUILD_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
 option(KVILT_BUILD_BENCH "Build the benchmarks" ${PROJECT_IS_TOP_LEVEL})
 
-# ---- What the headers include. This build and the installed package look for it in the same way.
+# ---- Dependencies. This build and the installed package use the same code to find them.
 
 set(package_dir ${CMAKE_CURRENT_BINARY_DIR}/package)
 file(CONFIGURE OUTPUT ${package_dir}/kviltFind.cmake @ONLY CONTENT [=[
-# kvilt_find(<name> <header> [<library>...]) defines the target kvilt::<name> if its files are there.
+# kvilt_find(<name> <header> [<library>...]) defines the target kvilt::<name> if the header and libraries exist.
 function(kvilt_find name header)
     if(TARGET kvilt::${name})
         return()
@@ -48,7 +48,7 @@ function(kvilt_find name header)
     endif()
     set(libraries)
     foreach(library IN LISTS ARGN)
-        if(TARGET gRPC::${library}) # if the project has found gRPC itself: it may be a static one, with more libraries
+        if(TARGET gRPC::${library}) # prefer the project's own gRPC target, which may be static and need more libraries
             list(APPEND libraries gRPC::${library})
             continue()
         endif()
@@ -64,10 +64,10 @@ function(kvilt_find name header)
     target_link_libraries(kvilt::${name} INTERFACE ${libraries})
 endfunction()
 
-kvilt_find(xxhash xxhash.h) # compiled inline: nothing to link
+kvilt_find(xxhash xxhash.h) # used header-only, so there is nothing to link
 
-# Components: what some headers need beyond that. The path of such a header contains the component's name.
-# For each: a header and the libraries, and Debian's packages.
+# Components are the optional dependencies. A kvilt header that needs one has the component's name in its path. For each
+# component, we list the header and libraries to find, and the Debian packages that provide them.
 set(kvilt_components lz4 zstd etcd redis)
 set(kvilt_lz4_files lz4.h lz4)
 set(kvilt_zstd_files zstd.h zstd)
@@ -81,7 +81,7 @@ set(kvilt_redis_debian "libhiredis-dev libssl-dev")
 include(${package_dir}/kviltFind.cmake)
 
 find_package(Threads REQUIRED)
-if(NOT TARGET Boost::headers) # a project that has Boost as a subdirectory has the target already
+if(NOT TARGET Boost::headers) # the target already exists if the project includes Boost as a subdirectory
     find_package(Boost 1.74 REQUIRED CONFIG)
 endif()
 if(NOT TARGET kvilt::xxhash)
@@ -96,7 +96,7 @@ file(GLOB_RECURSE headers CONFIGURE_DEPENDS include/kvilt/*.[hi]pp include/kvilt
 add_library(kvilt INTERFACE)
 add_library(kvilt::kvilt ALIAS kvilt)
 target_sources(kvilt INTERFACE FILE_SET HEADERS BASE_DIRS include FILES ${headers})
-# CMake before 3.23 ignores the file set of an installed package, and finds the headers by this.
+# CMake before 3.23 ignores the file sets of installed packages, so it needs an explicit include directory.
 target_include_directories(kvilt INTERFACE $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
 target_compile_features(kvilt INTERFACE cxx_std_23)
 target_link_libraries(kvilt INTERFACE Boost::headers kvilt::xxhash Threads::Threads)
@@ -152,7 +152,8 @@ endforeach()
     install(DIRECTORY ${package_dir}/ DESTINATION ${install_dir})
     install(FILES LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 
-    # For builds without CMake. Only xxHash's header is used, so its library is not linked; Boost has no such file.
+    # The pkg-config file, for builds without CMake. It does not link xxHash, because only the header is used. It does
+    # not list Boost, which has no pkg-config file.
     file(RELATIVE_PATH include_dir ${CMAKE_INSTALL_FULL_DATADIR}/pkgconfig ${CMAKE_INSTALL_FULL_INCLUDEDIR})
     file(CONFIGURE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/kvilt.pc @ONLY CONTENT [=[
 includedir=${pcfiledir}/@include_dir@
@@ -172,7 +173,7 @@ if(PROJECT_IS_TOP_LEVEL)
     add_subdirectory(docs)
 endif()
 
-# ---- Our own executables.
+# ---- Tests, examples and benchmarks.
 
 if(KVILT_BUILD_TESTS OR KVILT_BUILD_EXAMPLES OR KVILT_BUILD_BENCH)
     set(CMAKE_CXX_EXTENSIONS OFF)
@@ -181,19 +182,19 @@ if(KVILT_BUILD_TESTS OR KVILT_BUILD_EXAMPLES OR KVILT_BUILD_BENCH)
     if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
         target_compile_options(kvilt_warnings INTERFACE -Wthread-safety)
     endif()
-    if(KVILT_BUILD_TESTS) # who only wants to see the demo may have a compiler that warns of more
+    if(KVILT_BUILD_TESTS) # the demo must still build with a newer compiler that has more warnings
         target_compile_options(kvilt_warnings INTERFACE -Werror)
     endif()
-    # g++ looks for garbage whenever it has allocated so much, and finds little. Its default of 128 MiB costs an eighth
-    # of the time. The second parameter keeps the peak memory of the largest units near their live data.
+    # By default, g++ runs its garbage collector once the heap reaches 128 MiB, which frees little and takes an eighth
+    # of the compile time. The second parameter keeps the peak memory of the largest units close to their live data.
     cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND memory_mib GREATER_EQUAL 16000)
         target_compile_options(kvilt_warnings INTERFACE --param=ggc-min-heapsize=3000000 --param=ggc-min-expand=40)
     endif()
-    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU") # emits no functions for std::move and std::forward: a twentieth of all
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU") # inlining std::move and std::forward removes 5% of the emitted functions
         target_compile_options(kvilt_warnings INTERFACE -ffold-simple-inlines)
     endif()
-    if(KVILT_BUILD_TESTS) # the test objects have over 100,000 sections each, which GNU ld is slow at
+    if(KVILT_BUILD_TESTS) # GNU ld is slow on the test objects, which have over 100,000 sections each
         include(CheckLinkerFlag)
         check_linker_flag(CXX -fuse-ld=mold KVILT_HAS_MOLD)
         if(KVILT_HAS_MOLD)

@@ -1,11 +1,12 @@
-# parts/*.cpp     one executable with microbenchmarks of single components, on Google Benchmark. For output that a
-#                 program reads, use --benchmark_format=json (the CSV format requires the same counters everywhere).
-# kvilt_bench/    compares kvilt with the embedded stores that are installed
-# measure         runs kvilt_bench for everything that docs/benchmarks.md shows, and then report
-# report          makes docs/benchmarks.md and its plots from the output of kvilt_bench
-# compile_time    measures how long the programs in compiled/ take to compile
-# *.cpp           one executable each
-# The tests run all of them with small sizes, only to see that they work. Run them by hand for figures.
+# The contents of this directory:
+#   parts/*.cpp    one executable of Google Benchmark microbenchmarks. For machine-readable output, use
+#                  --benchmark_format=json, because CSV requires every benchmark to have the same counters.
+#   kvilt_bench/   compares kvilt with the other embedded stores that are installed
+#   measure        runs kvilt_bench for every result in docs/benchmarks.md, and then runs `report`
+#   report         generates docs/benchmarks.md and its plots from the output of kvilt_bench
+#   compile_time   measures how long the programs in compiled/ take to compile
+#   *.cpp          one executable per file
+# The test suite runs each benchmark at a small size as a smoke test. Run them by hand to get meaningful results.
 find_package(benchmark QUIET)
 file(GLOB sources CONFIGURE_DEPENDS parts/*.cpp)
 if(sources AND benchmark_FOUND)
@@ -18,7 +19,7 @@ if(sources AND benchmark_FOUND)
             target_link_libraries(bench_parts PRIVATE kvilt::${component})
         endif()
     endforeach()
-    # Run each benchmark only for a moment. Benchmarks with a million keys take too long to fill.
+    # Run each benchmark briefly, and skip those with a million keys, which take too long to set up.
     add_test(NAME bench_parts COMMAND bench_parts --benchmark_min_time=0.001 --benchmark_filter=-1M)
     set_tests_properties(bench_parts PROPERTIES LABELS bench TIMEOUT 300)
 endif()

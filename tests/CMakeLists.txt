@@ -21,21 +21,22 @@ find_package(doctest REQUIRED)
 add_library(kvilt_test_main OBJECT main.cpp)
 target_compile_features(kvilt_test_main PUBLIC cxx_std_23)
 target_link_libraries(kvilt_test_main PUBLIC doctest::doctest)
-# An assertion becomes one call instead of a try block. An exception inside it still fails the test case, and ends it.
+# Compile each assertion to a single call instead of a try block. An exception thrown inside an assertion still fails
+# the test case, but also ends it.
 target_compile_definitions(kvilt_test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
 
-# Compiling takes longer than most tests do. Those that run long are compiled with these.
+# Most tests take longer to compile than to run, so only the long-running ones get these options.
 set(KVILT_LONG_TEST_OPTIONS "" CACHE STRING "Compile options of the tests that run long")
 set(KVILT_LONG_TESTS "^unit_(memtable|testing)$|^compositions_(budget|large|space)$|^simulation_(ring|stores)$"
     CACHE STRING "Test executables that run long")
 target_compile_options(kvilt_test_main PRIVATE ${KVILT_LONG_TEST_OPTIONS})
-target_compile_options(kvilt_compiled PRIVATE ${KVILT_LONG_TEST_OPTIONS}) # simulations spend their time in it
+target_compile_options(kvilt_compiled PRIVATE ${KVILT_LONG_TEST_OPTIONS}) # simulations spend most of their time here
 
 include(together.cmake)
 
-# Every translation unit compiles the standard templates and the common stores again, which costs about 25 s with g++.
-# So with KVILT_TESTS_TOGETHER, these executables replace all those that match. Each row reads <executable>=<regex>, and
-# the first match counts. See docs/decisions/0064-separate-compilation.md.
+# Each translation unit recompiles the standard templates and the common stores, which takes about 25 s with g++. To
+# save that time, KVILT_TESTS_TOGETHER merges the matching executables into the ones below. Each row has the form
+# <executable>=<regex>, and the first match wins. See docs/decisions/0064-separate-compilation.md.
 set(joined
     "simulation_ring=^simulation_ring$"
     "long_tests=${KVILT_LONG_TESTS}"
@@ -46,7 +47,7 @@ set(joined
     "compositions=^(compositions|simulation)_"
     "remote=^remote_")
 
-# The quick suite uses the header-only form, and all other tests kvilt::compiled.
+# The quick suite uses the header-only library. All other tests use kvilt::compiled.
 set(quick_names "^quick_|^unit_(collections|golden)$")
 
 # kvilt_add_test_files(<name> <variable> <sources>...): adds the sources to the executable <name>, or to the executable
@@ -98,7 +99,7 @@ function(kvilt_test_executable name)
     if("${ARGN}" MATCHES "/unit/tool/frozen_files_test")
         target_sources(${name} PRIVATE ${CMAKE_SOURCE_DIR}/examples/tool/frozen_files.cpp)
     endif()
-    if(NOT name MATCHES "^remote") # these spend their time in servers
+    if(NOT name MATCHES "^remote") # remote tests spend most of their time in the servers
         add_dependencies(behaviour_tests ${name})
     endif()
 endfunction()
@@ -106,15 +107,15 @@ endfunction()
 # kvilt_test(<name> <label> <timeout in seconds> <command>...)
 function(kvilt_test name label timeout_s)
     add_test(NAME ${name} COMMAND ${ARGN})
-    # A filter by which nothing runs is an error.
+    # Fail the test if its filter matches no test cases.
     set_tests_properties(${name} PROPERTIES LABELS "${label}" TIMEOUT ${timeout_s}
         FAIL_REGULAR_EXPRESSION "test cases: +0 ")
 endfunction()
 
-# What runs the library, as opposed to what judges its source: the sanitizers build this alone.
+# The tests that run library code, as opposed to checking its source. The sanitizer presets build only this target.
 add_custom_target(behaviour_tests)
 
-# The sanitizers get only the tests in which they can find more than the asserts do.
+# The sanitizer presets use this to select the tests in which sanitizers can find more than assertions do.
 set(KVILT_ONLY_TESTS "" CACHE STRING "If given, only test files are compiled whose paths match this")
 
 # kvilt_test_files(<variable> <glob>): the test files to compile, including those in subfolders. They are sorted by file
@@ -129,8 +130,8 @@ function(kvilt_test_files variable glob)
 endfunction()
 
 # Folders under unit/ whose tests instantiate the same stores share an executable, so that those stores are compiled
-# once. Each row reads <executable>=<folders or files>, and the last match counts. Every other folder has an
-# executable of its own name.
+# only once. Each row has the form <executable>=<folders or files>, and the last match wins. Every other folder gets an
+# executable named after it.
 set(unit_groups
     "store=backend|backup|database|engine|expiry|feed|front|monitoring|salvage|shards|transfer"
     "store=codec/alternatives|codec/time|tool/frozen_files"
@@ -139,7 +140,7 @@ set(unit_groups
     "env=testing/memory_world")
 
 kvilt_test_files(sources unit/*_test.cpp)
-if(CMAKE_CXX_FLAGS MATCHES "-fsanitize") # both would replace operator new
+if(CMAKE_CXX_FLAGS MATCHES "-fsanitize") # the sanitizers and these tests both replace operator new
     list(FILTER sources EXCLUDE REGEX "/unit/allocations/")
 endif()
 set(unit_names)
@@ -162,7 +163,7 @@ foreach(name IN LISTS unit_names)
     kvilt_add_test_files(${name} executable_of_${name} ${files_${name}})
 endforeach()
 
-# Removes the sources that need a component which is missing here.
+# Removes the sources that need a component that is not installed.
 function(kvilt_remove_without_engine variable)
     set(sources ${${variable}})
     foreach(source IN LISTS sources)
@@ -250,7 +251,8 @@ include(headers_alone.cmake)
 include(tidy/lint.cmake)
 include(coverage/coverage.cmake)
 
-# The sanitizers' presets use clang. With g++, -fsanitize=undefined changes what is a constant expression.
+# The sanitizer presets use clang, so check g++ here: its -fsanitize=undefined changes what counts as a constant
+# expression.
 file(CONFIGURE OUTPUT nested_structs.cpp CONTENT [[
 #include <kvilt/codec/value_codec.hpp>
 #include <vector>
@@ -264,7 +266,7 @@ add_test(NAME schema_hash_with_ubsan
         ${CMAKE_CURRENT_BINARY_DIR}/nested_structs.cpp)
 set_tests_properties(schema_hash_with_ubsan PROPERTIES LABELS house)
 
-# What must not compile: under this compiler, and under clang too where g++ leads.
+# Compile-fail tests. They run with the main compiler, and also with clang if the main compiler is g++.
 set(compilers ${CMAKE_CXX_COMPILER})
 find_program(KVILT_SECOND_COMPILER clang++-19)
 mark_as_advanced(KVILT_SECOND_COMPILER)
@@ -276,7 +278,7 @@ set(refusals_dir ${CMAKE_CURRENT_BINARY_DIR}/refusals)
 function(kvilt_refusal name compiler source)
     cmake_path(GET compiler FILENAME compiler_name)
     set(headers ${refusals_dir}/${compiler_name}/headers.hpp)
-    if(name MATCHES "_without_.*_header$") # the others would bring the header that is missing
+    if(name MATCHES "_without_.*_header$") # the precompiled header would supply the missing include
         set(headers kvilt/version.hpp)
     endif()
     add_test(NAME refusal_${name}_${compiler_name}
@@ -286,7 +288,7 @@ function(kvilt_refusal name compiler source)
         FIXTURES_REQUIRED refusal_headers_${compiler_name})
 endfunction()
 
-# Each source takes a second, once all that they include has been compiled ahead.
+# Precompile every header that these tests include, so that each test takes about a second.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS refusals/*.cpp)
 kvilt_remove_without_engine(sources)
 set(includes)
@@ -301,7 +303,7 @@ foreach(compiler IN LISTS compilers)
     set(header ${refusals_dir}/${compiler_name}/headers.hpp)
     file(CONFIGURE OUTPUT ${header} CONTENT "#pragma once\n${includes}\n")
     set(options)
-    if(compiler_name MATCHES "clang") # otherwise each source instantiates what the headers use, for a second
+    if(compiler_name MATCHES "clang") # saves each test a second of instantiating the headers' templates
         set(options -fpch-instantiate-templates)
     endif()
     add_test(NAME refusal_headers_${compiler_name}
@@ -315,7 +317,7 @@ foreach(source IN LISTS sources)
     set(judges ${compilers})
     if(KVILT_REFUSALS_IN_TURNS)
         math(EXPR turn "(0${turn} + 1) % 16")
-        list(GET compilers -1 judges) # clang, which needs half of the time
+        list(GET compilers -1 judges) # clang, which is twice as fast
         if(turn EQUAL 0)
             list(GET compilers 0 judges)
         endif()
@@ -325,7 +327,7 @@ foreach(source IN LISTS sources)
     endforeach()
 endforeach()
 
-# The check itself is checked: on a source that compiles, and on one that fails for another reason.
+# Test the checker itself, on a source that compiles and on one that fails with the wrong diagnostic.
 set(planted_dir ${CMAKE_CURRENT_BINARY_DIR}/planted)
 file(CONFIGURE OUTPUT ${planted_dir}/accepted.cpp CONTENT "// expect: these words\nint main() {}\n")
 file(CONFIGURE OUTPUT ${planted_dir}/misnamed.cpp CONTENT "// expect: these words\nstatic_assert(false, \"b\");\n")
@@ -337,7 +339,7 @@ set_tests_properties(refusal_check_sees_acceptance_${compiler_name}
 set_tests_properties(refusal_check_sees_another_reason_${compiler_name}
     PROPERTIES PASS_REGULAR_EXPRESSION "It was refused without")
 
-# A machine or language that is too small is refused in a sentence, before any other header can fail.
+# An unsupported platform or language standard must produce a clear message before any other compiler error.
 set(platforms "a 64-bit system=-m32" "C++23=-std=c++20")
 if(NOT CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
     list(POP_FRONT platforms)
@@ -353,7 +355,7 @@ foreach(platform IN LISTS platforms)
     set_tests_properties(refusal_platform${CMAKE_MATCH_2} PROPERTIES LABELS refusal TIMEOUT 120)
 endforeach()
 
-# What was not chosen is not there: the symbols of one composition's object.
+# Inspect the symbols of one composition to check that it contains no code for features that it does not use.
 add_library(object_hash_cache OBJECT objects/hash_cache.cpp)
 target_link_libraries(object_hash_cache PRIVATE kvilt::kvilt kvilt_warnings)
 target_compile_options(object_hash_cache PRIVATE -O1)
@@ -361,7 +363,8 @@ add_test(NAME object_hash_cache COMMAND ${CMAKE_COMMAND} -D NM=${CMAKE_NM}
     -D OBJECT=$<TARGET_OBJECTS:object_hash_cache> -P ${CMAKE_CURRENT_SOURCE_DIR}/objects/check.cmake)
 set_tests_properties(object_hash_cache PROPERTIES LABELS house)
 
-# A call that only fetches ahead is easily dropped by a compiler, and nobody would see.
+# Check that prefetches survive optimization. Compilers readily drop a call that only prefetches, and no other test
+# would notice.
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64" AND CMAKE_OBJDUMP)
     add_library(object_prefetches OBJECT objects/prefetches.cpp)
     target_link_libraries(object_prefetches PRIVATE kvilt::kvilt kvilt_warnings)
@@ -371,8 +374,8 @@ if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64" AND CMAKE_OBJDUMP)
     set_tests_properties(object_prefetches PROPERTIES LABELS house)
 endif()
 
-# What a put, a get, a step of a scan and a record of a recovery take, in instructions. The figures hold for g++ 12 and
-# these flags alone.
+# Instruction counts for a put, a get, a scan step and the recovery of one record. The expected counts are valid only
+# for g++ 12 with these flags.
 find_package(Python3 COMPONENTS Interpreter QUIET)
 find_program(KVILT_VALGRIND valgrind)
 find_path(KVILT_VALGRIND_INCLUDE_DIR valgrind/callgrind.h)
@@ -383,8 +386,8 @@ elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCH
     add_executable(instructions instructions/main.cpp instructions/database.cpp instructions/rings.cpp)
     target_link_libraries(instructions PRIVATE kvilt::kvilt kvilt_warnings)
     target_include_directories(instructions SYSTEM PRIVATE ${KVILT_VALGRIND_INCLUDE_DIR})
-    set_target_properties(instructions PROPERTIES UNITY_BUILD ON) # optimizes the code that the files share only once
-    # g++ inlines less in a larger file. Without that limit, no store's figures depend on the others in the file.
+    set_target_properties(instructions PROPERTIES UNITY_BUILD ON) # shared code is optimized only once
+    # g++ inlines less in large files. Lift that limit, so that one store's counts do not depend on the other stores.
     target_compile_options(instructions PRIVATE -O2 -g0 -DNDEBUG --param=inline-unit-growth=1000)
     add_test(NAME instructions COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/instructions/compare.py
         $<TARGET_FILE:instructions> ${CMAKE_CURRENT_SOURCE_DIR}/instructions/expected.txt)
@@ -394,10 +397,10 @@ endif()
 if(Python3_Interpreter_FOUND AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^12[.]")
     add_test(NAME compile_cost COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/compare.py
         ${CMAKE_CXX_COMPILER} ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/expected.txt)
-    set_tests_properties(compile_cost PROPERTIES LABELS house TIMEOUT 600 COST 100) # the longest begins first
+    set_tests_properties(compile_cost PROPERTIES LABELS house TIMEOUT 600 COST 100) # start the longest test first
 endif()
 
-# Formatters differ from version to version: only 19 judges.
+# Formatting differs between versions of clang-format, so only version 19 is used.
 find_program(KVILT_CLANG_FORMAT clang-format-19)
 mark_as_advanced(KVILT_CLANG_FORMAT)
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS
@@ -414,7 +417,7 @@ if(Python3_Interpreter_FOUND)
     add_test(NAME vcpkg_syntax COMMAND Python3::Interpreter -m json.tool ${CMAKE_SOURCE_DIR}/vcpkg.json)
     set_tests_properties(conanfile_syntax vcpkg_syntax PROPERTIES LABELS house)
 
-    # A program that shares no line with ours reads the golden stores.
+    # Read the golden stores with an independent implementation that shares no code with kvilt.
     file(GLOB stores CONFIGURE_DEPENDS golden/*/*.txt)
     foreach(expected IN LISTS stores)
         cmake_path(REMOVE_EXTENSION expected OUTPUT_VARIABLE store)

@@ -8,7 +8,7 @@ set(more ${common} expected functional memory)
 set(tables ${more} kvilt/table/concept.hpp)
 set(engine ${tables} kvilt/detail/engine/engine.hpp)
 
-# kvilt_headers_ahead(<header> <variable>): what the header kvilt/... includes of `engine`, also through others.
+# kvilt_headers_ahead(<header> <variable>): finds the members of the `engine` set that <header> includes transitively.
 function(kvilt_headers_ahead header variable)
     get_property(seen GLOBAL PROPERTY kvilt_seen_${header})
     if(NOT seen)
@@ -32,8 +32,8 @@ function(kvilt_headers_ahead header variable)
     set(${variable} "${found}" PARENT_SCOPE)
 endfunction()
 
-# A header that a test includes first of all is seen to compile alone there. So is one that another header includes
-# first of all, if no more is compiled ahead of that one.
+# A header needs no separate check if it is the first include of a test. The same applies if it is the first include of
+# another header, provided that the other header does not use a larger precompiled set.
 set(included_first)
 foreach(unit IN LISTS test_units)
     file(STRINGS ${unit} includes REGEX "^#include ")
@@ -81,7 +81,7 @@ foreach(name IN LISTS names)
     endif()
 endforeach()
 
-add_custom_target(headers_alone) # CI builds it
+add_custom_target(headers_alone) # built by .ci/run
 foreach(set none common more tables engine)
     add_library(headers_alone_${set} OBJECT EXCLUDE_FROM_ALL ${alone_${set}})
     target_link_libraries(headers_alone_${set} PRIVATE kvilt::kvilt kvilt_warnings)

@@ -2,11 +2,12 @@
 # namespace, takes a third of the time, but any edit then recompiles them all.
 option(KVILT_TESTS_TOGETHER "Compile a test executable's files together: faster, if all are compiled" OFF)
 
-# The largest unit needs about 8 GB with g++, and two units are compiled at the same time. But a unit of fifteen files
-# takes half as long as three of five. Under sanitizers it took no less time than two halves.
+# Larger units build faster but need more memory. One unit of fifteen files takes half as long as three units of five,
+# but the largest unit needs about 8 GB with g++, and two units are compiled at once. With sanitizers, one large unit
+# was no faster than two half-sized ones.
 set(KVILT_FILES_PER_UNIT "" CACHE STRING "The most test files that are compiled together; empty: as memory allows")
 
-# kvilt_files_at_most(<variable>): how many files a unit may have.
+# kvilt_files_at_most(<variable>): sets <variable> to the maximum number of files per unit.
 function(kvilt_files_at_most variable)
     cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
     if(KVILT_FILES_PER_UNIT)
@@ -20,14 +21,14 @@ function(kvilt_files_at_most variable)
     endif()
 endfunction()
 
-# kvilt_test_units(<name> <variable> <sources>...): the translation units of the executable <name>, into <variable>.
+# kvilt_test_units(<name> <variable> <sources>...): sets <variable> to the translation units of the executable <name>.
 function(kvilt_test_units name variable)
     set(units ${ARGN})
     if(KVILT_TESTS_TOGETHER)
         set(units)
         set(sources)
         foreach(source IN LISTS ARGN)
-            # What specializes a template of the library can stand in no other namespace.
+            # A file that specializes a library template cannot be wrapped in a namespace.
             file(STRINGS ${source} specialized REGEX "^(template <>|BOOST_HANA_ADAPT_STRUCT)")
             if(specialized)
                 list(APPEND units ${source})
@@ -52,8 +53,8 @@ function(kvilt_test_units name variable)
     set(${variable} ${units} PARENT_SCOPE)
 endfunction()
 
-# kvilt_together(<unit> <sources>...): writes a unit that includes them. What they include comes first, outside of all
-# namespaces, with the conditions around it.
+# kvilt_together(<unit> <sources>...): generates a unit that includes the sources. Their own #include lines, and any
+# conditionals around them, are hoisted to the top of the unit, outside all namespaces.
 function(kvilt_together unit)
     set(includes)
     set(bodies)
@@ -71,8 +72,9 @@ function(kvilt_together unit)
     file(CONFIGURE OUTPUT ${unit} CONTENT "${includes}\n${bodies}" @ONLY)
 endfunction()
 
-# kvilt_programs_together(<prefix> <programs>...): compiles them as one program, or two if memory is short, and links
-# each to its own name, by which its main() is chosen. A program is name=file=definition.
+# kvilt_programs_together(<prefix> <programs>...): compiles the programs into one executable, or two if memory is short.
+# Each program gets a link to the executable, which picks a main() based on the name it was run as. Each program is
+# given as name=file=definition.
 function(kvilt_programs_together prefix)
     list(LENGTH ARGN count)
     kvilt_files_at_most(at_most)
@@ -98,7 +100,7 @@ function(kvilt_programs_together prefix)
             file(STRINGS ${source} lines REGEX "^#include ")
             list(TRANSFORM lines REPLACE "\"[.][.]/" "\"") # the unit finds "../expect.hpp" on its include path
             list(APPEND includes ${lines})
-            # Only the real main() may end without a return.
+            # Only the real main() may omit its return statement.
             file(READ ${source} text)
             string(REPLACE "#include \"../" "#include \"" text "${text}")
             string(REGEX REPLACE "}\n$" "    return 0;\n}\n" text "${text}")

@@ -1,4 +1,4 @@
-# The names of an engine's source files begin with its own. Engines that are not installed are left out.
+# Each engine's source files start with the engine's name. Engines that are not installed are skipped.
 file(GLOB sources CONFIGURE_DEPENDS *.cpp engines/all.cpp engines/kvilt_*.cpp)
 add_executable(kvilt_bench ${sources})
 target_link_libraries(kvilt_bench PRIVATE kvilt::kvilt kvilt_warnings)
@@ -25,7 +25,7 @@ if(KVILT_BENCH_ROCKSDB_ROOT)
         PATHS ${KVILT_BENCH_ROCKSDB_ROOT} ${KVILT_BENCH_ROCKSDB_ROOT}/lib)
 endif()
 
-# kvilt_peer(<name> <header> <library> <package>) adds the source files of this store if it is installed.
+# kvilt_peer(<name> <header> <library> <package>) adds the sources for another store, if that store is installed.
 function(kvilt_peer name header library package)
     string(TOUPPER ${name} upper)
     find_path(KVILT_BENCH_${upper}_INCLUDE_DIR ${header})
@@ -49,7 +49,7 @@ kvilt_peer(wiredtiger wiredtiger.h wiredtiger libwiredtiger-dev)
 kvilt_peer(sqlite sqlite3.h sqlite3 libsqlite3-dev)
 
 if(KVILT_BENCH_ROCKSDB_LIBRARY)
-    # A library that was built with assertions calls the function that reports a failed one.
+    # Detect a library that was built with assertions by looking for a call to the assertion failure handler.
     set(dynamic)
     if(NOT KVILT_BENCH_ROCKSDB_LIBRARY MATCHES "[.]a$")
         set(dynamic -D)
@@ -61,7 +61,7 @@ if(KVILT_BENCH_ROCKSDB_LIBRARY)
             "name another build with KVILT_BENCH_ROCKSDB_ROOT")
         set_property(SOURCE engines/rocksdb.cpp APPEND PROPERTY COMPILE_DEFINITIONS KVILT_BENCH_ROCKSDB_ASSERTS)
     endif()
-    if(KVILT_BENCH_ROCKSDB_ROOT) # a static library also needs the libraries that it was built with
+    if(KVILT_BENCH_ROCKSDB_ROOT) # a static library must be linked with its own dependencies
         foreach(library lz4 zstd snappy z bz2 gflags)
             find_library(KVILT_BENCH_${library}_LIBRARY ${library})
             mark_as_advanced(KVILT_BENCH_${library}_LIBRARY)

@@ -1,4 +1,4 @@
-# kvilt, the tool of docs/reference/tool.md.
+# The kvilt command-line tool. See docs/reference/tool.md.
 find_path(KVILT_cli11_INCLUDE_DIR CLI/CLI.hpp)
 mark_as_advanced(KVILT_cli11_INCLUDE_DIR)
 if(NOT KVILT_cli11_INCLUDE_DIR)
@@ -30,7 +30,7 @@ endforeach()
 add_dependencies(examples kvilt_tool)
 
 if(KVILT_INSTALL)
-    # The headers can be installed without building anything, and then there is no tool.
+    # The tool is optional, so that the headers can be installed without building anything.
     install(TARGETS kvilt_tool RUNTIME COMPONENT tool OPTIONAL)
 endif()
 

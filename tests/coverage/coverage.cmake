@@ -1,5 +1,5 @@
-# The target `coverage`: runs the tests and examples, and prints the line coverage of the library by folder. It exists
-# only in the preset `coverage`, whose workflow builds everything else first.
+# The `coverage` target runs the tests and examples, and prints the library's line coverage by folder. It exists only in
+# the `coverage` preset, whose workflow builds everything else first.
 if(NOT CMAKE_CXX_FLAGS MATCHES "-fcoverage-mapping")
     return()
 endif()

@@ -9,7 +9,7 @@ foreach(component lz4 etcd redis)
     endif()
 endforeach()
 
-# The other targets parse bytes that no checksum covers.
+# Only these files need checksums disabled. The other targets parse data that has no checksum.
 set_source_files_properties(fuzz/stores.cpp fuzz/page_token_fuzz.cpp PROPERTIES COMPILE_OPTIONS
     "-include;${CMAKE_CURRENT_LIST_DIR}/no_checksums.hpp")
 

@@ -4,7 +4,7 @@ execute_process(COMMAND ${NM} -C ${OBJECT} OUTPUT_VARIABLE symbols RESULT_VARIAB
 if(failed OR NOT symbols MATCHES "use_cache")
     message(FATAL_ERROR "nm cannot read ${OBJECT}")
 endif()
-# The names of the policies that were chosen are no code.
+# Ignore the names of the chosen policies, which appear in symbols only as template arguments.
 string(REPLACE "kvilt::threads::One" "" symbols "${symbols}")
 string(REPLACE "kvilt::table::None" "" symbols "${symbols}")
 foreach(word mutex pthread std::thread File Mapping DirectoryLock Manifest Tables TableReader Merge Worker Executor

@@ -44,7 +44,7 @@ elseif(USE STREQUAL "components")
     endif()
 elseif(USE STREQUAL "compiled")
     find_package(kvilt ${VERSION} REQUIRED)
-    find_package(kvilt ${VERSION} REQUIRED) # as each part of a larger project does
+    find_package(kvilt ${VERSION} REQUIRED) # large projects find a package more than once
     add_library(header_only STATIC mixed_header_only.cpp)
     target_compile_options(header_only PRIVATE -O1)
     target_link_libraries(header_only PRIVATE kvilt::kvilt)
@@ -73,7 +73,7 @@ endif()
 
 target_link_libraries(consumer PRIVATE kvilt::kvilt)
 
-# Every use offers kvilt::compiled, but only a project that links it pays for building it.
+# kvilt::compiled is available in every scenario, but it is built only if the project links it.
 if(NOT TARGET kvilt::compiled)
     message(FATAL_ERROR "kvilt does not define the target kvilt::compiled")
 elseif(NOT USE STREQUAL "compiled")

@@ -16,7 +16,7 @@ run(${CMAKE_COMMAND} -D OUT=${OUT}/ports -D ARCHIVE=file://${OUT}/kvilt.tar.gz -
 
 run(${CONAN} profile detect)
 run(${CONAN} remote disable *)
-set(settings -s compiler.cppstd=23 -s build_type=Debug) # compiles in half of the time
+set(settings -s compiler.cppstd=23 -s build_type=Debug) # Debug compiles twice as fast
 file(STRINGS ${root}/conanfile.py requirements REGEX "self.requires\\(")
 foreach(requirement IN LISTS requirements)
     string(REGEX MATCH "\"([a-z0-9]+)/[^0-9]*([0-9.]+)" match "${requirement}")

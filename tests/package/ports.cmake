@@ -26,7 +26,7 @@ file(SHA256 ${archive} sha256)
 file(SHA512 ${archive} sha512)
 file(REMOVE ${archive})
 
-# ---- Conan: the project's own recipe, which finds its sources in conandata.yml.
+# ---- Conan: the project's recipe, which reads the location of its sources from conandata.yml.
 
 set(recipe ${OUT}/conan/kvilt)
 file(READ ${root}/conanfile.py text)
@@ -39,7 +39,7 @@ file(WRITE ${recipe}/all/conandata.yml
     "sources:\n  \"${version}\":\n    url: \"${ARCHIVE}\"\n    sha256: \"${sha256}\"\n")
 file(COPY ${CMAKE_CURRENT_LIST_DIR}/test_package DESTINATION ${recipe}/all)
 
-# ---- vcpkg: the project's own manifest without what only its tests need.
+# ---- vcpkg: the project's manifest, without the test-only dependencies.
 
 set(port ${OUT}/vcpkg/kvilt)
 string(JSON manifest REMOVE "${manifest}" features tests)
@@ -67,7 +67,7 @@ vcpkg_cmake_configure(
 vcpkg_cmake_install()
 vcpkg_cmake_config_fixup(CONFIG_PATH share/cmake/kvilt)
 
-# vcpkg allows share/pkgconfig only for packages that need no linker option; ours needs -pthread.
+# vcpkg allows share/pkgconfig only for packages that need no linker options, and kvilt needs -pthread.
 file(MAKE_DIRECTORY "${CURRENT_PACKAGES_DIR}/lib")
 file(RENAME "${CURRENT_PACKAGES_DIR}/share/pkgconfig" "${CURRENT_PACKAGES_DIR}/lib/pkgconfig")
 vcpkg_fixup_pkgconfig()

@@ -4,7 +4,7 @@
 cmake_minimum_required(VERSION 3.23)
 cmake_path(SET root NORMALIZE ${CMAKE_CURRENT_LIST_DIR}/../..)
 set(ENV{VCPKG_ROOT} ${VCPKG_ROOT})
-set(ENV{VCPKG_FORCE_SYSTEM_BINARIES} 1) # uses the CMake that is here
+set(ENV{VCPKG_FORCE_SYSTEM_BINARIES} 1) # use the system's CMake
 
 function(run)
     execute_process(COMMAND ${ARGN} WORKING_DIRECTORY ${OUT} COMMAND_ERROR_IS_FATAL ANY)
@@ -15,7 +15,7 @@ file(COPY ${root}/CMakeLists.txt ${root}/LICENSE ${root}/docs ${root}/include DE
 run(${CMAKE_COMMAND} -E tar czf kvilt.tar.gz kvilt)
 run(${CMAKE_COMMAND} -D OUT=${OUT}/ports -D ARCHIVE=file://${OUT}/kvilt.tar.gz -P ${CMAKE_CURRENT_LIST_DIR}/ports.cmake)
 
-# vcpkg takes the archive from its downloads, where it looks for this name.
+# vcpkg skips the download if its downloads directory already has an archive with this name.
 file(READ ${root}/vcpkg.json manifest)
 string(JSON version GET "${manifest}" version)
 file(STRINGS ${OUT}/ports/vcpkg/kvilt/portfile.cmake repository REGEX "REPO ")

@@ -1,7 +1,7 @@
-# The target `lint`: clang-tidy with the checks in .clang-tidy.
+# The `lint` target runs clang-tidy with the checks in .clang-tidy.
 #
-# One file includes every header. Checks that need types see a template only where it is instantiated, so the quick
-# tests, which use every policy, are checked too.
+# It checks one file that includes every header. Checks that depend on types see a template only where it is
+# instantiated, so it also checks the quick tests, which use every policy.
 find_program(KVILT_CLANG_TIDY clang-tidy-19)
 mark_as_advanced(KVILT_CLANG_TIDY)
 if(NOT KVILT_CLANG_TIDY)
