@@ -1,9 +1,9 @@
-// The first program of README.md, which quotes this file.
+// The first program in README.md, which quotes this file in full.
 #include <kvilt/kvilt.hpp>
 
 #include <iostream>
 
-// A thread-safe memtable, a write-ahead log (WAL) and an LSM tree of SSTables: each is a choice.
+// A thread-safe memtable, a write-ahead log (WAL) and an LSM tree of SSTables.
 using Bank = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
 
 struct Account {
@@ -12,10 +12,10 @@ struct Account {
 };
 
 int main() {
-    auto bank = Bank::open("bank").value(); // the name of a directory; value() throws if there is an error
+    auto bank = Bank::open("bank").value(); // opens or creates the directory; value() throws on error
     auto accounts = kvilt::Map<int, Account>::open(bank, "accounts").value();
 
-    accounts.put(1, {"ann", 120}).value();                // survives a killed process
+    accounts.put(1, {"ann", 120}).value();                // survives a process crash
     accounts.put(2, {"bob", 77}, {.sync = true}).value(); // survives power loss
 
     const auto pay = [&](auto& t) -> kvilt::Result<void> {
@@ -24,7 +24,7 @@ int main() {
         if (debited && credited) return {};
         return kvilt::failure(kvilt::Errc::not_found, "pay", "no such account"); // an error rolls back
     };
-    kvilt::transact(bank, pay).value(); // all or nothing, also across a crash
+    kvilt::transact(bank, pay).value(); // atomic, even across a crash
 
     for (const auto& [number, account] : accounts.scan()) std::cout << account.owner << ' ' << account.cents << '\n';
 }
