@@ -45,6 +45,17 @@ markdown_extensions:
 
 extra:
   generator: false
+  # A search for one of these words ranks the page first. Use only words that are specific to the page.
+  search_keywords:
+    guides/install.md: [install, CMake]
+    guides/ttl.md: [TTL, expire, expiry, expiration]
+    guides/durability.md: [durable, durability, fsync]
+    guides/transactions.md: [transactions]
+    guides/schema_migrations.md: [schema, migration, field]
+    guides/backup.md: [backup, restore, checkpoint]
+    guides/change_feed.md: [CDC, subscribe]
+    guides/monitoring.md: [monitoring, metrics]
+    policies/log.md: [WAL]
 
 # A name that ends in a slash stands for all pages of that folder.
 nav:
@@ -52,7 +63,8 @@ nav:
       - index.md
       - Install: guides/install.md
       - Comparison: comparison.md
-      - Benchmarks: benchmarks.md
+      - Benchmark overview: plots/overview.md
+      - Full benchmarks: benchmarks.md
       - Changelog: CHANGELOG.md
       - Contributing: CONTRIBUTING.md
       - Security: SECURITY.md

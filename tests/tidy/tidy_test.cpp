@@ -468,9 +468,9 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("the README has at most 200 lines and quotes its first program exactly") {
+    TEST_CASE("the README has at most 150 lines and quotes its first program exactly") {
         const std::string readme = read_file(root / "README.md");
-        CHECK(std::count(readme.begin(), readme.end(), '\n') <= 200);
+        CHECK(std::count(readme.begin(), readme.end(), '\n') <= 150);
         const std::string program = read_file(root / "examples/first_program.cpp");
         const std::size_t code = program.find("#include");
         REQUIRE(code != std::string::npos);
