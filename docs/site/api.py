@@ -28,6 +28,9 @@ def on_post_build(config):
                              text=True, env={**os.environ, "KVILT_API_DIR": str(api), "KVILT_VERSION": version})
     for warning in doxygen.stderr.splitlines():
         log.warning(warning.replace(f"{ROOT}/", ""))
+    # Links to kvilt::Table lead to the primary template, which is only a diagnostic. Show the real class there.
+    (table,) = api.glob("classkvilt_1_1Table_3_*_4.html")
+    (api / "classkvilt_1_1Table.html").write_bytes(table.read_bytes())
     for page in api.glob("*.html"):
         html = page.read_text(encoding="utf-8")
         if "docs/" in html:
