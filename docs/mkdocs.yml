@@ -58,6 +58,9 @@ extra:
     policies/log.md: [WAL]
 
 # A name that ends in a slash stands for all pages of that folder.
+#
+# Search indexes a page under its title here, not under its first heading, and it does no stemming. A page can list
+# more words as `tags` in its front matter. A tag outranks every title, so use only words that are specific to the page.
 nav:
   - Home:
       - index.md
@@ -76,16 +79,16 @@ nav:
       - Maps and queues: guides/maps.md
       - Tables and indexes: guides/tables.md
       - Transactions: guides/transactions.md
-      - TTL: guides/ttl.md
-      - Durability: guides/durability.md
-      - Schema migrations: guides/schema_migrations.md
+      - Time to live (TTL): guides/ttl.md
+      - Durable writes: guides/durability.md
+      - Schema migration (change a struct): guides/schema_migrations.md
       - Bulk loading: guides/bulk_load.md
       - Change feed (CDC): guides/change_feed.md
       - The Database class: guides/database.md
       - Choosing policies: guides/choosing_policies.md
       - Examples: guides/examples.md
       - Operations:
-          - Backup and restore: guides/backup.md
+          - Back up and restore: guides/backup.md
           - Monitoring: guides/monitoring.md
           - Disk space: guides/disk_space.md
           - Moving data: guides/moving_data.md
