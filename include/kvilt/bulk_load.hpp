@@ -395,7 +395,7 @@ private:
             if (group.in_order) wait_for_worker();
             const std::unique_lock lock(handing_, std::try_to_lock);
             if (!lock || handed_.end != 0) return false;
-            if (handed_error_) keep_error(std::unexpected(*handed_error_)); // and drop the group
+            if (handed_error_) keep_error(std::unexpected(*handed_error_)); // this group is then dropped
             if (error_) return true;
             if (!worker_)
                 worker_ = backend_->engine_at(0).disk().environment.executor->start([this] { write_handed(); });
@@ -462,8 +462,9 @@ private:
     collections::WriteGuard<S> guard_{};
     detail::CreatorProcess creator_{};
 
-    [[no_unique_address]] typename Threads::Mutex handing_{}; // guards the next two; held while the worker writes
-    Group handed_{};                                          // `end` is 0 once it has been written
+    // Guards handed_ and handed_error_. The worker holds it while writing.
+    [[no_unique_address]] typename Threads::Mutex handing_{};
+    Group handed_{}; // `end` is 0 once it has been written
     std::optional<Error> handed_error_{};
     std::unique_ptr<Worker> worker_{}; // uses the members above
     detail::Lease<Abandoner> abandoner_{};

@@ -80,7 +80,8 @@ public:
         KVILT_TRY(begin());
         while (!parts_.state.complete) {
             KVILT_TRY(parts_.copy_part());
-            KVILT_TRY(pass_on_known()); // so that the source need not keep its history for the whole copy
+            // Drain the feed as we go, so that the source need not keep its history for the whole copy.
+            KVILT_TRY(pass_on_known());
         }
         KVILT_TRY(pass_on_known());
         KVILT_TRY(parts_.make_durable());

@@ -17,7 +17,7 @@
 
 #include <concepts>
 #include <memory>
-#include <mutex> // has the durations, and takes less time to compile than <chrono>
+#include <mutex> // provides the durations, and compiles faster than <chrono>
 #include <optional>
 #include <span>
 #include <string>

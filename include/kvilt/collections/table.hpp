@@ -122,7 +122,7 @@ public:
     ///
     /// Converting from a table with different indexes or a different store type is a compile-time error.
     template <class... Other>
-    Table(const Table<Row, Key, Other...>& other) // NOLINT: both types mean the same
+    Table(const Table<Row, Key, Other...>& other) // NOLINT: the two types are equivalent
         : Table(std::in_place, Rows::from_same_store(other)) {
         static_assert(
             std::same_as<Indexes, typename collections::TableArguments<Other...>::Indexes>,

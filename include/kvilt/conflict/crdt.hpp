@@ -192,9 +192,9 @@ private:
 
     static Result<Cell> add(const Cell& there, std::uint64_t amount, const WriteStamp& by, std::string& scratch) {
         KVILT_TRY(check_type(there, detail::CounterPart::type));
-        // Add to this node's own part. No other node replaces that part, so no update is lost. However, if there are
-        // many parts, a running purge may already have consolidated those from earlier fence epochs, so we leave them
-        // alone.
+        // Add to this node's own part of the counter. No other node replaces that part, so no update is lost. If the
+        // counter has many parts, leave this node's parts from earlier fence epochs alone, because a running purge may
+        // already have consolidated them.
         const bool all_epochs = !has_many_parts(there);
         const detail::Actor own = detail::actor_of(by.node, by.incarnation);
         detail::CounterPart part{.fence_epoch = by.fence_epoch, .total = amount};
@@ -221,7 +221,8 @@ private:
         return replace(there, detail::ItemPart::bytes(item), by, is_same, scratch);
     }
 
-    // Joins the cell that the client observed before removing the item, because this replica may be missing part of it.
+    // Removes an item. The cell that the client observed is merged in first, because this replica may be missing part
+    // of it.
     static Result<Cell> remove(const Cell& there, Bytes operation, const WriteStamp& by, std::string& scratch) {
         coding::Reader reader(operation);
         const std::uint64_t fence_epoch = reader.varint();

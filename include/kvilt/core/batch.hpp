@@ -160,14 +160,15 @@ private:
         const std::size_t end = at + LogRecord::bytes_for(record);
         bytes_.resize_and_overwrite(end, [&](char* bytes, std::size_t) noexcept {
             LogRecord::write(bytes + at, record);
-            return end; // not the second argument: libstdc++ 12 passes the capacity
+            return end; // ignore the size argument, because libstdc++ 12 passes the capacity there
         });
         ++count_;
         grows_ |= record.cell.kind == Kind::put;
         erases_ranges_ |= record.cell.kind == Kind::range_tombstone;
     }
 
-    std::string bytes_; // 16-byte aligned: no record fits the small-string buffer, and operator new aligns
+    // 16-byte aligned, because no record fits in the small-string buffer and operator new aligns its blocks.
+    std::string bytes_;
     std::size_t count_ = 0;
     std::size_t rejected_key_bytes_ = 0; // sizes of the last oversized entry, for the error message
     std::size_t rejected_value_bytes_ = 0;

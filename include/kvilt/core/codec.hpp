@@ -103,7 +103,7 @@ class KeyView {
 public:
     /// Refers to the bytes of `key`, which must outlive this view.
     template <class T>
-    [[gnu::always_inline]] KeyView(const T& key) { // NOLINT: it stands for its argument
+    [[gnu::always_inline]] KeyView(const T& key) { // NOLINT: intentionally implicit
         static_assert(KeyStoredAsBytes<T>, "kvilt: a store's own keys are byte strings. Use a kvilt::Map<Key, Value> "
                                            "for keys of other types, or encode each key with kvilt::key<Type>(x).");
         if constexpr (KeyStoredAsBytes<T>) bytes_ = key;

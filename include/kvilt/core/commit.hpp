@@ -6,7 +6,7 @@
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
-#include <condition_variable> // has the clocks, and takes less time to compile than <chrono>
+#include <condition_variable> // provides the clocks, and compiles faster than <chrono>
 #include <optional>
 #include <string>
 #include <type_traits>

@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <limits>
-#include <mutex> // has the clocks, and takes less time to compile than <chrono>
+#include <mutex> // provides the clocks, and compiles faster than <chrono>
 #include <ratio>
 #include <type_traits>
 
@@ -25,7 +25,7 @@ struct Saturated : Unit {
     constexpr explicit Saturated(std::int64_t units) noexcept : Unit(std::clamp(units, -count_max, count_max)) {}
     /// Converts from any `std::chrono` duration, rounding and clamping as needed.
     template <class Rep, class Period>
-    constexpr Saturated(std::chrono::duration<Rep, Period> time) noexcept // NOLINT: as implicit as in std::chrono
+    constexpr Saturated(std::chrono::duration<Rep, Period> time) noexcept // NOLINT: implicit, like std::chrono
         : Saturated(units_of<std::ratio_divide<Period, typename Unit::period>>(time.count())) {}
 
 private:

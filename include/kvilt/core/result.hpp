@@ -55,7 +55,7 @@ class OwningResult : public std::expected<T, E> {
 
 public:
     /// Converts from a plain Result.
-    OwningResult(Base result) : Base(std::move(result)) {} // NOLINT: as implicit as a Result
+    OwningResult(Base result) : Base(std::move(result)) {} // NOLINT: intentionally implicit
     /// Creates a successful result.
     OwningResult(T value) : Base(std::move(value)) {} // NOLINT
     /// Creates a failed result.
@@ -94,7 +94,7 @@ class Answer : public std::expected<T, E> {
 
 public:
     /// Converts from a plain Result by moving it.
-    Answer(Base&& result) : Base(std::move(result)) {} // NOLINT: as implicit as a Result
+    Answer(Base&& result) : Base(std::move(result)) {} // NOLINT: intentionally implicit
     /// Converts from a plain Result by copying it.
     Answer(const Base& result) : Base(result) {} // NOLINT
     /// Creates a successful result by moving `value`.

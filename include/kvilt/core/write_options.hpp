@@ -12,7 +12,7 @@ template <int number>
 struct NeedsExpiry {
     NeedsExpiry() = default;
     template <class Time>
-    constexpr NeedsExpiry(const Time&) { // NOLINT: it must take any time
+    constexpr NeedsExpiry(const Time&) { // NOLINT: must convert implicitly from any time type
         static_assert(std::is_void_v<Time>,
                       "kvilt: this write cannot have a TTL. TTLs apply to puts in a store with conflict::Expiring: "
                       "include <kvilt/expiry.hpp> and add that policy to the store.");

@@ -304,7 +304,8 @@ private:
     [[gnu::always_inline]] auto guard_callback([[maybe_unused]] At& at) const {
         using B = detail::BackendIn<Derived>;
         if constexpr (Provides<B, Capability::in_transaction>) {
-            struct PinnedWrites { // a transaction frees an overwritten value at once, unless a snapshot sees it
+            // A transaction frees an overwritten value immediately unless a snapshot can see it, so hold one.
+            struct PinnedWrites {
                 PinnedWrites(const B& transaction, At& read) : guard(transaction) {
                     if (read.snapshot == nullptr) read = guard.at();
                 }

@@ -255,7 +255,7 @@ private:
     [[gnu::always_inline]] ResultOfWrite<Condition, Self> write_bytes(Bytes key, std::optional<Bytes> value,
                                                                       Condition condition, const Options& options) {
         if constexpr (in_transaction())
-            KVILT_TRY(check_sizes(key.size(), value ? value->size() : 0)); // not only at commit
+            KVILT_TRY(check_sizes(key.size(), value ? value->size() : 0)); // fail now rather than at commit
         return backend().write(key, value, condition, options);
     }
 

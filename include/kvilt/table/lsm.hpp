@@ -4,7 +4,7 @@
 
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/table/tables.hpp>
-#include <kvilt/env/posix.hpp> // where a store opens by default
+#include <kvilt/env/posix.hpp> // the default environment
 #include <kvilt/table/filter_locator.hpp>
 
 #include <cstddef>

@@ -135,7 +135,7 @@ private:
             if (found != lost) return ambiguous;
             found = place;
         }
-        // An alternative that has both moved and changed could just as well be a new one.
+        // Reject a candidate that has both moved and changed, because it cannot be told apart from a new alternative.
         return found == n || is_unchanged(n, found) ? found : lost;
     }
 

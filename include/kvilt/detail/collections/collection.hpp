@@ -73,7 +73,8 @@ struct Definition {
     bool is_tagged = false;
     bool has_unknown_fields = false;
     std::shared_ptr<CollectionsInUse> in_use{}; // owns fence.newest
-    CollectionUse use{};                        // makes batches, which share the fence, count as users
+    // Batches share the fence, so this makes them count as users of the collection.
+    CollectionUse use{};
 
     KVILT_DECL static std::shared_ptr<Definition> of(const Catalogue& catalogue, const StoredEntry& stored,
                                                      std::shared_ptr<const SchemaHistory> schemas, CollectionUse user);

@@ -37,7 +37,8 @@ public:
     Rows(Rows&&) = default;
     Rows& operator=(const Rows&) = default;
     Rows& operator=(Rows&&) = default;
-    [[gnu::noinline]] ~Rows() = default; // otherwise each t.in(map) inlines two shared_ptr releases twice
+    // Not inlined, or every t.in(map) would expand to four shared_ptr releases.
+    [[gnu::noinline]] ~Rows() = default;
 
 protected:
     // The return types are deduced, so that these assertions are the first errors that the compiler reports.

@@ -61,7 +61,8 @@ private:
     Cursor cursor_;
     std::shared_ptr<const Collection> collection_;
     std::optional<std::size_t> index_;
-    bool needs_check_;       // index unchecked or cursor failed; one flag keeps it to one branch per step
+    // Set if the index has not been checked yet or the cursor has failed. One flag costs only one branch per step.
+    bool needs_check_;
     std::string upgraded_{}; // the upgraded value, or empty if the row needed no upgrade
     std::optional<Error> failed_{};
 };

@@ -32,8 +32,8 @@ private:
     const CallScope* outer_;
 };
 
-// Marks a call that runs a user callback and then uses the store again. Point reads on a local engine do not need it,
-// because their epoch pin provides the same information for free.
+// Marks a call that runs a user callback and then uses the store again, so that close() can detect being called from
+// that callback. Point reads on a local engine need no marker, because close() sees their epoch pin.
 using RunningCallback = CallScope<struct CallbackKind>;
 
 [[gnu::cold]] inline std::unexpected<Error> closed_by_callback() {

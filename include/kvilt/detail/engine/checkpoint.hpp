@@ -66,7 +66,8 @@ public:
         KVILT_TRY_ASSIGN(scanned, log_->scan(manifest.log));
         KVILT_TRY_ASSIGN(settled, log_->finish_recovery(scanned));
         KVILT_TRY(copy());
-        KVILT_TRY(verify_source()); // the cleaner never frees a corrupt segment, so this catches any that was copied
+        // The cleaner never frees a corrupt segment, so verifying the source again catches any that was copied.
+        KVILT_TRY(verify_source());
         manifest.formats = empty_copy().formats; // the first TTL may have added a format marker during the copy
         KVILT_TRY(log_->seal());
         manifest.log.unlisted_from = log_->next_number();

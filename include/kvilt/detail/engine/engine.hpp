@@ -610,7 +610,8 @@ private:
             return [](const Cell& cell) { return cell.kind == Kind::put; };
     }
 
-    // Forwards live records to `use`. A lambda would store a pointer to each capture on every lookup.
+    // Forwards live records to `use`. This is a struct rather than a lambda, because a lambda would have to store a
+    // pointer to each captured variable on every lookup.
     template <class IsLive, class Use>
     struct UseIfLive {
         void operator()(const Record& record) {
@@ -636,7 +637,8 @@ private:
         return engine;
     }
 
-    // If a metadata write failed (`ended`) because the store is full or read-only, retries it in the reserved space.
+    // If `ended` shows that a metadata write failed because the store is full or read-only, retries the write in the
+    // reserved space.
     template <class Append>
     Result<void> or_in_reserve(Result<void> ended, [[maybe_unused]] std::size_t body_bytes,
                                [[maybe_unused]] Append append) {

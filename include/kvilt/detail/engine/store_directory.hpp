@@ -23,16 +23,18 @@ struct StoreDirectory {
     std::optional<Manifest> manifest{};
 
     // Converts a user-supplied path to an absolute one. `files` redirects paths under `directory` to the open
-    // directory, even after a rename, but the user means the path as it resolves today. Such a path is therefore
-    // respelled to bypass the redirection.
+    // directory, even after a rename. A user's path must resolve normally instead, so it is rewritten in a form that
+    // bypasses the redirection.
     KVILT_DECL std::string resolve_user_path(const std::string& path) const;
 
-    // Returns an error if the open store's files have been deleted. They would keep working, but vanish on close.
+    // Returns an error if the open store's files have been deleted. The store would keep working, but its data would
+    // vanish on close.
     KVILT_DECL Result<void> check_present() const;
 };
 
 // The format slot that records a shard's number when each shard has its own directory, so that shards cannot be mixed
-// up. It is compared only if both sides have it, because a checkpoint puts all shards under one directory.
+// up. The slot is ignored if either the manifest or the program lacks it, because a checkpoint puts all shards under
+// one directory.
 inline constexpr const char* node_format = "node";
 
 // On a mismatch, the error lists each differing slot with its format on disk and in this program.

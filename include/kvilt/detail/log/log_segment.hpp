@@ -65,7 +65,7 @@ struct LogSegment {
     // Everything after the last frame must be zero. The remnants of a torn tail carry this segment's number, so they
     // would become valid again once new frames had filled the gap before them.
     bool reopen(FileSystem& files) {
-        constexpr std::size_t room_min = 256; // the first few commits would use up anything smaller
+        constexpr std::size_t room_min = 256; // with less room, the segment would fill up after a few commits
         const std::uint32_t at = end.load(std::memory_order_relaxed);
         if (shared || capacity - at < room_min) return false;
         if (file == nullptr) file = files.open(path, OpenMode::write).value_or(nullptr);

@@ -66,7 +66,8 @@ public:
             next_file_ = std::max(next_file_, *number + 1);
             KVILT_TRY(load_file(context_.directory + "/" + name, state, segments, next));
         }
-        next += static_cast<SegmentNumber>(headerless_.size()); // each one may have held any of the following segments
+        // A file that has lost its header may have held a later segment, so skip one number for each such file.
+        next += static_cast<SegmentNumber>(headerless_.size());
         auto scan = RecoveryAnalysis<Segment>(context_, state, segments, headerless_).run();
         if (scan)
             for (const SegmentPtr& segment : headerless_) add_leftover(segment->path);
@@ -124,7 +125,8 @@ public:
     }
 
     // Keeps up to two freed files of the current size as spares, within `spare_bytes_max`. Other files are queued for
-    // remove_freed(). Queued files still occupy memory, so beyond half of that limit a file is deleted immediately.
+    // remove_freed(). Queued files still occupy memory, so a file is deleted immediately if it would take the queue
+    // past half of that limit.
     void recycle(SegmentPtr segment) {
         const auto reusable = [this](std::size_t capacity) { return sizes_.reusable(capacity); };
         RemoveUnlessDone unfinished(*this, *segment);

@@ -115,7 +115,7 @@ private:
             return;
         }
         const auto others = static_cast<std::int32_t>(slot.interval[call].load(std::memory_order_relaxed));
-        if (wait_ns != 0) { // represents only itself, because the skipped calls did not wait
+        if (wait_ns != 0) { // this sample has a weight of one, because the skipped calls did not wait
             slot.uncounted[call].fetch_add(others, std::memory_order_relaxed);
             histograms_[call].record(end_ns - begin_ns);
         } else {

@@ -25,8 +25,8 @@ KVILT_DECL void append_escaped(std::string& to, std::string_view bytes);
 
 KVILT_DECL bool all_plain(const NodeList& nodes);
 
-// Returns "nodes/3", or "nodes/3:1,2@rack@site,0.5@@site" if any node has options. Directories are omitted because they
-// may change.
+// Formats a node list for the stored layout. Three default nodes give "nodes/3". If any node has options, every node is
+// listed as capacity@rack@site, as in "nodes/3:1,2@r1@east,0.5@@west". Directories are omitted because they may change.
 KVILT_DECL std::string text_of(const NodeList& nodes);
 
 // Returns an empty string for the default node list, so that layouts written before node lists existed still match.

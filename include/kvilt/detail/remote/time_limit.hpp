@@ -2,7 +2,7 @@
 #pragma once
 
 #include <algorithm>
-#include <condition_variable> // has the clocks, and takes less time to compile than <chrono>
+#include <condition_variable> // provides the clocks, and compiles faster than <chrono>
 
 namespace kvilt::remote {
 

@@ -27,7 +27,7 @@ KVILT_DECL Result<void> ShardWriter::add_newest(Bytes key, Bytes value) {
 KVILT_DECL Result<void> ShardWriter::finish(engine::Formats formats, Sequence highest, bool expires) {
     KVILT_TRY(finish_table());
     KVILT_TRY(finish_segment());
-    if (!expires) // an eight-byte stamp is then not a deadline
+    if (!expires) // without TTLs, an eight-byte stamp is not a deadline
         for (TableFile& file : manifest_.tables) file.deadlines = {};
     manifest_.identity = context_.identity;
     manifest_.formats = std::move(formats);

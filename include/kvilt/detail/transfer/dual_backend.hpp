@@ -80,7 +80,8 @@ public:
         static_assert(Backend<DualBackend>);
         KVILT_TRY(detail::BackendAccess::check(from));
         KVILT_TRY(detail::BackendAccess::check(to));
-        if constexpr (Provides<First, Capability::type_erased>) // maps would miss other processes' schema changes
+        // Reject a type-erased remote store, because its maps would miss schema changes made by other processes.
+        if constexpr (Provides<First, Capability::type_erased>)
             if (detail::actual_capabilities(detail::BackendAccess::backend(from)).has(Capability::remote))
                 return failure(Errc::invalid_argument, "write to both",
                                "this Database wraps a remote store: pass the remote store itself as the first store");

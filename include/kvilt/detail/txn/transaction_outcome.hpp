@@ -86,8 +86,9 @@ struct OutcomeOf<T> {
     using Own = std::remove_cvref_t<decltype(std::declval<T&>().error())>;
     using type = std::expected<typename Inner::value_type, typename JoinedError<Own, typename Inner::error_type>::type>;
 };
+// HasClearOutcome rejects this type. The specialization exists so that its diagnostic is the first compiler error.
 template <class E>
-struct OutcomeOf<std::unexpected<E>> { // HasClearOutcome rejects this, and its message should come first
+struct OutcomeOf<std::unexpected<E>> {
     using type = Result<void>;
 };
 

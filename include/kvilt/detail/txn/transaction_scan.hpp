@@ -53,7 +53,7 @@ private:
 
     // The write-set keys that one step has skipped. The scan found no entry at or between them.
     struct Run {
-        bool at_start = false; // it found no entry before them either
+        bool at_start = false; // the scan found no entry before these keys either
         std::size_t keys = 0;
         Bytes first{};
         Bytes last{};
@@ -62,7 +62,7 @@ private:
     bool reverse() const noexcept { return direction_ == Direction::backward; }
     bool before(Bytes a, Bytes b) const noexcept { return reverse() ? b < a : a < b; }
 
-    // If `gap` is empty, the stored cursor is either new or positioned at the end where this pass starts.
+    // Starts a pass. If `gap` is empty, the stored cursor must be new or already at the pass's starting end.
     bool start(Direction direction, std::optional<Bytes> gap) {
         if (!stored_) open_stored();
         direction_ = direction;
@@ -165,8 +165,8 @@ private:
 
     void step_stored() { stored_valid_ = step(*stored_, direction_); }
 
-    // Moves to the first write-set key in the scan direction from the gap before `gap`. An empty `gap` means the
-    // position after the last key.
+    // Seeks within the write set. A forward scan moves to the first key at or after `gap`, and a reverse scan moves to
+    // the last key before it. If `gap` is empty, it sorts after every key.
     void seek_own(std::optional<Bytes> gap) {
         const auto& writes = source_.writes->writes();
         at_ = gap ? writes.lower_bound(*gap) : writes.end();

@@ -58,7 +58,7 @@ private:
         std::size_t number;       // number of the state in required_
         std::size_t placed;       // number of placed operations before the step that led here
         std::size_t next;         // candidate
-        std::uint64_t horizon_us; // operations that start later must come after one that is not placed yet
+        std::uint64_t horizon_us; // operations that start after this time must follow an unplaced one
     };
 
     // Copies the operations into a compact array: the answered ones by start time, followed by the unanswered ones.
@@ -204,7 +204,7 @@ private:
     std::vector<std::uint64_t> done_{}; // one bit for each step: whether it is placed
     std::vector<std::size_t> placed_{};
     std::vector<Frame> frames_{};
-    std::size_t low_ = 0; // all answered steps below are placed
+    std::size_t low_ = 0; // all answered steps below this index are placed
     std::uint64_t horizon_us_ = never_us;
     std::vector<State> states_{};       // the visited states
     std::vector<std::uint64_t> sets_{}; // the set of placed steps for each visited state

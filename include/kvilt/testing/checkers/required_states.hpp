@@ -14,8 +14,8 @@
 /// @cond
 namespace kvilt::sim {
 
-// Requires a model with needs() and leaves(); with any other model it never reports a dead end. States are identified
-// by number.
+// Detects dead ends in the linearizability search. The model must provide needs() and leaves(), or no dead end is ever
+// reported. States are identified by number.
 template <SequentialModel Model>
 class RequiredStates {
 public:

@@ -254,7 +254,7 @@ private:
         return {};
     }
 
-    // The node's clock observes the times of all cells that the node receives.
+    // Advances the node's clock with the timestamp of a cell that it has received.
     std::string observe_time(Replica& replica, const Copy& copy) {
         if (!copy.there) return {};
         const Result<void> seen = replica.clock->observe(C::time(copy.owned.cell()), wall_us(replica));

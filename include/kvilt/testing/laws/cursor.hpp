@@ -106,7 +106,8 @@ public:
         return range;
     }
 
-    // Some changes cover many neighbouring keys, because cursors skip long runs of erased keys.
+    // Changes the data at random. Some changes cover many adjacent keys, to test how cursors skip long runs of erased
+    // keys.
     void change() {
         const bool erases = random.one_in(3);
         const std::size_t first = random.below(keys_.size());

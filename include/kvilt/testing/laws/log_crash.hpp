@@ -7,7 +7,7 @@
 namespace kvilt::laws {
 
 /// @cond
-// Implements check_log_crashes(). On average, it crashes at one in `calls_every` file system calls.
+// Implements check_log_crashes(). On average, it simulates a crash once every `calls_every` file system calls.
 template <LogPolicy L>
 class LogCrashTester {
 public:

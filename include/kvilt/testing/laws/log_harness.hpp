@@ -69,8 +69,8 @@ struct LogModel {
     std::uint64_t synced = 0;       // frames that survive power loss
 };
 
-// Drives a log and its model. Functions that return a string return the broken law, or an empty string. An error that
-// the log returned is stored in `error`.
+// Drives a log and its model. Functions that return a string describe the violated law, or return an empty string if
+// there is none. Errors from the log are stored in `error`.
 template <LogPolicy L, ThreadsTag Threads = threads::One>
 class LogHarness {
 public:

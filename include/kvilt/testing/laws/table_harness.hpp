@@ -22,7 +22,7 @@ struct TableWrite {
     std::string value;
 };
 
-// All versions of each key, the newest last.
+// All versions of each key, oldest first.
 using TableHistory = std::map<std::string, std::vector<TableWrite>, std::less<>>;
 
 // The input of a flush.
@@ -51,7 +51,7 @@ private:
     std::size_t version_ = 0; // index of the version, from the newest
 };
 
-// Functions that return a string return the violation, or an empty string.
+// A string result describes a violation, and is empty on success.
 template <TablePolicy T, ThreadsTag Threads>
 class TableHarness {
     using Tables = typename T::template Tables<Threads>;
@@ -103,7 +103,7 @@ public:
         return {};
     }
 
-    // Runs a compaction in slices, if one is due. Sometimes abandons it in the middle.
+    // Runs a compaction in slices if one is due, and sometimes abandons it partway through.
     std::string compact(bool everything) {
         const Version& version = *tables_->current();
         auto job = !everything && random_.one_in(4) ? tables_->plan_for_reads(version, snapshots_, random_.below(2'000))
@@ -177,7 +177,7 @@ public:
         return {};
     }
 
-    // Checks that hard links to the tables in another, empty directory give the same content.
+    // Checks that hard-linking the SSTables into an empty directory yields the same contents.
     std::string compare_linked(const std::string& directory) {
         if (auto linked = tables_->link(*tables_->current(), directory); !linked) return linked.error().message();
         TableContext context = context_;

@@ -116,7 +116,7 @@ private:
     std::uint64_t bytes_ = 0;
     std::uint64_t durable_bytes_ = 0;
     PageTable durable_;
-    PageTable initial_pages_;                   // the current contents, until the image is created
+    PageTable initial_pages_;                   // holds the contents until image_ is created
     std::unique_ptr<Image> image_;              // current bytes, once the file has been opened
     std::map<std::size_t, Page> falsely_clean_; // pages that count as clean but are not durable
     std::vector<bool> allocated_;               // whether each page has disk space allocated

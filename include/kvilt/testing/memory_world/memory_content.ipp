@@ -126,7 +126,7 @@ KVILT_DECL Image& Content::image() {
 
 KVILT_DECL Page Content::visible_page(std::size_t page) const {
     if (!image_) return page_at(initial_pages_, page);
-    Page copy; // NOLINT: filled at once
+    Page copy; // NOLINT: initialized immediately below
     device_copy(copy.data(), image_->data() + page * page_bytes, page_bytes);
     return copy;
 }

@@ -78,7 +78,7 @@ public:
     // questions independent of the answers.
     KVILT_DECL Tree after_crash(const CrashChoice& choice) const;
 
-    // Writes file lengths and sectors only, no directory entries.
+    // Writes back file lengths and sectors, but not directory entries.
     KVILT_DECL void write_back(const CrashChoice& choice);
 
     KVILT_DECL Tree after_kill() const;

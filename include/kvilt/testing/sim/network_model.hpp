@@ -92,7 +92,7 @@ public:
         return from == to || links_[from.number * options_.nodes + to.number].cuts == 0;
     }
 
-    // A paused node neither receives nor acts, but keeps its memory. See Network for the messages that wait for it.
+    // Pauses a node, which keeps its state but neither receives messages nor acts. Network holds its messages.
     void pause(NodeId node) { ++paused_[node.number]; }
     void resume(NodeId node) {
         if (paused_[node.number] != 0) --paused_[node.number];

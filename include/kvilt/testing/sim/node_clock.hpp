@@ -9,7 +9,7 @@
 /// @cond
 namespace kvilt::sim {
 
-// Only the wall clock is skewed. The queue must outlive the clock. Not thread-safe.
+// A simulated node's clock. Skew affects only the wall clock. The queue must outlive this object. Not thread-safe.
 class NodeClock final : public Clock {
 public:
     explicit NodeClock(const EventQueue& queue, WallTime start = WallTime(1'700'000'000s)) noexcept

@@ -7,7 +7,7 @@
 /// @cond
 namespace kvilt::sim {
 
-// The nth number depends only on the seed and n.
+// A pseudorandom generator whose nth output depends only on the seed and n.
 class DeterministicRandom {
 public:
     explicit DeterministicRandom(std::uint64_t seed) noexcept : seed_(seed) {}

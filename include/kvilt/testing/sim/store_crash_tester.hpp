@@ -73,8 +73,8 @@ private:
 
     // The minimum and maximum number of commits that survive a crash.
     struct Bounds {
-        CommitCounts power;   // minimum after a power loss
-        CommitCounts process; // minimum after a process crash
+        CommitCounts power;   // at least this many survive a power loss
+        CommitCounts process; // at least this many survive a process crash
         CommitCounts most;
     };
 
@@ -103,9 +103,9 @@ private:
         return violation;
     }
 
-    // Crashes again during recovery. An uninterrupted recovery found `commits`, so if the first crash was a power loss,
-    // the next recovery must find them too. The hard case is a process crash, which leaves unsynced data that recovery
-    // reads as if it were durable.
+    // Injects a second crash during recovery. `commits` is the result of an uninterrupted recovery. If the first crash
+    // was a power loss, the next recovery must find the same commits. A process crash is the harder case, because it
+    // leaves unsynced data that recovery reads as if it were durable.
     std::string crash_in_recovery(const CrashState& outer, const Bounds& bounds, const CommitCounts& commits,
                                   unsigned depth) {
         const Bounds same{outer.power_lost ? commits : bounds.power, commits, commits};

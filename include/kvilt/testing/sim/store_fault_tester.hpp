@@ -194,7 +194,8 @@ private:
         clear_fault();
         if (auto resumed = store.resume(); !resumed) return "resume fails: " + resumed.error().message();
         if (std::string violation = harness.check_content(); !violation.empty()) return violation;
-        if constexpr (Harness::has_log) { // intact shards have nothing to resume; a store without a log only flushes
+        // Skip stores without a WAL, which persist data only by flushing. Intact shards have nothing to resume.
+        if constexpr (Harness::has_log) {
             if (std::string violation = write_to_each_shard(harness, action.batch); !violation.empty())
                 return violation;
             if (auto synced = store.sync(); !synced) return "sync fails after resume: " + synced.error().message();

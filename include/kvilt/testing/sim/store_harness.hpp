@@ -14,7 +14,7 @@
 /// @cond
 namespace kvilt::sim {
 
-// Functions that return a string return the violation, or an empty string.
+// A string result describes a violation, and is empty on success.
 template <class Store>
 class StoreHarness {
     using Backend = collections::BackendOf<Store>;
@@ -96,7 +96,7 @@ public:
         return violation;
     }
 
-    // Checks the content of a recovered store, and returns in `commits` how many commits it has.
+    // Checks the contents of a recovered store, and sets `commits` to the number of commits that survived.
     std::string check(const Store& store, bool power_lost, CommitCounts& commits) const {
         Content found;
         if (std::string violation = read(store, found); !violation.empty()) return violation;
@@ -194,7 +194,7 @@ public:
         return other.empty() ? "" : "the running store has wrong content: " + other;
     }
 
-    // Checks that `content` survives a power loss in `world` now.
+    // Checks that `content` would survive if `world` lost power now.
     std::string check_durable(const MemoryWorld& world, const Content& content, const std::string& what) const {
         auto after = world.crash(CrashChoice::nothing_unsynced());
         auto store = reopen(*after);
@@ -205,8 +205,7 @@ public:
         return other.empty() ? "" : what + " is not durable: " + other;
     }
 
-    // Checks that a store recovered with `content` accepts writes and still has them after it was closed and opened
-    // again.
+    // Checks that a store recovered with `content` accepts writes, and that they survive closing and reopening it.
     std::string write_after_recovery(MemoryWorld& world, Store store, Content content, std::uint64_t draw) const {
         Workload later({.value_bytes_max = options_.value_bytes_max,
                         .erases_ranges = erases_ranges,

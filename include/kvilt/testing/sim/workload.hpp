@@ -122,7 +122,7 @@ private:
         const std::string first = keys_[draw / 8 % keys_.size()];
         const std::string last = draw % 64 == 1 ? "" : std::string(1, static_cast<char>(first[0] + letters));
         to.add({.key = first, .cell = {.kind = Kind::range_tombstone, .value = last}});
-        // With multiple shards, a new value in each shard reveals whether its part of the batch was applied.
+        // With multiple shards, put a new value in each shard to reveal whether its part of the batch was applied.
         std::map<std::size_t, std::string> one_of_each;
         for (std::size_t n = 0; n < keys_.size(); n += 2) one_of_each.emplace(shard_of_(keys_[n]), keys_[n]);
         if (one_of_each.size() > 1)

@@ -218,7 +218,8 @@ private:
         } else if (!base.upgrader.empty() &&
                    (migrates != (base.staging != 0) ||
                     !std::all_of(program_->indexes.begin(), program_->indexes.end(), is_listed))) {
-            KVILT_TRY(abandon()); // it was started with other functions, or the entry is corrupt
+            // The upgrade was started with different migration functions, or the entry is corrupt.
+            KVILT_TRY(abandon());
         } else if (!base.upgrader.empty()) {
             KVILT_TRY(build(target));
         } else if (base.staging != 0 && work_.move_staged != nullptr) {

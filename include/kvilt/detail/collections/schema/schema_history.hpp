@@ -152,7 +152,7 @@ private:
     };
     struct Known {
         std::uint32_t tag;
-        Result<Route> route; // an error only for retired schemas
+        Result<Route> route; // can hold an error only if the schema is retired
     };
     struct Located {
         TaggedRow row;

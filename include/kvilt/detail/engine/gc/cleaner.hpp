@@ -111,7 +111,8 @@ public:
             return state_.health.enter_read_only(std::move(edited).error());
         }
         {
-            const detail::MutexLock lock(state_.writer); // writers can only have appended to scanned_ since
+            // In the meantime, writers can only have appended to scanned_.
+            const detail::MutexLock lock(state_.writer);
             scanned_.erase(scanned_.begin(), scanned_.begin() + static_cast<std::ptrdiff_t>(numbers.size()));
         }
         for (const SegmentNumber number : numbers) state_.retire_segment(number);
@@ -248,7 +249,7 @@ public:
     // cleaner would never select it.
     Result<void> rotate(std::size_t body_bytes, ReservedSpaceUse use = ReservedSpaceUse::copies) {
         state_.epochs.collect(); // memory that the index has retired counts as used until collected
-        state_.free_ready();     // also on the cleaner's rotations, because writers may never rotate
+        state_.free_ready();     // needed here too, because writers may never rotate
         const auto used = state_.log->segments();
         reserve_for_free();
         if constexpr (P::durable)

@@ -35,7 +35,8 @@ public:
         snapshot_ = Registration(state, at);
         at_ = snapshot_.at();
         if constexpr (P::tables) {
-            auto [pin, view] = state.epochs.pin_long(state.view); // after the snapshot, to see all its range tombstones
+            // Pin the view after taking the snapshot, so that it includes every range tombstone that the snapshot sees.
+            auto [pin, view] = state.epochs.pin_long(state.view);
             pin_ = Pin(state, std::move(pin));
             view_ = view;
             erased_ = view_->range_tombstones;

@@ -103,7 +103,8 @@ public:
                 if (changes == Changes::none && conflicts_by_expiry(read_until)) changes = Changes::some;
                 if (changes != Changes::none) return false;
                 release_snapshot();
-                admit_writers(); // the writer locks cover the rest, and others need not wait for the sync
+                // The writer locks protect the rest of the commit, so other writers need not wait for the sync.
+                admit_writers();
                 return true;
             };
             // Shards that were only read must be locked too, to prevent write skew between two transactions.

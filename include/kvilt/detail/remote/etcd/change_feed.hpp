@@ -305,7 +305,8 @@ private:
             KVILT_TRY_ASSIGN(reply, keys_->send(Method::erase, "subscribe", erase, false));
             KVILT_TRY_ASSIGN(header, parse(reply.bytes(), read_reply_header));
             KVILT_TRY_ASSIGN(count, parse(reply.bytes(), read_erased_count));
-            if (count != 0) return header.revision; // 0: the erase was retried and the first attempt succeeded
+            // A count of 0 means that the erase was retried after its first attempt had succeeded.
+            if (count != 0) return header.revision;
         }
     }
 

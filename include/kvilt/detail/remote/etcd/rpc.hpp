@@ -49,7 +49,8 @@ private:
     }
 
     static int register_fork_handlers() {
-        (void)grpc_is_initialized(); // the first call may register fork handlers, so it cannot be made from one
+        // The first call to this function may register fork handlers, so make it here rather than inside a handler.
+        (void)grpc_is_initialized();
         const auto before = [] {
             mutex_.lock();
             running_at_fork_ = inherited_ || grpc_is_initialized() != 0;

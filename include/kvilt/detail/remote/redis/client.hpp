@@ -158,7 +158,7 @@ private:
     Result<void> start_refreshing(std::chrono::milliseconds interval) {
         KVILT_TRY_BLOCK {
             refresher_.emplace([this] {
-                constexpr std::chrono::seconds refresh_max(2); // close() waits for it
+                constexpr std::chrono::seconds refresh_max(2); // short, because close() waits for the refresh
                 static_cast<void>(cluster_.refresh(cluster_.version(), TimeLimit(refresh_max)));
             });
         }

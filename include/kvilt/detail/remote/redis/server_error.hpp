@@ -38,8 +38,9 @@ inline std::string shown_text(const Reply& reply) {
 }
 
 inline Errc errc_of(const Reply& reply) noexcept {
-    const auto says = [&](Bytes text) { return reply.text.find(text) != std::string::npos; }; // even in a script
-    if (reply.is_error("PARTIAL")) return Errc::unknown;                                      // see batch_script()
+    // Search the whole message, so that errors raised inside a script are recognized too.
+    const auto says = [&](Bytes text) { return reply.text.find(text) != std::string::npos; };
+    if (reply.is_error("PARTIAL")) return Errc::unknown; // see batch_script()
     if (says("OOM ")) return Errc::full;
     if (says("WRONGTYPE ")) return Errc::incompatible;
     if (says("invalid bulk length") || says("exceeds maximum allowed size")) return Errc::invalid_argument;

@@ -58,8 +58,8 @@ public:
                  .spec = {.directory = "another"}});
     }
 
-    // Starts changing the replication factor to that of the ring's type. The new replicas are initially assigned to
-    // nodes that have never existed.
+    // Starts changing the replication factor to the value in the ring's type. The new replicas are initially assigned
+    // to nodes that have never existed.
     void begin_to_change_copies() {
         const NodeId fresh{static_cast<std::uint32_t>(state_.nodes.size())};
         for (std::size_t added = state_.new_copies(); added != 0; --added) state_.retire(state_.add_node(), true);

@@ -206,8 +206,8 @@ private:
         finish(call, Operation::Outcome::ok, read);
     }
 
-    // Trusts the store when it reports that nothing was written, so the checkers will notice if the value appears
-    // later.
+    // If the store reports that nothing was written, the history records exactly that, so the checkers will notice if
+    // the value appears later.
     void finish_write(const Shared& call, typename Ring::Write* write) {
         if (write == nullptr) return finish(call, Operation::Outcome::unknown, write);
         if (write->cell()) call->result.operation.version = version_of(*write->cell());

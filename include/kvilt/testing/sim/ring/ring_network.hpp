@@ -33,7 +33,7 @@ public:
     enum class Fate : std::uint8_t {
         send,
         drop,
-        duplicate,   // even if it is an update
+        duplicate,   // deliver twice, even if the message is an update
         acknowledge, // the receiver acknowledges without doing anything
     };
     using Tamper = std::function<Fate(OwnedMessage&)>;

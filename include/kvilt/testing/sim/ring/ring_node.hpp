@@ -141,13 +141,13 @@ public:
 
     using Timeouts = OperationTimeouts;
 
-    // Starts an operation and calls done(Op*) once after it has finished, or done(nullptr) if the node crashes first.
+    // Starts an operation. Calls done(Op*) exactly once when it finishes, or done(nullptr) if the node crashes first.
     template <class Op, class Done>
     void launch(std::unique_ptr<Op> operation, const Timeouts& timeouts, Done done) {
         operations_.launch(std::move(operation), timeouts, std::move(done));
     }
 
-    // Stops holding reads for syncs and makes failure detection accurate again.
+    // Ends fault injection: reads are no longer delayed until a sync, and the failure detector is accurate again.
     void stop_faults() {
         context_.reads_during_sync = {};
         detector_.stop_faults();

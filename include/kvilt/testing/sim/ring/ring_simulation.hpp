@@ -163,7 +163,8 @@ private:
             } else if (!state_.is_lost(node)) {
                 if (!node.is_running()) restart(node);
             } else {
-                if (node.is_running()) node.crash(CrashChoice::everything()); // restarted after a power loss
+                // The node may be running, because it restarts after a power loss.
+                if (node.is_running()) node.crash(CrashChoice::everything());
                 replace(node);
             }
             break;

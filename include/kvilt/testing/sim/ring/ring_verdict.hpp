@@ -148,7 +148,7 @@ private:
         note_first(verdict.resurrected, key, check_resurrection(operations));
     }
 
-    // Reads must be regular within each site, and so must reads that query every site.
+    // Checks that reads have regular-register semantics, both within each site and when they query every site.
     static void check_sites(const std::string& key, const Operations& operations, std::optional<std::size_t> lost_site,
                             RingVerdict& verdict) {
         for (std::uint32_t site = 0; site <= sites_of<typename Ring::Replication>; ++site) {

@@ -24,7 +24,7 @@ public:
     RunningOperations(const RunningOperations&) = delete; // not movable: timers refer to it
     RunningOperations& operator=(const RunningOperations&) = delete;
 
-    // Starts an operation and calls done(Op*) once after it has finished, or done(nullptr) if it is abandoned first.
+    // Starts an operation. Calls done(Op*) exactly once when it finishes, or done(nullptr) if it is abandoned first.
     template <class Op, class Done>
     void launch(std::unique_ptr<Op> operation, const OperationTimeouts& timeouts, Done done) {
         struct TypedCall final : Call {
