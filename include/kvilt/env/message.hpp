@@ -21,8 +21,9 @@ namespace kvilt {
 /// `read_members` and `adopt_members` occur only in leaderless rings. Their `number` is a fence epoch that the receiver
 /// must not have seen before.
 enum class MessageKind : std::uint8_t {
-    /// Answers a request, which is identified by `operation`. A reply carries either the result or an `error`. With an
-    /// error, `number` is the receiver's fence epoch and `context` is a time later than every tombstone it has dropped.
+    /// Answers the request identified by `operation`, with either a result or an `error`. In an error reply, `number`
+    /// is the replying node's fence epoch, and `context` is a time later than every tombstone that the node has
+    /// dropped.
     reply,
     /// Reads one key. The reply carries the `cell`, if the receiver has one.
     read,
@@ -55,8 +56,8 @@ enum class MessageKind : std::uint8_t {
     /// `context` holds times that its future stamps must exceed. The reply carries the number of stored hints in
     /// `number` and a later time in `context`.
     fence,
-    /// Drops the tombstones in `payload`, which every replica confirmed before the fence. `number` is a fence epoch
-    /// that every node had entered before the confirmation.
+    /// Drops the tombstones in `payload`. Every replica must already have confirmed them. `number` is a fence epoch
+    /// that all nodes had entered before those confirmations.
     drop_tombstones,
     /// Requests only the receiver's status in the group. If a term is given, the status counts only durable writes.
     group_status,
@@ -71,11 +72,12 @@ enum class MessageKind : std::uint8_t {
     read_catch_up,
     /// Delivers missing data to a follower. `payload` holds the data and `context` describes how to apply it.
     apply_catch_up,
-    /// Fetches the receiver's member table, which the reply carries in `payload`. In the reply, `number` is the version
-    /// of the latest moves whose data the receiver has fully received, `hinted_for` names the receiver if it stores
-    /// hints, and `context` is as for `fence`.
+    /// Fetches the receiver's member table, which the reply carries in `payload`. The reply's `number` is the version
+    /// of the latest shard moves for which the receiver has all the data. Its `hinted_for` names the receiver if that
+    /// node stores hints, and its `context` has the same meaning as in a `fence` reply.
     read_members,
-    /// Installs the member table in `payload`, which takes effect with this fence epoch. `context` is as for `fence`.
+    /// Installs the member table in `payload`, which takes effect with this fence epoch. `context` has the same meaning
+    /// as in a `fence` request.
     adopt_members,
 };
 

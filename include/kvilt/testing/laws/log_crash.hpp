@@ -43,8 +43,8 @@ private:
         return {.environment = world.environment(), .directory = directory, .identity = identity};
     }
 
-    // Simulates every kind of crash at each later call in `world`. During recovery, it samples only a few calls and one
-    // kind of crash.
+    // Installs a hook that simulates crashes at randomly chosen file system calls in `world`. It tries every kind of
+    // crash at depth 0, but only one kind during recovery.
     void watch(MemoryWorld& world, const Harness& harness, unsigned depth) {
         world.on_call([&, depth](const Call& call) {
             const std::uint64_t draw = mix(seed_, ++draws_);

@@ -194,7 +194,7 @@ private:
         clear_fault();
         if (auto resumed = store.resume(); !resumed) return "resume fails: " + resumed.error().message();
         if (std::string violation = harness.check_content(); !violation.empty()) return violation;
-        // Skip stores without a WAL, which persist data only by flushing. Intact shards have nothing to resume.
+        // A store without a WAL can only flush, not sync. Shards that did not fail have nothing to resume.
         if constexpr (Harness::has_log) {
             if (std::string violation = write_to_each_shard(harness, action.batch); !violation.empty())
                 return violation;

@@ -205,7 +205,7 @@ public:
         return other.empty() ? "" : what + " is not durable: " + other;
     }
 
-    // Checks that a store recovered with `content` accepts writes, and that they survive closing and reopening it.
+    // Checks that a store recovered with `content` accepts writes and still has them after being closed and reopened.
     std::string write_after_recovery(MemoryWorld& world, Store store, Content content, std::uint64_t draw) const {
         Workload later({.value_bytes_max = options_.value_bytes_max,
                         .erases_ranges = erases_ranges,

@@ -162,8 +162,8 @@ private:
         return {};
     }
 
-    // Rows must be durable before an entry makes a claim about all of them. A checkpoint copies the shards one by one
-    // and the catalogue last, so we also wait for any running checkpoint, which may have missed these rows.
+    // Rows must be durable before an entry records that they have all been processed. A checkpoint copies the shards
+    // one by one and the catalogue last, so we also wait for any running checkpoint, which may have missed these rows.
     template <class S>
     static Result<void> settle_shards(void* backend) {
         if constexpr (Provides<BackendOf<S>, Capability::type_erased> ||

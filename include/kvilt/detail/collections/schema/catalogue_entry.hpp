@@ -21,8 +21,8 @@ enum class SchemaState : std::uint8_t {
     retired   // no stored row has it, but the change feed may still deliver such rows
 };
 
-// (migration, conversion). Schemas in the same stage differ only by compatible changes, whereas rows from an earlier
-// stage must pass through a user-supplied function.
+// A stage is a (migration, conversion) pair. Schemas in the same stage differ only by compatible changes, whereas rows
+// from an earlier stage must pass through a user-supplied function.
 using Stage = std::pair<std::uint32_t, std::uint32_t>;
 
 struct CatalogueSchema {

@@ -41,7 +41,7 @@ struct Declaration {
     // Set only if there are unnumbered functions, so that other programs do not link this code. See conversion.hpp.
     Result<void> (*assign_stages)(CatalogueEntry&, const Declaration&) = nullptr;
 
-    // Equal for programs that write the same rows and index entries.
+    // Returns a string that is identical for programs that write the same rows and index entries.
     KVILT_DECL std::string signature() const;
 };
 

@@ -132,7 +132,7 @@ private:
         return failure(error.code, operation(), program_->name + ": " + error.subject);
     }
 
-    // Returns the entry that the program needs, and sets history_.
+    // Returns the entry as it should be once the program has opened it, and sets history_.
     Result<CatalogueEntry> plan(const CatalogueEntry& entry) {
         auto target = declare(entry, *program_);
         if (!target) return named(target.error());

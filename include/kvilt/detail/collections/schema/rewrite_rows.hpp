@@ -21,8 +21,9 @@ Result<void> move_staged_rows(const RowWork& work, const Definition& table);
 template <class Backend = RowBackend>
 Result<void> erase_number(const RowWork& work, std::uint64_t number);
 
-// Rewrites the rows whose schemas the program's type supersedes, and then retires those schemas. Runs concurrently with
-// writers. Field values do not change, so neither do index entries. Returns the number of rows rewritten.
+// Rewrites rows from superseded schemas in the program's current schema, and then retires the old schemas. Runs
+// concurrently with writers. Field values do not change, so neither do index entries. Returns the number of rows
+// rewritten.
 template <class Backend = RowBackend>
 Result<std::uint64_t> convert_rows(detail::AnyBackend& backend, const Collection& collection);
 

@@ -105,7 +105,7 @@ private:
     std::vector<std::string> prefixes_{};
 };
 
-// Returns a copy of the entry in which every schema that the program's type supersedes is set to `state`.
+// Returns a copy of the entry with every superseded schema set to `state`.
 inline CatalogueEntry with_state(const Definition& current, SchemaState state) {
     CatalogueEntry entry = current.entry;
     for (std::size_t n = 0; n < entry.schemas.size(); ++n)

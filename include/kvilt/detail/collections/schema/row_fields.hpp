@@ -202,7 +202,7 @@ inline const Field* find_field(const std::vector<Field>& fields, std::string_vie
     return nullptr;
 }
 
-// Merges a newly written value with the fields of the stored value that the program's type lacks.
+// Merges a newly written value with any stored fields that the program does not know about.
 class FieldMerger {
 public:
     std::string shape{};
@@ -214,7 +214,8 @@ public:
         if (fit_of(stored.part->text, written.part->text) == Fit::lossless) return take(written);
         const auto is_struct = [](const Field& one) { return one.part->text.starts_with('{'); };
         const bool are_structs = is_struct(stored) && is_struct(written);
-        // Merge unchanged structs too: this stores fields that the row lacks, whose defaults could change later.
+        // Merge unchanged structs too. This writes out any fields that the row lacks, in case their defaults change
+        // later.
         if (as_read == written.value && (!are_structs || stored.part->text.contains('^'))) return take(stored);
         if (!are_structs) return cannot_keep(stored);
         KVILT_TRY_ASSIGN(old_fields, split_fields(stored));

@@ -69,7 +69,7 @@ public:
     bool has_unknown_fields() const noexcept { return has_unknown_fields_; }
     // Whether some rows may still need a conversion function.
     bool has_earlier_stages() const noexcept { return has_earlier_stages_; }
-    // Whether rows of the schema at this position in the entry can be rewritten in the program's type without loss.
+    // Whether rows that use entry.schemas[schema] can be rewritten as the program's type without loss.
     bool supersedes(std::size_t schema) const noexcept {
         return schema != own_ && known_[schema].route && !known_[schema].route->lossy;
     }
@@ -88,7 +88,7 @@ public:
     }
 
     // Converts a row to the ValueCodec encoding of the program's type. Fails with Errc::gap if the row has a retired
-    // schema (it came from the change feed, say) whose function the program no longer has, and with
+    // schema that the program can no longer convert, which can happen with rows from the change feed. Fails with
     // Errc::invalid_argument if a function changed the primary key.
     Result<std::string> upgrade(Bytes stored) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
@@ -255,7 +255,8 @@ private:
                      conversion == nullptr && resolver.drops_fields()};
     }
 
-    // A function drops any field that its argument type lacks. If the result has that field, it is surely a mistake.
+    // A function drops any field that its argument type lacks. If its result type has such a field, the loss is almost
+    // certainly unintended.
     Result<void> check_nothing_bypasses(const Conversion& conversion, const std::string& shape) const {
         const auto passed = field_paths(conversion.from.text);
         auto wanted = field_paths(conversion.to);

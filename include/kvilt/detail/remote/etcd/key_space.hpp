@@ -248,8 +248,8 @@ public:
         return failure(Errc::unknown, "commit", "the reply is malformed, so the commit may have been executed");
     }
 
-    // Commits a batch, conditional on the comparisons from add(TransactionRequest&), and returns whether they held.
-    // Fails with Errc::conflict if one of the batch's fences is broken.
+    // Commits a batch conditionally. `add` is called with the TransactionRequest and adds the comparisons. Returns
+    // whether they held. Fails with Errc::conflict if one of the batch's fences is broken.
     template <class Add>
     Result<bool> commit_batch(const Batch& batch, Add add) const {
         const BatchOperations operations(batch);
@@ -265,12 +265,12 @@ public:
         }
     }
 
-    // Multi-key compare-and-set. Commits the operations from add(TransactionRequest&, std::int64_t lease of the first
-    // key) if every key in `expected` has its expected value (or is absent), and the first key has the deadline
-    // `first`, if given. `add` returns a Result<void>. Returns whether it committed.
+    // Multi-key compare-and-set. Commits only if every key in `expected` has its expected value (or is absent) and, if
+    // `first` is given, the first key has that deadline. Returns whether it committed. `add` supplies the writes: it
+    // takes the TransactionRequest and the first key's lease ID, and returns Result<void>.
     //
-    // The first request guesses the leases. If it fails, the reply shows each key's value and lease, and so whether the
-    // value has expired. If the values match after all, the next request is conditional on their revisions instead.
+    // The first request guesses the leases. If it fails, the reply contains each key's value and lease, which reveals
+    // whether the value has expired. If the values match after all, the next request compares their revisions instead.
     //
     // Fails with Errc::not_found if the current value's lease or one that `add` used has expired; the caller should
     // then retry. Fails with Errc::conflict if a fence of `fenced` is broken.
@@ -315,8 +315,9 @@ public:
     }
 
 private:
-    // Returns the parts of a range that may be erased, skipping terminated stores whose prefixes start with ours. Fails
-    // with Errc::incompatible if the range contains a plain store, whose keys are indistinguishable from ours.
+    // Returns the parts of a range that may be erased. It skips the keys of other stores that use KeyLayout::terminated
+    // and whose prefixes start with ours. Fails with Errc::incompatible if the range contains a store that uses
+    // KeyLayout::plain, because its keys are indistinguishable from ours.
     Result<std::vector<Range>> own_parts(const Range& range) const {
         const bool is_within_rows = is_row_key(range.from) && range.to && *range.to <= rows_end;
         if (!prefix_.shared || is_within_rows) return std::vector<Range>{range};

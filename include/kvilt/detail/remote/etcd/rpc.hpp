@@ -49,7 +49,7 @@ private:
     }
 
     static int register_fork_handlers() {
-        // The first call to this function may register fork handlers, so make it here rather than inside a handler.
+        // The first call to grpc_is_initialized() may register fork handlers, so it must not happen inside one.
         (void)grpc_is_initialized();
         const auto before = [] {
             mutex_.lock();
