@@ -62,7 +62,7 @@ private:
     std::size_t count_ = 0;
 };
 
-/// Returns the rules that a composition with the facts `c` breaks. The result is empty for a valid composition.
+/// Returns the rules that the composition described by `c` breaks. The result is empty for a valid composition.
 constexpr BrokenRules explain(const Facts& c) noexcept {
     using enum Capability;
     BrokenRules broken;

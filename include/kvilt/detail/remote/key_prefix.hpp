@@ -39,7 +39,8 @@ struct KeyPrefix {
     std::string bytes{};
     bool shared = false; // names that start with `bytes` may belong to other stores
 
-    // Returns false for layout records and for keys of terminated stores. `key` is a name without `bytes`.
+    // Returns false for layout records, and for keys of other stores that use KeyLayout::terminated. `key` is the name
+    // on the server with this prefix removed.
     bool owns(Bytes key) const noexcept {
         if (!shared) return key != layout_key;
         if (is_row_key(key)) return key != layout_key;
@@ -74,7 +75,7 @@ inline std::optional<Bytes> nested_prefix_of(Bytes key) noexcept {
     return key.substr(0, at);
 }
 
-// Fails with Errc::invalid_option if the prefix could reach into the key space of a terminated store.
+// Fails with Errc::invalid_option if the prefix could overlap the keys of a store that uses KeyLayout::terminated.
 inline Result<void> check_prefix(Bytes prefix) {
     if (prefix.find(reserved_word) == Bytes::npos) return {};
     return failure(Errc::invalid_option, "open store", "\"#kvilt:\" is reserved: choose a .prefix without it");
@@ -133,7 +134,7 @@ private:
         }
     }
 
-    // A store is plain if some name under its prefix cannot be attributed to another store.
+    // Chooses the plain layout if any name under the prefix cannot be attributed to another store.
     Result<Bytes> detect(const std::string& prefix) {
         const KeyPrefix plain{prefix, true};
         bool terminated = false; // its layout record was evicted

@@ -221,7 +221,7 @@ private:
         Result<Lease> connected =
             cluster_.connect(*target.server, request.kind == Request::Kind::replica_read, attempt);
         if (!connected) {
-            // A server that rejects our password or presents the wrong certificate may be an unrelated one.
+            // A rejected password or a wrong certificate may mean that the address now belongs to another server.
             if (connected.error() != Errc::unavailable) out_of_date_.store(true, std::memory_order_relaxed);
             return connected;
         }
