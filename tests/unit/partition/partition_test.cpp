@@ -352,8 +352,8 @@ TEST_CASE("invalid nodes are rejected and the error suggests a fix") {
     CHECK(refusal<partition::RedisSlots>({.nodes = {{.rack = std::string(256, 'r')}}}).ends_with("shorten it"));
     CHECK(refusal<partition::Slots<4>>({.nodes = 5}).find("5 nodes share 4 slots: give") != std::string::npos);
     CHECK(refusal<partition::Rendezvous<4>>({.nodes = 4}) == "");
-    CHECK(refusal<Ring<>>({.nodes = {{.capacity = 1e6}}}).find("make 1 to 4194304: state them") != std::string::npos);
-    CHECK(refusal<Ring<>>({.nodes = {{.capacity = 0.001}}}).find("make 0 points") != std::string::npos);
+    CHECK(refusal<Ring<>>({.nodes = {{.capacity = 1e6}}}).find("yield 1 to 4194304: scale") != std::string::npos);
+    CHECK(refusal<Ring<>>({.nodes = {{.capacity = 0.001}}}).find("yield 0 points") != std::string::npos);
     CHECK(refusal<partition::Jump<>>({.nodes = {{}, {.capacity = 2}}})
               .ends_with("partition::Ring, Slots or "
                          "Rendezvous"));
