@@ -1,4 +1,4 @@
-// expect: kvilt: a replicated store needs one more header: #include <kvilt/ring.hpp>
+// expect: kvilt: a replicated store needs an additional header: #include <kvilt/ring.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/kvilt.hpp>
 using namespace kvilt;

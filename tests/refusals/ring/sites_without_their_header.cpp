@@ -1,4 +1,4 @@
-// expect: kvilt: a store with several sites needs one more header: #include <kvilt/ring/multi_leader.hpp>
+// expect: kvilt: a store with several sites needs an additional header: #include <kvilt/ring/multi_leader.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/replication/multi_leader.hpp>
 #include <kvilt/ring.hpp>

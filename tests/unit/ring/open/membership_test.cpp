@@ -100,7 +100,7 @@ TEST_CASE("a different replication factor is rejected but different quorum sizes
     const auto fewer = StrictPair::open("ring", on_disks<StrictPair>(), world.environment());
     REQUIRE(!fewer);
     CHECK(fewer.error() == Errc::incompatible);
-    CHECK(fewer.error().message().find("3 copies") != std::string::npos);
+    CHECK(fewer.error().message().find("replication factor 3") != std::string::npos);
     MemoryWorld of_pair;
     StrictPair::open("ring", on_disks<StrictPair>(), of_pair.environment()).value().close().value();
     CHECK(Strict::open("ring", options, of_pair.environment()).error() == Errc::incompatible);
