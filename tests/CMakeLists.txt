@@ -384,7 +384,8 @@ if(NOT KVILT_VALGRIND OR NOT KVILT_VALGRIND_INCLUDE_DIR OR NOT Python3_Interpret
     message(STATUS "No valgrind or python3: instructions are not counted")
 elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^12[.]")
     add_executable(instructions instructions/main.cpp instructions/database.cpp instructions/rings.cpp)
-    target_link_libraries(instructions PRIVATE kvilt::kvilt kvilt_warnings)
+    # mold adds instructions to each call into a shared library. Listed last, this flag overrides kvilt_warnings.
+    target_link_libraries(instructions PRIVATE kvilt::kvilt kvilt_warnings -fuse-ld=bfd)
     target_include_directories(instructions SYSTEM PRIVATE ${KVILT_VALGRIND_INCLUDE_DIR})
     set_target_properties(instructions PROPERTIES UNITY_BUILD ON) # shared code is optimized only once
     # g++ inlines less in large files. Lift that limit, so that one store's counts do not depend on the other stores.
