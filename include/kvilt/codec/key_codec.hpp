@@ -2,7 +2,7 @@
 // arrays, vectors and structs of those types. Specialize KeyCodec for other types.
 #pragma once
 
-#include <kvilt/detail/codec/decode_errors.hpp>
+#include <kvilt/detail/codec/decode_failure.hpp>
 #include <kvilt/detail/codec/key_parts.hpp>
 
 namespace kvilt {

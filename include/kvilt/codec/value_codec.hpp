@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/codec/containers.hpp>
-#include <kvilt/detail/codec/decode_errors.hpp>
+#include <kvilt/detail/codec/decode_failure.hpp>
 #include <kvilt/detail/codec/value_parts.hpp>
 
 namespace kvilt {

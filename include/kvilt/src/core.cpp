@@ -3,7 +3,7 @@
 #include <kvilt/core/error.ipp>
 #include <kvilt/core/stats.ipp>
 #include <kvilt/core/storage/range_tombstones.ipp>
-#include <kvilt/detail/codec/decode_errors.ipp>
+#include <kvilt/detail/codec/decode_failure.ipp>
 #include <kvilt/detail/engine/read/read_set.ipp>
 #include <kvilt/detail/env/lifetime.ipp>
 #include <kvilt/detail/txn/transaction_outcome.ipp>

@@ -1,7 +1,7 @@
 // Formats the errors of the built-in codecs.
 #pragma once
 
-#include <kvilt/detail/codec/decode_errors.hpp>
+#include <kvilt/detail/codec/decode_failure.hpp>
 
 namespace kvilt::typed {
 

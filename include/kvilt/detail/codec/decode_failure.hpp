@@ -16,5 +16,5 @@ namespace kvilt::typed {
 } // namespace kvilt::typed
 
 #ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/detail/codec/decode_errors.ipp>
+#include <kvilt/detail/codec/decode_failure.ipp>
 #endif
