@@ -185,3 +185,15 @@ TEST_CASE("rebuild deletes nothing in a directory that another store has open") 
     store.cluster().start(NodeId{0}).value();
     CHECK(found(store, keys, ConsistencyLevel::all) == keys);
 }
+
+TEST_CASE("join leaves the lock file of a directory that another store has open") {
+    MemoryWorld world;
+    auto store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
+    world.files().create_directory("disk").value();
+    const auto lock = world.files().lock("disk", LockMode::exclusive).value();
+
+    const auto joined = store.cluster().join({.directory = "disk"});
+    REQUIRE_FALSE(joined.has_value());
+    CHECK(joined.error() == Errc::locked);
+    CHECK(world.files().exists("disk/LOCK").value());
+}
