@@ -73,7 +73,7 @@ void fill(std::size_t budget, std::uint64_t delay_us) {
 } // namespace
 
 TEST_CASE("an LSM store stays within its memory budget under writes and cached reads") {
-    // The first two types are also those of the crash simulations, which are compiled with this file.
+    // The crash simulations, which are compiled with this file, use the first two types as well.
     fill<Store<memtable::Art<>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Cached>>>(8_MiB,
                                                                                                                   0);
     fill<Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Tiered, reads::Cached>>>(8_MiB, 0);

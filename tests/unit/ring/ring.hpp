@@ -41,7 +41,7 @@ using Careful = assemble<memtable::Art<threads::Many>, log::Written, table::Lsm<
 using Ranged = assemble<memtable::Art<threads::Many>, log::Mapped, table::None, partition::Range,
                         replication::Quorum<3, 2, 2>, conflict::LastWriteWins<clocks::ProcessWide>>;
 
-// With scans and without SSTables, for one thread. The nodes of the first are fixed; those of the second can change.
+// Single-threaded rings with scans and no SSTables. The first has fixed membership; in the second, nodes can change.
 template <class Replication, class Conflict = conflict::LastWriteWins<>>
 using Of = assemble<memtable::Art<>, log::Written, table::None, partition::ScatterGather<partition::Ring<16>>,
                     Replication, Conflict>;

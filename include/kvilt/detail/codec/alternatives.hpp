@@ -1,4 +1,4 @@
-// Matches the alternatives of an old variant type to those of a new one.
+// Maps each alternative of an old variant type to the matching alternative of the new type.
 // docs/formats/typed.md
 //
 // A wrong match could silently turn a deposit into a withdrawal, so any doubtful case is an error. Structs, enums and
