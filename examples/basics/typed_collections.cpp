@@ -34,6 +34,10 @@ void use_a_map(kvilt::Database& db) {
     auto views = kvilt::Map<std::string, int>::open(db, "views").value();
     views.update("/", [](std::optional<int>& count) { count = count.value_or(0) + 1; }).value();
     expect(views.get("/").value() == 1, "update() can create a missing value");
+
+    const auto before = db.snapshot();
+    views.erase("/").value();
+    expect(before.in(views).get("/").value() == 1, "a snapshot still sees an erased entry");
 }
 
 void use_a_ttl(kvilt::Database& db) {
@@ -44,6 +48,10 @@ void use_a_ttl(kvilt::Database& db) {
 
     const std::optional<std::chrono::microseconds> remaining = tokens.ttl("ann").value();
     expect(remaining && *remaining <= 30min, "ttl() returns the remaining time");
+
+    const auto keep_value = [](std::string& /*token*/) {};
+    const bool logged_in = tokens.update("ann", keep_value, {.expires_in = 30min}).value();
+    expect(logged_in, "an update can renew the TTL");
 
     tokens.update("ann", [](std::string& /*unchanged*/) {}, {.expires_in = kvilt::forever}).value();
     expect(tokens.ttl("ann").value() == kvilt::forever, "an update can remove the TTL");
