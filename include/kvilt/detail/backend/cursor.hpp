@@ -51,8 +51,8 @@ template <class C>
     return cursor.prev();
 }
 
-// Returns the part of `range` that a pass in `direction` covers if it starts just before the key `gap`. If `gap` is
-// empty, returns the whole range.
+// Returns the part of `range` that a scan in `direction` covers if it starts just before the key `gap`. If `gap` is
+// std::nullopt, returns the whole range.
 inline Range remainder(Range range, Direction direction, std::optional<Bytes> gap) {
     if (gap && direction == Direction::forward && *gap > range.from) range.from = *gap;
     if (gap && direction == Direction::backward && range.before_end(*gap)) range.to = *gap;

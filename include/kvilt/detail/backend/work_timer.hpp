@@ -1,4 +1,4 @@
-// Times a transaction's function, to size the lease under which the transaction may block other writers.
+// Times a transaction's function. The result determines how long the transaction may block other writers (its lease).
 // docs/decisions/0051-a-starving-transaction-holds-back-writers.md
 #pragma once
 
@@ -10,9 +10,9 @@ namespace kvilt::detail {
 
 using LeaseClock = std::chrono::steady_clock;
 
-// Measures elapsed time, minus any leases that expired during the measurement in any store. The work may have been
-// waiting for a thread that was blocked at a write gate. If that wait were counted, each lease would be a multiple of
-// the one before.
+// Measures elapsed time, minus the length of every write gate lease that expired in the meantime, in any store. The
+// function being timed may have been waiting for a thread that such a lease was blocking. If that wait counted as work,
+// successive leases would grow exponentially.
 class WorkTimer {
 public:
     LeaseClock::duration elapsed() const noexcept { return std::max(now() - begin_, LeaseClock::duration::zero()); }

@@ -134,7 +134,8 @@ template <class T>
 inline constexpr auto member_addresses = bind_members(Count<count_members<T>()>(), never_constructed<T>.object,
                                                       [](const auto&... members) { return std::tuple(&members...); });
 
-// The name ends the signature: g++ writes "[... address = (& ...::Item::cents)]", clang "[address = &....cents]".
+// The field's name is at the end of the function signature: g++ writes "[... address = (& ...::Item::cents)]", and
+// clang writes "[address = &....cents]".
 template <const auto* address>
 consteval auto member_name() {
     std::string_view text = __PRETTY_FUNCTION__;

@@ -104,7 +104,7 @@ private:
         return a.name.empty() ? is_anonymous(a) && b.name.empty() && a.shape == b.shape : a.name == b.name;
     }
 
-    // A type that occurs more than once, as in variant<int, int>, must keep all of its positions.
+    // If a type occurs more than once, as in variant<int, int>, it matches only if none of its positions has changed.
     std::size_t by_identity(std::size_t n) const {
         const auto places_in = [&](std::span<const Alternative> list) {
             std::vector<std::size_t> places;
@@ -149,8 +149,8 @@ private:
         return has_all_fields(now.shape, old.shape);
     }
 
-    // Deposit, OldDeposit, DepositV1 and Deposit2 are all versions of one name. If both names have qualifiers, those
-    // are compared in the same way, except that numbers must match exactly.
+    // Whether two names look like versions of the same type, as Deposit, OldDeposit, DepositV1 and Deposit2 do. If both
+    // names have qualifiers, the qualifiers are compared in the same way, except that numeric ones must match exactly.
     static bool are_versions_of_one_name(std::string_view a, std::string_view b) {
         const auto stem = [](std::string_view name) {
             const std::size_t digits_from = name.find_last_not_of("0123456789") + 1;
@@ -170,7 +170,8 @@ private:
         return are_versions_of_one_name(a.substr(first_a.size() + 1), b.substr(first_b.size() + 1));
     }
 
-    // Compares field names at any depth. A schema without fields matches any schema of the same kind.
+    // Whether `shape` has every field name that `of` has, at any depth. If `of` has no fields, the two schemas only
+    // need to be of the same kind.
     static bool has_all_fields(std::string_view shape, std::string_view of) {
         const std::vector<std::string_view> wanted = fields_of(of);
         if (wanted.empty()) return shape.substr(0, 1) == of.substr(0, 1);

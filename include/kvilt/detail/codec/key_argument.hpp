@@ -44,8 +44,8 @@ inline constexpr bool is_optional = false;
 template <class T>
 inline constexpr bool is_optional<std::optional<T>> = true;
 
-// Whether an argument is within the range of the key type. If it is not, the functions below append only the fields
-// that precede it.
+// Whether an argument is within the range of the key type. If one field of a composite key is out of range, the
+// functions below append only the fields before it.
 enum class Fit : std::uint8_t { exact, below_all, above_all };
 
 template <class T, class Argument>
@@ -96,7 +96,7 @@ std::optional<T> convert_key(const Argument& argument) {
     }
 }
 
-// Returns the side of the range that an argument lies on, after convert_key() has rejected it.
+// Returns whether an argument that convert_key() has rejected is below or above the range of the key type.
 template <class Argument>
 Fit side_of(const Argument& argument) {
     if constexpr (std::integral<Argument> || Time<Argument>)

@@ -88,7 +88,8 @@ struct MemberWithoutCodec {
                   "codec, or list the remaining fields with BOOST_HANA_ADAPT_STRUCT so that only they are stored.");
 };
 
-// Returns the type_identity of a MemberWithoutCodec for the first field for which codable() returns false_type.
+// Finds the first field for which codable() returns false_type, and returns its MemberWithoutCodec, wrapped in a
+// type_identity.
 template <class Struct, class Codable, class First, class... Rest>
 constexpr auto refuse_member(Codable codable, First first, Rest... rest) {
     if constexpr (decltype(codable(first))::value)

@@ -21,7 +21,7 @@ namespace kvilt::typed {
 class SchemaResolver {
     using Kind = SchemaNode::Kind;
     using Step = TranslationStep;
-    using Position = Result<std::uint32_t>; // of a step
+    using Position = Result<std::uint32_t>; // the index of a step in the translation
 
 public:
     // `newer` must have its field defaults set.
@@ -34,7 +34,7 @@ public:
     bool drops_fields() const noexcept { return drops_fields_; }
 
 private:
-    // Recursion ends when it revisits a pair of structs, so only a malicious schema reaches this limit.
+    // Recursive types stop at the first pair of structs that repeats, so only a malicious schema reaches this limit.
     static constexpr std::size_t levels_max = 1'000;
 
     Position part(const SchemaPart& from, const SchemaPart& to) {

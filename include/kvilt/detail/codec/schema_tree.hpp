@@ -24,8 +24,8 @@ struct SchemaPart {
     std::string_view text;
     const SchemaNode* type;
 
-    // The size of the shortest encoding; 0 only for a type with a single value. A "^" reference counts as 1 because the
-    // struct that it refers to contains a container.
+    // Returns the size of the shortest encoding, which is 0 only for a type with a single possible value. A back
+    // reference ("^") counts as 1 byte, because the struct that it refers to contains a container.
     std::uint64_t bytes_min() const noexcept;
 };
 

@@ -59,7 +59,7 @@ template <class T>
 constexpr void visit_argument(auto& visit) {
     constexpr std::string_view name = unqualified_name<T>();
     if constexpr (!is_standard_type<T> && !name.empty()) visit(name);
-    // These arguments only repeat a container's element type.
+    // Skip allocators, comparators and hashers, which only repeat the container's element type.
     constexpr bool repeats = name == "allocator" || name == "less" || name == "hash" || name == "equal_to";
     if constexpr (!is_standard_type<T> || !repeats) TemplateArguments<T>::visit_names(visit);
 }

@@ -57,8 +57,8 @@ concept UserValue = HasValueCodec<T> && !BuiltInValueCodec<T>;
 template <class T>
 concept PartOfValue = std::default_initializable<T> && (UserValue<T> || BuiltInValue<T>);
 
-// The part for a type with a user-defined codec, which may name its schema with `static constexpr std::string_view
-// schema`.
+// The ValuePart for a type with a user-defined codec. The codec may name its schema by declaring
+// `static constexpr std::string_view schema`.
 template <class T>
 struct UserValuePart {
     static constexpr std::size_t bytes_min = 1;

@@ -32,6 +32,9 @@ class SchemaHistory;
 // collection's rows have had, its indexes, and any upgrade in progress. Several versions of a program may share a
 // collection, so each handle holds a Definition: one generation of the entry, interpreted for the handle's own types.
 //
+// Throughout this directory, "the program" is the version that opened the handle, with the row type, indexes and
+// migrations that it declared. An "unknown" field or index is one that only other versions declare.
+//
 // Invariants:
 //   1. An entry changes only by compare-and-set, and every change increases its generation. Entries are never erased,
 //      so generations keep increasing across drops. (A replica's catalogue is instead overwritten with its source's,
@@ -51,8 +54,8 @@ class SchemaHistory;
 // Keeps a collection registered as in use until the last copy is destroyed.
 using CollectionUse = std::shared_ptr<const void>;
 
-// Returns `stored` with the changes that must be recorded before `program` may write, apart from its new indexes. Fails
-// with Errc::incompatible if the program predates a migration that has been applied.
+// Returns a copy of `stored` with the changes that must be recorded before `program` may write, except for new indexes.
+// Fails with Errc::incompatible if the program predates a migration that has been applied.
 KVILT_DECL Result<CatalogueEntry> declare(const CatalogueEntry& stored, const Declaration& program);
 
 // An index that the program does not declare but still has to maintain.
@@ -73,7 +76,7 @@ struct Definition {
     bool is_tagged = false;
     bool has_unknown_fields = false;
     std::shared_ptr<CollectionsInUse> in_use{}; // owns fence.newest
-    // Batches share the fence, so this makes them count as users of the collection.
+    // A batch shares ownership of the fence, so this keeps the collection in use for as long as the batch exists.
     CollectionUse use{};
 
     KVILT_DECL static std::shared_ptr<Definition> of(const Catalogue& catalogue, const StoredEntry& stored,
@@ -141,7 +144,7 @@ public:
 
     KVILT_DECL bool knows(Bytes stored) const noexcept;
 
-    // Ensures that definition() knows the row's schema, reloading it in case another program has just recorded one.
+    // If the row's schema is unknown, reloads the definition, because another program may have just recorded it.
     KVILT_DECL Result<void> recognize(Bytes stored) const;
 
     [[gnu::cold]] KVILT_DECL Result<std::string> upgrade(Bytes stored) const;

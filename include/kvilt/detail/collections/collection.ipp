@@ -15,7 +15,8 @@ inline std::unexpected<Error> older_program(const std::string& why) {
     return failure(Errc::incompatible, "open", "a newer version of the program has " + why + ": use that version");
 }
 
-// Even a type that was never recorded is recognizably outdated if it has a field that a conversion has removed.
+// Fails if the program's type has a field that a conversion has removed. This identifies an outdated program even if
+// the catalogue has never recorded its type.
 inline Result<void> check_not_outdated(const CatalogueEntry& entry, const std::string& shape) {
     std::set<std::string> earlier;
     std::set<std::string> current;
@@ -168,7 +169,7 @@ KVILT_DECL Result<void> Collection::check_index(const CatalogueEntry& entry, std
 
 KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_history) const {
     const CatalogueEntry& entry = next.entry;
-    if (entry.kind != program_->kind || entry.key != program_->key) // on a replica, the source's entry wins
+    if (entry.kind != program_->kind || entry.key != program_->key) // replication may have replaced the entry
         return failure(Errc::incompatible, "write", "it is a " + entry.kind + " with keys of type " + entry.key);
     KVILT_TRY_ASSIGN(declared, declare(entry, *program_));
     if (needs_history) {

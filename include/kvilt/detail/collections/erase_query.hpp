@@ -25,7 +25,7 @@ Result<void> sync_once(Backend& backend, const WriteOptions& options, Erase eras
     }
 }
 
-// Erases the rows selected by a Query, of which it is a friend. `S` is the store type.
+// Erases the rows that a query selects. This class is a friend of Query. `S` is the store type.
 template <class S>
 class QueryEraser {
     using Backend = BackendOf<S>;

@@ -16,9 +16,10 @@ struct IndexEntry {
     std::string value{};
     bool operator==(const IndexEntry&) const = default;
 
-    // Completes an entry whose key so far ends with the indexed fields. `placed` is the offset at which the first field
-    // ends, and `row_key` excludes the table prefix. A non-unique index appends the row's key to keep its entries
-    // distinct. A unique index also does so if a field is an empty optional, so that any number of rows can be null.
+    // Completes an entry after the indexed fields have been appended to its key. `placed` is the offset at which the
+    // first field ends, and `row_key` excludes the table prefix. A non-unique index appends the row's key to keep its
+    // entries distinct. A unique index does too if a field is an empty optional, so that any number of rows can be
+    // null.
     void finish(Bytes row_key, std::size_t placed, bool unique, bool has_empty_field) {
         const Bytes members = row_key.substr(0, row_key.size() - 2);
         if (unique) {

@@ -35,8 +35,8 @@ public:
     }
     const std::string& stored() const noexcept { return stored_.value; }
 
-    // Sets the deadline for all later puts: the TTL in `options` if there is one, otherwise the row's current deadline
-    // if `stays` is true.
+    // Sets the deadline for all later puts. It comes from the TTL in `options`, if there is one. Otherwise, if `stays`
+    // is true, the row keeps its current deadline.
     template <class Options>
     Result<void> choose_deadline([[maybe_unused]] const Options& options, [[maybe_unused]] bool stays) {
         if constexpr (expires) {

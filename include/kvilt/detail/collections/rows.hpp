@@ -83,7 +83,7 @@ protected:
         }
     }
 
-    // encode(key) returns the optional row key for an element of `keys`.
+    // encode(key) returns the row key for an element of `keys`, or std::nullopt if the key is out of range.
     template <class Keys, class Encode>
     Result<std::vector<std::optional<Value>>> read_values(const Keys& keys, Encode encode) const {
         std::vector<std::string> encoded;
@@ -110,7 +110,8 @@ protected:
         return values;
     }
 
-    // encode_key() returns the optional row key. The return type is deduced because only ring headers define Fetched.
+    // encode_key() returns the row key, or std::nullopt if the key is out of range. The return type is deduced because
+    // only the ring headers define Fetched.
     template <class EncodeKey>
     auto fetch_values(EncodeKey encode_key) const {
         static_cast<void>(HasSiblings<S>());
@@ -210,7 +211,7 @@ protected:
         return {};
     }
 
-    // encode_key() returns the optional row key.
+    // encode_key() returns the row key, or std::nullopt if the key is out of range.
     template <class EncodeKey>
     Result<void> erase_in_batch(Batch& batch, EncodeKey encode_key) const {
         return add_to_batch(batch, Kind::tombstone, [&](const Definition&) -> Result<void> {

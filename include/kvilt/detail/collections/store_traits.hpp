@@ -21,7 +21,7 @@ class Transaction;
 
 namespace collections {
 
-// ---- read points. at() returns the argument for a backend read, and pin() fixes it across several reads.
+// ---- read points: at() returns the read point for one backend read, and pin() holds one steady for several reads
 
 template <class Backend>
 struct AtNewest {

@@ -61,7 +61,7 @@ private:
     Cursor cursor_;
     std::shared_ptr<const Collection> collection_;
     std::optional<std::size_t> index_;
-    // Set if the index has not been checked yet or the cursor has failed. One flag costs only one branch per step.
+    // Set if the index has not been checked yet or the cursor has failed. Sharing a flag keeps each step to one branch.
     bool needs_check_;
     std::string upgraded_{}; // the upgraded value, or empty if the row needed no upgrade
     std::optional<Error> failed_{};

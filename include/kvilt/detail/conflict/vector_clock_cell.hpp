@@ -15,7 +15,7 @@
 // The dot of a sibling is (actor at index, its counter - behind).
 namespace kvilt::conflict::detail {
 
-// node << 32 | incarnation. A node that may have lost writes becomes a new actor.
+// Identifies a writer, as node << 32 | incarnation. A node that may have lost writes becomes a new actor.
 using Actor = std::uint64_t;
 inline constexpr Actor no_actor = ~Actor{0};
 inline constexpr std::uint64_t counter_max = ~std::uint64_t{0} >> 1;

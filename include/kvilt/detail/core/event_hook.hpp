@@ -66,7 +66,7 @@ private:
         Deferred* next = nullptr;
     };
 
-    // A hook may start and end deferrals itself, so the list must be consistent during each call.
+    // A hook may itself start and end deferrals, so each entry is unlinked before its hook runs.
     [[gnu::cold, gnu::noinline]] static void deliver_all() noexcept {
         while (first_ != nullptr) {
             const std::unique_ptr<Deferred> one(std::exchange(first_, first_->next));

@@ -13,9 +13,9 @@
 
 namespace kvilt::detail {
 
-// A source's entry in the loser tree: the first 16 bytes of its current key. These decide nearly every match without
-// touching the source. Eight bytes would tie too often, for example on decimal numbers or keys with a common prefix. In
-// a backward merge, the bits are inverted. An exhausted source has the highest value.
+// A source's entry in the loser tree: the first 16 bytes of its current key. They decide nearly every comparison (a
+// "match") without touching the source. Eight bytes would tie too often, for example on decimal numbers or keys with a
+// common prefix. In a backward merge, the bits are inverted. An exhausted source has the highest value.
 struct Player {
     static constexpr std::uint64_t highest = ~std::uint64_t{0};
     static constexpr std::size_t no_source = ~std::size_t{0};

@@ -122,7 +122,7 @@ private:
     };
     struct Memory {
         Chunk* chunks = nullptr;
-        std::unique_ptr<Batch> batch; // retired, and not yet handed to the epochs
+        std::unique_ptr<Batch> batch; // retired nodes not yet passed to epoch reclamation
         typename Threads::Mutex mutex;
         std::unique_ptr<Batch> returned; // guarded by the mutex
         typename Threads::template Atomic<bool> any_returned{false};

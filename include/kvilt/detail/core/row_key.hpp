@@ -26,7 +26,8 @@ inline constexpr Bytes table_marker = map_catalogue_key;
     return !key.empty() && key.front() == row_marker.front() && key.starts_with(row_marker);
 }
 
-// Whether this is the catalogue's root or one of its other keys, which look like rows of an impossible table number.
+// Whether the key belongs to the catalogue. Apart from the root, catalogue keys look like table rows with an invalid
+// table number.
 inline bool is_in_catalogue(Bytes key) noexcept {
     return key == map_catalogue_key || key.starts_with(Bytes("\xffkvilt:m\0\xf8\0", 11));
 }

@@ -96,8 +96,8 @@ public:
 
     // ---- reading
 
-    // A direct get inlines the lookup into its caller. Inlining it here too recovers most of the cost of the two
-    // indirect calls. The read paths of rings and remote stores are too large to inline.
+    // Without type erasure, get() inlines the whole lookup. Inlining it here as well makes up for most of the cost of
+    // the two indirect calls. The read paths of rings and remote stores are too large to inline.
     [[gnu::flatten]] Result<bool> view_newest(Bytes key, Callback<Bytes> use) const final {
         const UseValue<Callback<Bytes>> use_value{use};
         if constexpr (Provides<B, Capability::embedded> && !Provides<B, Capability::replicated>)

@@ -12,7 +12,7 @@ inline constexpr Capabilities never_erased{
     Capability::in_transaction, Capability::monitored,      Capability::lists_keys,
     Capability::pipelining,     Capability::tagged_batches, Capability::schema_guard};
 
-// The capabilities that passes over a collection's rows use, if the store has them.
+// The capabilities that index builds, migrations and drops use, if the store has them.
 inline constexpr Capabilities row_work_capabilities{
     Capability::ordered_keys, Capability::sharded, Capability::conditional_writes,
     Capability::fences,       Capability::batches, Capability::conditional_batches,
@@ -81,7 +81,8 @@ struct StoreLacks {
                   "BasicDatabase that does not require it.");
 };
 
-// Maps and tables adapt their writes to certain capabilities, so a handle that can hold them must not hide those.
+// Maps and tables write differently if the store has certain capabilities. A BasicDatabase that can hold maps and
+// tables must therefore expose those capabilities.
 template <class Erased, class Real>
 struct HidesNothing {
     static constexpr Capabilities hidden =

@@ -36,7 +36,8 @@ inline int allocate(int descriptor, off_t bytes) noexcept { return ::fallocate(d
 #endif
 
 // Returns an open file's hard link count, or 1 if it is unknown. Uses statx() where possible to avoid querying the
-// timestamps: after such a query, Linux also writes the inode on the next sync, at a quarter of a synced put's cost.
+// timestamps. After such a query, Linux also writes the inode on the next sync, which adds about a quarter to the cost
+// of a synced put.
 inline nlink_t link_count(int descriptor) noexcept {
 #if defined(STATX_NLINK)
     struct statx status{};

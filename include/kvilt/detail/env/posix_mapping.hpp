@@ -36,8 +36,8 @@ public:
     }
 
 private:
-    // Checks the first pages of the range and, for a long range, also the last page. `first` must be page-aligned. An
-    // unnecessary check costs a tenth as much as an unnecessary read-ahead.
+    // Whether the range appears to be in memory, judging by its first pages and, for a long range, its last page.
+    // `first` must be page-aligned. The check costs a tenth as much as an unnecessary read-ahead.
     KVILT_DECL bool is_resident(std::size_t first, std::size_t last, std::size_t page_bytes) const noexcept;
 
     static int flag_of(Advice advice) noexcept {

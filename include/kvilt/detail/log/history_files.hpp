@@ -43,7 +43,7 @@ public:
     HistoryFiles(const LogContext& context, std::size_t bytes_max) : context_(context), bytes_max_(bytes_max) {}
 
     // Discovers the files left by earlier processes. If a process archived a segment but exited before freeing it, the
-    // segment is still part of the log and its history file is premature.
+    // segment is still part of the log. Its history file is then "premature", and remove_premature() deletes it.
     Result<void> load(const LogState& log) {
         KVILT_TRY_ASSIGN(names, files().list(context_.directory));
         const kvilt::detail::MutexLock lock(mutex_);

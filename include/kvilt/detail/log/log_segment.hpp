@@ -31,7 +31,7 @@ namespace kvilt::log::detail {
 template <ThreadsTag Threads, class Memory>
 struct LogSegment {
     std::string path{};
-    std::unique_ptr<File> file{}; // null for a listed segment, to save file descriptors
+    std::unique_ptr<File> file{}; // null if `listed`, to save file descriptors
     std::size_t capacity = 0;
     Memory memory{};
     Result<void> written{};   // holds the error after a failed write or sync
@@ -104,8 +104,8 @@ struct LogSegment {
     }
 
     // Records the synced position in an empty frame after the end of the log, so that recovery can tell corruption from
-    // a torn tail. The next real frame, which carries the same information, overwrites it. A failure to write the mark
-    // loses only that evidence.
+    // a torn tail. The next real frame carries the same information and overwrites this mark. Write errors are ignored,
+    // because the mark holds no data.
     void write_synced_mark(std::uint64_t identity, LogPosition synced) {
         const std::uint32_t at = end.load(std::memory_order_relaxed);
         if (capacity - at < Frame::header_bytes) return;

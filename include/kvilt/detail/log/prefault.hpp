@@ -10,8 +10,9 @@
 namespace kvilt::log::detail {
 
 // A background thread calls advance() periodically, and prefaults a few times as many bytes as were written since the
-// previous call. Prefaulted pages are dirty, however, so the next sync writes them out and undoes the work. The lead is
-// therefore limited to an eighth of the unsynced bytes, which is nothing if every write is synced. Not thread-safe.
+// previous call. Prefaulted pages are dirty, however, so the next sync writes them out and undoes the work. We
+// therefore stay ahead of the writer by at most an eighth of the unsynced bytes, and prefault nothing if every write is
+// synced. Not thread-safe.
 class Prefault {
 public:
     static constexpr std::size_t bytes_max = 4 << 20;

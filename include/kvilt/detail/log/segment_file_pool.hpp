@@ -10,7 +10,7 @@
 
 namespace kvilt::log::detail {
 
-// Used by the writer. Only idle_bytes(), prepare_spare() and remove_freed() may be called concurrently with it.
+// Only the writer uses the pool, except that other threads may call idle_bytes(), prepare_spare() and remove_freed().
 template <ThreadsTag Threads, class Memory>
 class SegmentFilePool {
 public:

@@ -308,7 +308,8 @@ public:
         return bytes;
     }
 
-    // Verifies the files and, if there is one, the separate copy in memory. No segment may be freed during the call.
+    // Verifies each segment's file, and its in-memory copy if that is separate. No segment may be freed during the
+    // call.
     [[gnu::noinline]] Result<std::uint64_t> verify() const {
         std::uint64_t bytes = 0;
         for (const Segment* segment = find_from(0); segment != nullptr; segment = find_from(segment->number + 1)) {
@@ -383,9 +384,10 @@ protected: // for WithHistory
     // The kernel caches a sequentially accessed file in folios of up to 2 MiB, and writes back a whole folio if a
     // single byte of it is modified through a mapping. Large folios make unsynced commits two to three times faster,
     // but make every small sync write hundreds of KiB. A segment therefore starts with large folios and switches to
-    // small pages on its first sync, unless the last two syncs were large. Only clean pages can be evicted, so this
-    // also syncs any commits that arrived during that sync, and returns false if it cannot. The caller holds the writer
-    // lock.
+    // small pages after its first sync, unless the last two syncs were large.
+    //
+    // Only clean pages can be evicted, so this function first syncs any commits that arrived in the meantime. It
+    // returns false if that sync fails. The caller holds the writer lock.
     bool adapt_to_syncs(Segment& active) {
         constexpr std::size_t small_file_bytes = 64_KiB; // readahead creates no large folios in files this small
         if (active.small_pages || active.capacity <= small_file_bytes) return true;
@@ -412,8 +414,8 @@ protected: // for WithHistory
         return segments_.find_from(number);
     }
 
-    // Trims the segments to the ends listed in `scan`, which may have been truncated. Unlisted segments become
-    // leftovers.
+    // Sets the end of each segment from `scan`, which the caller may have shortened. Segments that are not in `scan`
+    // are queued for deletion.
     [[gnu::noinline]] void apply_scan(const LogScan& scan) {
         std::vector<SegmentNumber> cut;
         auto wanted = scan.segments.begin();

@@ -35,8 +35,8 @@ public:
         if (2 * used >= capacity) next_ = std::min(most_, next_ * 2);
     }
 
-    // Called after recovery has found `bytes` in the log. This keeps segments growing with the log even if no process
-    // lives long enough to fill two of them.
+    // Called after recovery has found `bytes` in the log. This makes the segment size grow with the log, even if no
+    // single process runs long enough to fill two segments.
     void continue_after(std::size_t bytes) noexcept { next_ = std::clamp(bytes / 4, least_, most_); }
 
     // Returns true if `count` is clearly more segments than a single process would create while writing `bytes`.
@@ -57,8 +57,8 @@ private:
     std::size_t cap_ = 0;
 };
 
-// Returns true when it is time to prepare the next segment. Waiting until then gives a freed segment, whose pages are
-// already in memory, a chance to be reused instead.
+// Returns true when it is time to prepare the next segment. We wait as long as possible, because a segment that is
+// freed in the meantime can be reused instead, and its pages are already in memory.
 inline bool nearly_full(std::size_t used, std::size_t capacity) noexcept {
     return capacity - used <= std::max<std::size_t>(capacity / 8, 1_MiB);
 }

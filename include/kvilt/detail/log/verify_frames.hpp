@@ -13,9 +13,9 @@ namespace kvilt::log::detail {
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> damaged_frame(const std::string& path, std::size_t offset);
 
 // Verifies the frames that start in [from.offset, until), and returns the end of the last one. `segment` must end at a
-// frame boundary. It never stops after an empty frame, because a LogCursor would step over that frame into the next
-// one. The function is flattened because the cleaner verifies every record, and the call overhead would slow down
-// overwrites.
+// frame boundary. If the last frame is empty, verification continues with the next one, because a LogCursor would skip
+// the empty frame and read on. The function is flattened because the cleaner verifies every record, and the call
+// overhead would slow down overwrites.
 [[gnu::flatten]] inline Result<std::uint32_t> verify_frames(Bytes segment, std::uint64_t identity, LogPosition from,
                                                             std::size_t until, const std::string& path) {
     from.offset = std::max<std::uint32_t>(from.offset, FileHeader::bytes);

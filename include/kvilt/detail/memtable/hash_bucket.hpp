@@ -37,7 +37,8 @@ public:
     HashWord without_mark() const noexcept { return HashWord(bits_ & ~mark_bit); }
 
     // Returns the slot, out of 2^slot_bits, at which probing for a key starts. Only 16 bits of the tag are available
-    // for this, so records cluster in larger buckets. Those arise only when many hashes collide.
+    // for this, so records cluster in a bucket with more than 2^16 slots. Buckets grow that large only if many hashes
+    // collide.
     static std::size_t home_slot(std::uint64_t hash, unsigned slot_bits) noexcept {
         const std::uint64_t known = hash >> 48;
         return slot_bits <= 16 ? known >> (16 - slot_bits) : known << (slot_bits - 16);

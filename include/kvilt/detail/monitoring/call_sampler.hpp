@@ -20,9 +20,9 @@ inline std::uint64_t steady_ns() noexcept {
 }
 
 // Times about one in 64 calls per thread and kind of call, and weights each sample by the number of calls that it
-// represents. Two kinds of calls are always timed: calls that had to wait, because those are why people look at
-// latencies, and calls that follow a slow one, where the clock's cost is negligible. The counts lag by fewer than 128
-// calls per thread and kind.
+// represents. A call that had to wait is always timed, because stalls are what users look for in latency data. So is a
+// call that follows a slow one, because the cost of reading the clock is then negligible. The counts lag by fewer than
+// 128 calls per thread and kind.
 template <ThreadsTag Threads>
 class CallSampler {
     template <class T>

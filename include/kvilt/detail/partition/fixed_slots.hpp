@@ -13,7 +13,7 @@ namespace kvilt::partition::detail {
 
 inline constexpr std::size_t slots_max = std::size_t{1} << 20; // a 2 MiB slot table
 
-// Mixes the hash once more, for the reason given in HashMod.
+// The hash is remixed first; see HashMod for the reason.
 template <std::size_t Q>
 ShardId slot_of(Bytes key) noexcept {
     static_assert(Q >= 1 && Q <= slots_max, "kvilt: the number of slots must be between 1 and 1,048,576.");

@@ -75,7 +75,8 @@ KVILT_DECL std::size_t SlotTable::best_within(NodeId node, std::size_t centre, s
         const std::size_t donor = owners_[slot].number;
         if (owners_[slot] == node || left[donor] == 0) continue;
         if (apart > 1 && distance(slot, node, apart - 1) < apart) continue;
-        // Prefer the slot whose owner has another slot closest. Break ties by who has the most left to give.
+        // Prefer the slot that is closest to another slot of the same owner. Break ties in favor of the owner that has
+        // the largest fraction of its slots still to hand over.
         const double cost = static_cast<double>(distance(slot, owners_[slot], apart_max)) -
                             static_cast<double>(left[donor]) / static_cast<double>(all[donor]);
         if (best < slots() && cost >= best_cost) continue;

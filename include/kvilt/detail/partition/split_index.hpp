@@ -12,8 +12,8 @@
 
 namespace kvilt::partition::detail {
 
-// For each split key, stores the eight bytes that follow the prefix common to all splits. These heads sort like the
-// splits and are contiguous in memory. Full keys are compared only when their heads are equal.
+// For each split key, stores its "head": the eight bytes that follow the prefix common to all splits. The heads sort
+// like the splits and are contiguous in memory. Full keys are compared only when their heads are equal.
 class SplitIndex {
 public:
     // `splits` must be in ascending order. Rebuild the index whenever they change.

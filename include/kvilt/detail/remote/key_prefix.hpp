@@ -29,7 +29,8 @@ namespace kvilt::remote {
 inline constexpr Bytes reserved_word("#kvilt:");
 inline constexpr Bytes prefix_terminator("#kvilt:keys/");
 
-// The layout record is stored at `Options::prefix` plus this key. A row key would have eight bytes after 0xFF.
+// The layout record is stored at `Options::prefix` plus this key. It cannot collide with a row key, in which a
+// collection number that starts with 0xFF has eight more bytes.
 inline constexpr Bytes layout_key("\xffkvilt:m\xfflayout");
 inline constexpr Bytes plain_layout("plain");
 inline constexpr Bytes terminated_layout("terminated");
@@ -105,7 +106,8 @@ public:
                            "this version of kvilt does not recognize the store's key layout: use a newer version");
         }
         const Bytes layout = wanted == KeyLayout::terminated ? terminated_layout : plain_layout;
-        // With a fixed layout, the record only announces the store to others, so failing to write it is not an error.
+        // If the user chose the layout, the record only tells other stores about this one, so a failed write is
+        // ignored.
         if (!prefix.empty())
             if (const auto recorded = read(layout_key); recorded && !*recorded) static_cast<void>(record(layout));
         return result(layout);
@@ -124,7 +126,7 @@ private:
                                detected.error().os_code);
             const Result<bool> written = record(*detected);
             if (written && !*written) continue; // another client recorded it first
-            // Read-only users and full servers must not prevent reading.
+            // A user without write permission, or a client of a full server, must still be able to read the store.
             if (written || written.error().os_code == EACCES || written.error() == Errc::full)
                 return std::string(*detected);
             if (written.error() != Errc::unknown) return std::unexpected(written.error());

@@ -42,9 +42,9 @@ private:
 
     std::string manifest_path(std::uint32_t number) const { return directory + "/" + engine::manifest_name(number); }
 
-    // Every checksum depends on the store's identity, which every header and footer contains, so they vote on it. A
-    // header that fails its own checksum still gets a small vote, because the damage is probably in another field. A
-    // wrong result is harmless: no checksum will match.
+    // Recovers the store's identity, which every checksum depends on, by a vote among the file headers and footers that
+    // contain it. A header that fails its own checksum still gets a small vote, because the damage is probably in
+    // another field. A wrong result is harmless: no checksum will match.
     KVILT_DECL Result<void> elect_identity();
 
     // Applies every edit whose frame or backup copy is intact. Needs neither CURRENT nor the file header.

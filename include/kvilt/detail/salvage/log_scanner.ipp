@@ -99,7 +99,7 @@ KVILT_DECL void LogScanner::walk(SegmentNumber number, const Segment& segment) {
     const Bytes bytes = *segment.bytes;
     const std::size_t end = known_end(number);
     std::size_t at = FileHeader::bytes;
-    bool marked = false; // the last frame is a mark that the next commit would have overwritten
+    bool marked = false; // the last frame is an empty one from write_synced_mark()
     const auto skip_to = [&](std::size_t next) {
         if (next >= at + commit_bytes_min)
             add_gap(segment.path, at, bytes.substr(std::min(at, bytes.size()), next - at));
@@ -111,7 +111,8 @@ KVILT_DECL void LogScanner::walk(SegmentNumber number, const Segment& segment) {
         at = frame.end();
         marked = frame.records.empty() && frame.kind != FrameKind::seal;
     }
-    // If the end is unknown, a damaged last commit looks like a torn write or stale data, so all three are reported.
+    // If the segment's end is unknown, we cannot tell a damaged last commit from a torn write or stale data, so any
+    // non-zero tail is reported as a loss.
     const Bytes tail = bytes.substr(std::min(at, bytes.size()), commit_bytes_min);
     if (end != 0)
         skip_to(end);

@@ -82,14 +82,14 @@ private:
 
     KVILT_DECL static bool is_catalogue_record(const Record& record) noexcept;
 
-    // The command-line tool cannot compute a key's shard for every partition policy, but a lost catalogue must have
-    // been in a shard with a matching loss.
+    // Infers the catalogue's shard from the losses whose key range covers the catalogue. This is needed because the
+    // command-line tool cannot compute a key's shard for every partition policy.
     KVILT_DECL void locate_lost_catalogue();
 
     KVILT_DECL Result<void> read_older_catalogue();
 
-    // The stored clock keeps expired values expired if the system clock is behind. If it is lost, the system clock is
-    // used.
+    // Copies the persisted TTL clock, which keeps expired values from reappearing if the system clock is behind. If it
+    // is lost, the new store uses the system clock.
     KVILT_DECL Result<void> copy_clock(const std::string& from, const std::string& to) const;
 
     Layout layout_;

@@ -50,7 +50,7 @@ public:
             KVILT_TRY_ASSIGN(blocked, try_apply(parts, read, holds, applied));
             if (blocked == nullptr && !applied) return false;
             if (blocked == nullptr) break;
-            writing.unlock(); // this thread may wait for a transaction whose commit needs the mutex
+            writing.unlock(); // the wait may depend on a transaction that needs this mutex to commit
             KVILT_TRY(blocked->maintenance().wait_for_room());
             writing.lock();
         }

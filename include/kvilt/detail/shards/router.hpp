@@ -112,8 +112,8 @@ public:
     }
 
     // Applies the batch if `check()`, which returns Result<bool>, yields true. Returns the result of the check. `read`
-    // is the sorted list of shards that the check depends on. Those shards are locked along with the ones being
-    // written, and a crash that loses the data read from them also loses the batch.
+    // is the sorted list of shards that the check depends on. They are locked along with the shards being written. If a
+    // crash loses the data that the check read from them, recovery discards the batch too.
     template <class Check>
     Result<bool> commit_if(const Batch& batch, Check&& check, const WriteOptions& options,
                            std::vector<std::size_t> read) {
@@ -325,8 +325,8 @@ private:
             for (auto& shard : shards_) shard->expiry().stop();
     }
 
-    // The first deadline changes the on-disk format, which the first shard records for the whole store. Checkpoints are
-    // blocked so that none can contain a deadline without the format marker.
+    // The first write with a TTL changes the on-disk format, and shard 0 records that change for the whole store.
+    // Checkpoints are blocked meanwhile, so that none can contain a deadline without the format marker.
     Result<void> enable_expiry_for(const PutOptions& options)
         requires expires
     {

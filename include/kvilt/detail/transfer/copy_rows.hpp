@@ -112,10 +112,10 @@ struct StoreKeys {
     }
 };
 
-// Reads do not verify the WAL, and verify a mapped block only once, but the target computes fresh checksums for
-// everything it receives. A copy therefore verifies its source before it starts, and again before it completes.
-// Maintenance never removes corruption from a file, so the second pass finds any that occurred in between. Remote
-// servers check their own files.
+// Ordinary reads do not verify the WAL, and they verify a mapped block only once. The target computes fresh checksums
+// for everything that it receives, so corrupt data would become undetectable there. A copy therefore verifies its
+// source before it starts, and again before it completes. Maintenance never removes corruption from a file, so the
+// second pass finds any that occurred in between. Remote servers check their own files.
 template <class S>
 Result<void> verify_source([[maybe_unused]] const S& from) {
     if constexpr (Provides<BackendOf<const S>, Capability::files>)
@@ -219,10 +219,10 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
 
 // ---- writing
 
-// Writes records from another store, with their deadlines. If the target commits batches of any size, the progress
-// state goes into the same batch. It then shares a shard with part of every batch, so a power failure cannot lose an
-// earlier batch and keep a later state. Otherwise the state is written after the records, and a crash causes some of
-// them to be written again, which is harmless.
+// Writes records from another store, with their deadlines. If the target can commit batches of any size, the progress
+// state goes into the same batch as the records. Every batch then includes a write to the state's shard, so a power
+// failure cannot keep a later state while losing an earlier batch. Otherwise the state is written after the records,
+// and a crash causes some of them to be written again, which is harmless.
 template <class S>
 class CopyTarget {
     using Backend = BackendOf<S>;

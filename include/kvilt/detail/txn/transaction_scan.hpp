@@ -51,7 +51,7 @@ private:
 
     static constexpr std::size_t run_keys_min = 16; // for fewer keys, stepping is cheaper than a seek
 
-    // The write-set keys that one step has skipped. The scan found no entry at or between them.
+    // A run of write-set keys that one step has skipped because the scan found no visible entry at or between them.
     struct Run {
         bool at_start = false; // the scan found no entry before these keys either
         std::size_t keys = 0;

@@ -39,7 +39,7 @@ public:
     // The deadline of a put whose TTL has already elapsed. Such a put erases the key.
     static constexpr Deadline expired = 0;
 
-    // Keeps the versions visible at one sequence alive. It may outlive the write set.
+    // Keeps alive the versions that are visible at one sequence number. A Reader may outlive the write set.
     class Reader {
     public:
         // Reads as of the latest write.

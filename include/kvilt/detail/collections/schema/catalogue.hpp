@@ -56,8 +56,8 @@ public:
     // store, the entry is durable when the call returns.
     KVILT_DECL Result<bool> replace(StoredEntry& stored, CatalogueEntry next) const;
 
-    // Prepares for a write to the key of `stored` by importing a legacy catalogue and listing a new name in the root.
-    // Returns false if the caller must find() the entry again.
+    // Must be called before writing to the key of `stored`. Imports the legacy catalogue, if there is one, and adds the
+    // name to the root if it is new. Returns false if the caller must find() the entry again.
     KVILT_DECL Result<bool> prepare(const StoredEntry& stored) const;
 
     KVILT_DECL std::uint64_t next_generation(std::uint64_t stored, std::uint64_t number) const;
@@ -79,7 +79,8 @@ public:
     // a crash, the next call resumes the import. Returns whether there was a list to import.
     KVILT_DECL Result<bool> import_legacy_list() const;
 
-    // Whether apply() replicates the catalogue from another store. Erasing the feed position key ends replica status.
+    // Whether this store is a replica, whose catalogue apply() copies from another store. A store stops being a replica
+    // when the key that holds its change feed position is erased.
     KVILT_DECL Result<bool> is_replica() const;
 
     // Syncs a sharded store. Otherwise a crash could preserve a row but lose its catalogue entry on another shard.

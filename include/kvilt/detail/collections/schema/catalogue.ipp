@@ -19,7 +19,8 @@ inline Result<StoredEntry> with_entry(StoredEntry&& stored, Result<CatalogueEntr
     return std::move(stored);
 }
 
-// Whether the change may depend on a completed pass over the rows. Adding a collection or a schema does not.
+// Whether going from `before` to `after` may record that a pass over the rows has finished, in which case the rows must
+// be durable first. Adding a collection or a schema records no such thing.
 inline bool describes_rows(const CatalogueEntry& before, const CatalogueEntry& after) {
     const auto is_retired = [](const CatalogueSchema& schema) { return schema.state == SchemaState::retired; };
     return !before.upgrader.empty() || before.staging != 0 || before.garbage.size() > after.garbage.size() ||

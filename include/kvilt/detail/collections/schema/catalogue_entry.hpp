@@ -28,7 +28,7 @@ using Stage = std::pair<std::uint32_t, std::uint32_t>;
 struct CatalogueSchema {
     std::string shape{};
     std::uint32_t migration = 0;  // the last numbered migration applied to its rows
-    std::uint32_t conversion = 0; // how many unnumbered functions were applied; 0 if `migration` is set
+    std::uint32_t conversion = 0; // the number of unnumbered conversions applied; 0 if `migration` is set
     SchemaState state = SchemaState::live;
     bool imported = false; // recorded by kvilt 0.6.0 or earlier, which did not count conversions
 
@@ -73,16 +73,16 @@ struct CatalogueEntry {
     std::vector<CatalogueSchema> schemas{};
     std::vector<CatalogueIndex> indexes{};
     std::vector<CatalogueDefault> defaults{};
-    std::string upgrader{};               // the signature of the program with an unpublished upgrade
+    std::string upgrader{};               // the signature of the program whose upgrade is not yet published
     std::uint64_t staging = 0;            // the number of the staging area for migrated rows, or 0
-    std::vector<std::uint64_t> garbage{}; // numbers whose keys still have to be erased
+    std::vector<std::uint64_t> garbage{}; // key prefix numbers whose keys still have to be erased
 
     KVILT_DECL Stage stage() const noexcept;
     // Returns the position in `schemas`, or schemas.size() if there is no match.
     KVILT_DECL std::size_t find_schema(std::string_view shape, std::uint32_t migration) const noexcept;
     // Ignores disabled indexes.
     KVILT_DECL const CatalogueIndex* find_index(const CatalogueIndex& wanted) const noexcept;
-    // Moves the numbers of the selected indexes to `garbage`. Returns whether there were any.
+    // Removes the selected indexes and adds their numbers to `garbage`. Returns whether any were selected.
     template <class Select>
     bool discard_indexes(Select select) {
         for (const CatalogueIndex& index : indexes)

@@ -14,7 +14,7 @@ namespace kvilt::collections {
 
 // A user-supplied function that converts an older type to a newer one.
 struct Conversion {
-    std::uint32_t number = 0; // the migration number, or 0 for an unnumbered function
+    std::uint32_t number = 0; // the migration number, or 0 for an unnumbered conversion
     typed::SchemaWithDefaults from;
     std::string to;
     std::function<Result<std::string>(Bytes value)> convert; // input and output are encoded by ValueCodec
@@ -38,7 +38,8 @@ struct Declaration {
     std::vector<Conversion> conversions;
     bool maintains_indexes = false; // the store can commit a row together with index entries
     bool is_shared = false;         // other processes may change the catalogue
-    // Set only if there are unnumbered functions, so that other programs do not link this code. See conversion.hpp.
+    // Set only if the program has unnumbered conversions, so that programs without any do not link the code for them.
+    // See conversion.hpp.
     Result<void> (*assign_stages)(CatalogueEntry&, const Declaration&) = nullptr;
 
     // Returns a string that is identical for programs that write the same rows and index entries.

@@ -30,7 +30,8 @@ struct RowWork {
 // run at any time and more than once.
 KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work);
 
-// Splits the newest stage in two if the program has an unnumbered function that has not yet been applied to it.
+// If the program has an unnumbered conversion that has not been applied yet, splits the newest stage into the schemas
+// that need the conversion and those that do not.
 KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program);
 
 // Opens the collection that `program` declares. Fails with Errc::not_found if it is missing and `creates` is false.

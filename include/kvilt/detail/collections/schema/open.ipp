@@ -42,7 +42,7 @@ inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
     if (as_present == Fit::unreadable) return true;
     const bool fits_present = as_present == Fit::lossless;
     if (as_later == Fit::lossless || (as_later == Fit::lossy && !fits_present)) return true;
-    // A schema that kvilt 0.6.0 recorded after the argument type may be the output of an earlier function.
+    // If kvilt 0.6.0 recorded this schema after the argument type, its rows may already have been converted.
     if (as_earlier == Fit::lossless && !(schema.imported && fits_present)) return true;
     if (as_earlier == Fit::lossy && schema.imported && fits_present) return false;
     if (schema.state == SchemaState::retired) return true;
@@ -159,7 +159,8 @@ private:
         entry.number = derive_number(entry, "rows");
         entry.key = program.key;
         KVILT_TRY_ASSIGN(target, plan(entry));
-        // Indexes are added afterwards, as an upgrade, because rows may already exist if salvage lost only the entry.
+        // Indexes are not created here but built later, as an upgrade. Rows may already exist if the store was salvaged
+        // and only its catalogue entry was lost.
         KVILT_TRY_ASSIGN(created, catalogue_.replace(stored_, std::move(target)));
         has_created_ = created;
         return false;
@@ -175,7 +176,7 @@ private:
             const CatalogueIndex* const found = target.find_index(own);
             return found != nullptr && found->state == IndexState::readable;
         });
-        // A full disk must not prevent opening just because a migration or another program's upgrade needs cleaning up.
+        // Cleaning up after a migration, or after another program's upgrade, must not make open() fail on a full disk.
         const bool cleans_up = base.upgrader.empty() && (base.staging != 0 || !stored_.entry.upgrader.empty());
         Result<bool> done = advance(base, target, has_indexes);
         if (!done && has_indexes && (done.error() == Errc::read_only || (cleans_up && done.error() == Errc::full)))
@@ -279,14 +280,16 @@ private:
     }
 
     // If the upgrade has filled the disk, the store accepts only erases, so we must erase the upgrade's keys before we
-    // can record the cancellation. That is safe only if no one else can publish them. A later attempt rewrites them.
+    // can record the cancellation. That is safe only if no other thread or process can still publish the upgrade. If
+    // the upgrade is attempted again, it rewrites the keys.
     bool make_room(const std::vector<std::uint64_t>& garbage) {
         if (program_->is_shared) return false;
         use_ = exclusive_ = nullptr;
         const auto alone = catalogue_.in_use()->add(stored_.entry.number, "cancel " + signature_, true);
         const auto current = catalogue_.find(program_->name);
         if (!alone || !current || current->bytes != stored_.bytes) return false;
-        // Staged rows come last in `garbage`, because a later attempt needs them to find the index entries to replace.
+        // The staged rows are erased last. If we are interrupted, the next attempt needs them to find the index entries
+        // that it has to replace.
         for (const std::uint64_t number : garbage)
             if (!work_.erase(work_, number) || !catalogue_.make_durable()) return false;
         return true;

@@ -65,7 +65,7 @@ inline Result<void> finish_drops(const Catalogue& catalogue, std::string_view na
     }
     for (const std::uint64_t number : seen.garbage) KVILT_TRY(work.erase(work, number));
     if (!is_listed) return {};
-    KVILT_TRY(catalogue.make_durable()); // the erases must be durable before the root forgets them
+    KVILT_TRY(catalogue.make_durable()); // the erases must be durable before we unlist the garbage
     return catalogue.change_root([&](CatalogueRoot& root) {
         for (const std::string& one : seen.dropping) std::erase(root.dropping, one);
         for (const std::uint64_t number : seen.garbage) std::erase(root.garbage, number);

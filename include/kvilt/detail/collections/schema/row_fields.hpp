@@ -214,8 +214,8 @@ public:
         if (fit_of(stored.part->text, written.part->text) == Fit::lossless) return take(written);
         const auto is_struct = [](const Field& one) { return one.part->text.starts_with('{'); };
         const bool are_structs = is_struct(stored) && is_struct(written);
-        // Merge unchanged structs too. This writes out any fields that the row lacks, in case their defaults change
-        // later.
+        // A struct is merged field by field even if it is unchanged. This stores any fields that the row lacked, so
+        // that a later change to their defaults does not affect the row.
         if (as_read == written.value && (!are_structs || stored.part->text.contains('^'))) return take(stored);
         if (!are_structs) return cannot_keep(stored);
         KVILT_TRY_ASSIGN(old_fields, split_fields(stored));

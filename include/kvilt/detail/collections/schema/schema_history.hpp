@@ -48,9 +48,10 @@ struct TaggedRow {
     }
 };
 
-// Holds a route from each recorded schema to the program's type. A route starts with a translation under the rules for
-// compatible changes. For rows from an earlier stage, it then applies a user-supplied function, and another route
-// continues from that function's result. Thread-safe if the user's functions are.
+// Holds a route (a sequence of conversion steps) from each recorded schema to the program's type. A route starts by
+// translating the row under the rules for compatible changes. If the row is from an earlier stage, the route then
+// applies a user-supplied function, and another route continues from that function's result. Thread-safe if the user's
+// functions are.
 class SchemaHistory {
 public:
     // `entry` must contain the program's schema. Fails with Errc::incompatible if some rows would be unreadable.
@@ -148,7 +149,7 @@ private:
         typed::Translation translation;
         std::uint32_t target_tag;
         const Conversion* conversion; // applied to the translated value; nullptr if that is already final
-        bool lossy;                   // the source has fields that the program lacks and no function drops
+        bool lossy;                   // the rows have unknown fields that no conversion removes
     };
     struct Known {
         std::uint32_t tag;
@@ -255,8 +256,8 @@ private:
                      conversion == nullptr && resolver.drops_fields()};
     }
 
-    // A function drops any field that its argument type lacks. If its result type has such a field, the loss is almost
-    // certainly unintended.
+    // A conversion function never sees a field that its argument type lacks. If the function's result type or the
+    // program's type has that field, losing the stored value is almost certainly a mistake, so this fails.
     Result<void> check_nothing_bypasses(const Conversion& conversion, const std::string& shape) const {
         const auto passed = field_paths(conversion.from.text);
         auto wanted = field_paths(conversion.to);

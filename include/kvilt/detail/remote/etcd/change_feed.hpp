@@ -159,8 +159,9 @@ private:
                    "changes for longer (--auto-compaction-retention)");
     }
 
-    // Detects a gap up front. It also counts as a gap if etcd has compacted the last revision that we saw: if the next
-    // change erased a key, that event is lost, and many etcd versions do not report it (etcd-io/etcd#18089).
+    // Fails with Errc::gap if the server's history no longer continues from our position. That includes the case where
+    // etcd has compacted the last revision that we saw. If the next change erased a key, its event is then lost, and
+    // many etcd versions do not report the loss (etcd-io/etcd#18089).
     Result<void> check_history() {
         KVILT_TRY_ASSIGN(present, current_header());
         if (present.cluster != seen_.cluster || present.revision < seen_.revision)
@@ -276,11 +277,12 @@ private:
     }
 
     // Waits until every change made before this call has arrived. The stream omits other stores' keys, so if the
-    // cluster is at a newer revision, the only proof that nothing is still in flight is to write a marker and wait for
-    // it.
+    // cluster is at a newer revision, we cannot tell whether any of our changes are still in flight. To find out, we
+    // write a marker key and wait for its event.
     Result<void> catch_up() {
         KVILT_TRY_ASSIGN(present, current_header());
-        // Only a stream that is still open proves that an equal revision belongs to the same history.
+        // The revision alone does not prove that we are up to date, because a restored cluster may reuse revisions. A
+        // restore would have ended the stream, so check that it is still open.
         if (present.revision <= seen_.revision) {
             KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
             return stream_.is_open() ? Result<void>() : open_stream();
@@ -310,7 +312,8 @@ private:
         }
     }
 
-    // The prefix of marker keys. It cannot collide with a row key, which would have eight bytes after 0xFF.
+    // The prefix of marker keys. It cannot collide with a row key, in which a collection number that starts with 0xFF
+    // has eight more bytes.
     static constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
                                          "f"};
 

@@ -232,9 +232,9 @@ private:
         if (const std::string logged_in = token(); !logged_in.empty()) call.add("token", Slice(logged_in));
     }
 
-    // etcd's quota error does not say whether the write was executed. Every effective write raises the revision, so if
-    // the cluster is still at a revision that we saw before sending, nothing was written. A full cluster accepts no
-    // writes, so after the first failure this is almost always the case.
+    // etcd's quota error does not say whether the write was executed. Every write that changes something raises the
+    // revision, so if the cluster is still at a revision that we saw before sending, nothing was written. A full
+    // cluster accepts no writes, so this test almost always succeeds from the second failure on.
     std::unexpected<Error> over_quota(const Request& request, const Reply& reply, Revision before, gpr_timespec end) {
         std::unexpected<Error> full = rejection(request.operation, reply.details);
         if (!request.writes) return full;
@@ -387,7 +387,8 @@ private:
         return {};
     }
 
-    // Returns true to exactly one thread on the first request, after a failover, and every 30 seconds.
+    // Returns true if the member list should be refreshed: on the first request, after a failover, and every 30
+    // seconds. Only one thread gets true each time.
     bool is_discovery_due(gpr_timespec at) noexcept {
         constexpr std::int64_t interval_s = 30;
         std::int64_t due = discovery_due_s_.load(std::memory_order_relaxed);
@@ -430,8 +431,8 @@ private:
         message.add_string(2, options_.credentials.password);
         Request request{.method = Method::authenticate, .operation = "log in", .message = Slice(std::move(bytes))};
         const auto reply = send_until(request, end);
-        // While authentication is disabled, servers accept requests without a token. They ask for one once it is
-        // enabled.
+        // Errc::not_found means that authentication is disabled. We continue without a token, and the servers will ask
+        // for one if it is enabled later.
         if (!reply && reply.error() != Errc::not_found) return std::unexpected(reply.error());
         KVILT_TRY_ASSIGN(token, parse(reply ? reply->bytes() : Bytes(), read_token));
         const std::lock_guard lock(token_lock_);

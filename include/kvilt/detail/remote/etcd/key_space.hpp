@@ -78,7 +78,8 @@ template <class Visitor>
 void visit_stored(const std::string& prefix, const Range& range, Visitor visit) {
     if (range.empty()) return;
     StoredRange stored = stored_range(prefix, range);
-    // Without a prefix, a range that ends at "\0" holds only the empty key, but etcd would read that end as `no_end`.
+    // If the store has no prefix, a range that ends at "\0" contains only the empty key. Skip it, because etcd would
+    // interpret that end as `no_end`.
     if (!range.to || stored.from < stored.end) visit(std::move(stored));
 }
 

@@ -36,7 +36,7 @@ struct StoredRange {
     std::string end{};
 };
 
-// As StoredRange::end, selects every key starting at `from`.
+// When used as StoredRange::end, this selects every key from `from` onwards.
 inline constexpr Bytes no_end("\0", 1);
 
 struct KeyValue {
@@ -47,7 +47,7 @@ struct KeyValue {
     std::int64_t version = 0; // the number of writes since the key was created
 };
 
-// Rejects a reply that is a valid message but an impossible answer to its request. Call it only within parse().
+// Rejects a reply that is well-formed but makes no sense for its request. Call it only within parse().
 inline void require(bool holds) {
     if (!holds) throw protozero::exception();
 }
@@ -58,7 +58,7 @@ inline Revision read_revision(pbf_reader& message) {
     return revision;
 }
 
-// Match a field number together with its expected wire type, because a corrupt message may use another type.
+// These helpers combine a field number with its expected wire type, because a corrupt message may use another type.
 constexpr std::uint32_t text(protozero::pbf_tag_type number) noexcept {
     return protozero::tag_and_type(number, protozero::pbf_wire_type::length_delimited);
 }

@@ -97,8 +97,8 @@ private:
         }
     }
 
-    // A key that no row can have, since a row key has eight bytes after 0xFF. Each group gets its own, because etcd
-    // rejects duplicate keys.
+    // Returns a key that no row can have: in a row key, a collection number that starts with 0xFF has eight more bytes.
+    // Each group gets its own key, because etcd rejects duplicates.
     static std::string absent_key(std::size_t group) {
         std::string key(row_marker);
         key.push_back('\xff');

@@ -267,7 +267,8 @@ private:
         return check_can_sync(operation, key);
     }
 
-    // Probes for WAITAOF before the first synced write. After the write, it would be too late to reject it.
+    // Checks that the server supports WAITAOF. This must precede the first synced write, because a write cannot be
+    // rejected once it has been executed.
     Result<void> check_can_sync(const char* operation, Bytes key) const {
         Request request{.reply_type = ReplyType::two_counts, .slot = slot_of(name_of(prefix_.bytes, key))};
         CommandWriter(request.text, 4).add("WAITAOF").add(1).add(0).add(1);

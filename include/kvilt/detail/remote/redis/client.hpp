@@ -216,7 +216,7 @@ private:
     // Errc::unavailable if a retry is safe, and with Errc::unknown if a write got no reply or one of the wrong type.
     Result<Lease> send(const char* operation, const Request& request, const Target& target, const TimeLimit& until) {
         const bool writes = request.kind == Request::Kind::write;
-        // Invariant 3.
+        // A read gets only half of the remaining time, so that it can be retried (invariant 3).
         const TimeLimit attempt = writes ? until : until.at_most(std::max(until.left() / 2, least_wait));
         Result<Lease> connected =
             cluster_.connect(*target.server, request.kind == Request::Kind::replica_read, attempt);

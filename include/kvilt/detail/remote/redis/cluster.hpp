@@ -54,7 +54,7 @@ public:
             const Result<ServerReport> report = ServerProbe(**connection, endpoint, until).run();
             if (!report) continue;
             lock.lock();
-            // Two servers that are running at the same time cannot be one server that restarted.
+            // Compare strictly: both servers are running now, so a restart cannot explain a difference in identity.
             if (!identity_->matches(report->identity, IdentityCheck::strict))
                 return failure(Errc::invalid_option, "open store",
                                endpoint.text() + " is unrelated to another server in .endpoints: list the nodes of one "

@@ -20,7 +20,7 @@ struct Access {
     std::size_t reply_bytes_max = ReplyReader::default_text_bytes_max;
 };
 
-// An unanswered write may have been executed (`lost`) only if the whole command was sent.
+// The outcome of sending a command. `lost` means that it was sent in full but not answered, so it may have run.
 enum class Delivery : std::uint8_t { answered, not_sent, lost };
 
 // Not thread-safe. The connection is unusable after an error.
@@ -87,7 +87,8 @@ public:
                 --replies_due_;
                 return true;
             }
-            if (has_read && until.passed()) return fail(ETIMEDOUT); // a server that keeps sending never blocks us
+            // Check the time here too, because a read never times out if the server keeps sending.
+            if (has_read && until.passed()) return fail(ETIMEDOUT);
             char bytes[buffer_bytes];
             const Transfer got = receive_some(bytes, until);
             if (got.error != 0) return fail(got.would_block() ? ETIMEDOUT : got.error);

@@ -76,8 +76,8 @@ private:
         void operator()(redisReader* reader) const noexcept { ::redisReaderFree(reader); }
     };
 
-    // hiredis buffers an incomplete item without limit. The item is an unterminated line, or a bulk string that starts
-    // with its declared length.
+    // Whether the incomplete item in hiredis's buffer can still be completed within our limits. hiredis itself would
+    // buffer it without limit. The item is either an unterminated line or a bulk string that starts with its length.
     bool may_complete() const noexcept {
         const Bytes item(reader_->buf + reader_->pos, reader_->len - reader_->pos);
         const std::size_t line_end = item.substr(0, line_bytes_max).find("\r\n");
