@@ -66,8 +66,8 @@ public:
     ///
     /// @retval Errc::corruption The store is damaged. No backup is added.
     /// @retval Errc::exists The directory contains unrelated files or backups of a different store, or its latest
-    ///     backup came from another copy of this store that still exists. A restored store can continue the backups of
-    ///     an original that is gone.
+    ///     backup came from another copy of this store that still exists. If the original store is gone, a store
+    ///     restored from its backups can keep using the same backup directory.
     /// @retval Errc::locked Another operation is using the backup directory.
     /// @retval Errc::invalid_argument The backup directory is inside the store's directory.
     /// @retval Errc::unavailable No node of the ring is running.
@@ -119,8 +119,8 @@ public:
 
     /// Reads and verifies every file of every backup. Shared files are read only once.
     ///
-    /// If a file is missing from one backup but intact in another, verify() puts it back. A damaged file is set aside,
-    /// so that the next add() writes a fresh copy.
+    /// If a shared file is missing from one backup but intact in another, verify() restores it from the intact copy. A
+    /// damaged file is renamed, so that the next add() writes a fresh copy instead of sharing it.
     ///
     /// @return The number of bytes verified.
     /// @retval Errc::corruption Files are damaged or missing. The message lists them and the backups that they affect.
@@ -133,12 +133,12 @@ public:
     ///
     /// Before deleting anything, the call verifies the backups that would remain, newest first, until it finds an
     /// intact one. If the directory holds backups from several copies of a store, such as a lost original and its
-    /// restored replacement, each copy keeps its own latest `count`. A store that was moved to a different path on a
-    /// different file system counts as a separate copy.
+    /// restored replacement, the latest `count` backups of each copy are kept. A store that was moved to a different
+    /// path on a different file system counts as a separate copy.
     ///
-    /// A backup of a ring omits the nodes that were down at the time. An old backup is deleted only if a newer, intact
-    /// backup remains that includes all of its nodes. More than `count` backups may therefore remain, and the latest
-    /// backup that includes every node is always kept.
+    /// A backup of a ring omits the nodes that were down at the time. An old backup is therefore deleted only if a
+    /// newer, intact backup includes all of its nodes and is itself being kept. As a result, more than `count` backups
+    /// may remain, and the latest backup that includes every node is never deleted.
     ///
     /// @retval Errc::corruption Every backup that would remain is damaged. Nothing is deleted; call add() first.
     /// @retval Errc::invalid_argument `count` is 0.

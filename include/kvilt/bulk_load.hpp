@@ -31,7 +31,8 @@ struct BulkLoadOptions {
     /// Unsorted input is sorted and written in chunks of half this size, up to 512 MiB. More memory means fewer chunks
     /// to merge.
     std::size_t memory_bytes_max = 128_MiB;
-    /// If true, every file after the first (64 MiB) bypasses the page cache, where the system supports it.
+    /// If true, only the first file (64 MiB) is written through the page cache. Later files use direct I/O where the
+    /// system supports it.
     ///
     /// This halves the CPU time and avoids evicting other data, but the first reads of the new entries go to disk. Set
     /// it to false if you will read the entries soon and they all fit in memory.
@@ -232,7 +233,7 @@ public:
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> commit() {
         keep_error(status());
-        interrupted_ = true; // stays set if anything below throws, as the files may be incomplete
+        interrupted_ = true; // stays set after an exception, which may leave incomplete files
         keep_error(guard_.check(backend_));
         if (creator_.is_current()) {
             if (!error_) write_group(true);
@@ -278,7 +279,7 @@ private:
         if (!result && !error_) error_ = std::move(result).error();
     }
 
-    // Enables TTLs in this store, because the records may come from another one, for example through a change feed.
+    // Enables TTLs in this store before adding raw records with deadlines, such as those from a change feed.
     void begin_deadlines() {
         if constexpr (S::template has<Capability::expires>) {
             typename S::PutOptions options{};
@@ -291,8 +292,8 @@ private:
         }
     }
 
-    // The common path of all additions. An exception may lose any part of the entry or its group, so interrupted_ then
-    // stays set permanently.
+    // The common path for adding an entry. An exception may leave the entry or its group incomplete, so in that case
+    // interrupted_ is never cleared.
     template <class Add>
     [[gnu::always_inline]] void add_one(Add add) {
         if (error_ || interrupted_ || !backend_.is_open()) return;
@@ -389,7 +390,8 @@ private:
 
     // ---- the worker, which writes one group while the caller fills the next
 
-    // If the worker is idle, swaps `group` with the one it has finished. A sorted group waits for it to become idle.
+    // If the worker is idle, gives it `group` in exchange for the group that it has finished. If `group` is sorted,
+    // waits for the worker to become idle first.
     bool hand_over(Group& group) {
         if constexpr (Threads::many) {
             if (group.in_order) wait_for_worker();
@@ -439,7 +441,7 @@ private:
 
     Sequence published(std::size_t shard) const { return backend_->engine_at(shard).last_sequence(); }
 
-    // In a sharded store, orders every batch and checkpoint entirely before or after the load.
+    // In a sharded store, blocks batches and checkpoints so that each runs entirely before or after the load.
     [[nodiscard]] auto hold_back_batches() {
         if constexpr (Provides<Backend, Capability::sharded>)
             return backend_->hold_back_checkpoints();

@@ -85,11 +85,13 @@ private:
 ///
 /// @param store A store whose log policy is log::WithHistory.
 /// @param position A saved Commit::position() or ChangeFeed::position(), or empty to start from the current state.
-/// @retval Errc::gap The store has discarded some of the changes after `position`, or is a restored copy that never had
-///     them. Use copy_and_subscribe() to start over.
+/// @retval Errc::gap The store has discarded some of the changes after `position`, or was restored from a backup that
+///     does not include them. Use copy_and_subscribe() to start over.
 /// @retval Errc::invalid_argument `position` is malformed, or came from a store with a different number of shards.
 /// @retval Errc::read_only The log could not be synced because an earlier write failed.
 /// @retval Errc::io The log could not be read or synced.
+/// @retval Errc::full The disk filled up while the log was being synced.
+/// @retval Errc::not_found The store's files were deleted while it was open.
 /// @retval Errc::closed The store is closed.
 template <class S>
 [[nodiscard]] Result<typename detail::CanSubscribe<S>::Feed> subscribe(S& store, Bytes position = {}) {
@@ -112,10 +114,13 @@ template <class S>
 /// position. Discard any data derived from an earlier subscription before calling this. `use` can return `void`, or a
 /// `Result<void>` whose error aborts the copy and is returned.
 ///
-/// @retval Errc::gap The history moved on during the copy, for example because of a bulk load. Start over.
+/// @retval Errc::gap The changes made during the copy are not in the store's history, for example because they
+///     include a bulk load. Start over.
 /// @retval Errc::read_only The log could not be synced because an earlier write failed.
 /// @retval Errc::corruption The store is damaged.
 /// @retval Errc::io A file operation failed.
+/// @retval Errc::full The disk filled up while the log was being synced.
+/// @retval Errc::not_found The store's files were deleted while it was open.
 /// @retval Errc::closed The store is closed.
 template <class S, class Use>
 [[nodiscard]] Result<typename detail::CanSubscribe<S>::Feed> copy_and_subscribe(S& store, Use&& use) {

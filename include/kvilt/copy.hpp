@@ -29,7 +29,8 @@ namespace kvilt {
 /// @retval Errc::exists `to` contains unrelated keys or a finished copy.
 /// @retval Errc::incompatible `to` does not support a feature that the data uses, such as TTLs or indexes.
 /// @retval Errc::invalid_argument An entry exceeds the size limits of `to`. The message names the key.
-/// @retval Errc::corruption `from` is damaged. Start again with an empty target, which may have received bad values.
+/// @retval Errc::corruption `from` is damaged, and corrupt values may already have been copied. Empty `to` before you
+///     try again.
 /// @retval Errc::closed One of the stores is closed.
 /// @retval other An error from reading `from` or writing `to`: Errc::read_only, Errc::full, Errc::io, Errc::siblings,
 ///     Errc::unavailable, Errc::unknown.
@@ -117,7 +118,7 @@ private:
         return {};
     }
 
-    // Replays the commits made before this call, then stops: the feed of a busy store would never run dry.
+    // Replays only the commits made before this call, because a busy store would never run out of new ones.
     Result<void> pass_on_known() {
         std::string end;
         if constexpr (!knows_more) {

@@ -19,7 +19,8 @@
 
 namespace kvilt {
 
-/// Migrates data by writing to two stores while it backfills the second. Obtain one from write_to_both().
+/// Migrates data between two stores by sending each write to both, while copy() backfills the existing data. Obtain one
+/// from write_to_both().
 ///
 /// It supports the operations of Reads and the single-key operations of Writes. Reads go to the first store, and a
 /// write succeeds if the first store accepts it. If the second store is unreachable, the key is remembered, and copy()
@@ -51,7 +52,7 @@ public:
     /// Backfills the second store so that it matches the first, even while writes continue.
     ///
     /// After an error, call it again; entries that already match are not rewritten. You must also call it again after a
-    /// restart, because the process may have died between the two writes of a key.
+    /// restart, because the process may have died after writing a key to the first store but not to the second.
     ///
     /// @retval Errc::incompatible The second store does not support a feature that the data uses, such as TTLs or
     ///     indexes.

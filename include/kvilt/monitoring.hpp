@@ -39,20 +39,20 @@ struct MonitoredBackendOf<P, Backend> {
 
 /// The store type `S` with monitoring enabled. It records Metrics and can pass each Event to a hook.
 ///
-/// A monitored store uses the same files as `S`, so you can add or remove monitoring between runs. Pass the hook as the
-/// option `{.on_event = hook}`, unless a default-constructed `Hook` is what you need.
+/// A monitored store uses the same files as `S`, so you can add or remove monitoring between runs. Pass the hook in the
+/// option `{.on_event = hook}`. If you omit it, the store uses a default-constructed `Hook`.
 ///
 /// **How the hook is called.** The hook runs on the thread where the event occurred, at the end of an operation or a
 /// piece of background work. It is never called concurrently or with a lock held. It blocks that thread while it runs,
 /// and a slow hook causes events to be dropped (see Metrics::lost_events). Exceptions that it throws are ignored.
 ///
-/// **Using the store from the hook.** The hook may call the store, except for events such as EventKind::opened that are
-/// delivered before `open()` returns. It must not close or destroy the store. For events delivered during `close()`,
-/// its calls fail with Errc::closed.
+/// **Using the store from the hook.** The hook may call the store, but must not close or destroy it. It must not call
+/// the store for events that are delivered before `open()` returns, such as EventKind::opened. If it calls the store
+/// for an event that is delivered during `close()`, the call fails with Errc::closed.
 ///
-/// **Transactions.** While a thread is in a transaction on any monitored store, its events are deferred until the
-/// attempt ends, and are dropped if their store is closed first. Do not hand a threads::One store to another thread
-/// during that time.
+/// **Transactions.** While a thread is in a transaction on any monitored store, the events that occur on that thread
+/// are deferred until the attempt ends. A deferred event is dropped if its store is closed in the meantime. Do not hand
+/// a threads::One store to another thread until the attempt has ended.
 ///
 /// @tparam S A Store without replication.
 /// @tparam Hook A function object that takes a `const Event&`, such as a `std::function`. By default there is no hook.

@@ -57,16 +57,17 @@ Result<Layout> layout_of(const typename S::Options& options) {
 /// The new store can be opened as an `S`, and is durable when the call returns. All of its shards are placed under
 /// `to`. It has a new identity, so it needs a new backup directory, and change feed subscribers must start over.
 ///
-/// The call reads every file once and holds one shard's write-ahead log in memory at a time. For a store without
-/// SSTables, that is all of the shard's data. For a ring, use `cluster().repair()` instead, which restores a damaged
-/// node from the other replicas without loss.
+/// The call reads every file once and holds one shard's write-ahead log in memory at a time. In a store without
+/// SSTables, the log contains all of the shard's data. For a ring, use `cluster().repair()` instead, which restores a
+/// damaged node from the other replicas without loss.
 ///
 /// @tparam S The type of the store.
 /// @param from The directory of the damaged store.
 /// @param to The directory for the new store, which must be empty or not yet exist. If the call fails, delete it before
 ///     trying again.
 /// @param store_options The options that the store is normally opened with. Only `partition` affects the result.
-/// @param options The environment, and where to look for the catalogue if it is lost.
+/// @param options The environment to use, and an optional older copy of the store from which to recover the names and
+///     types of its maps and tables.
 /// @retval Errc::locked The store is open for writing. Close it first.
 /// @retval Errc::not_found `from` contains no store files, or `options.older_copy` has no maps or tables.
 /// @retval Errc::exists `to` is not empty.

@@ -143,7 +143,8 @@ public:
     /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the store does not support the
     ///     requested consistency level.
     /// @retval Errc::unavailable Too few replicas responded.
-    /// @retval Errc::corruption A stored value could not be decoded.
+    /// @retval Errc::corruption A stored value could not be decoded, or every replica that responded has damaged data.
+    /// @retval Errc::io In a ring with leaders, a system call failed on the node that served the read.
     /// @retval Errc::closed The store is closed.
     template <class Value = std::string>
     [[nodiscard]] OwningResult<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const
@@ -198,7 +199,7 @@ private:
         return check_usable();
     }
 
-    // `where` is the directory and the environment for a store on disk, and empty for a store in memory.
+    // For an on-disk store, `where` is the directory and the environment. For an in-memory store, it is empty.
     template <class... Where>
     static Result<std::unique_ptr<Backend>> make(const Options& options, const Where&... where) {
         KVILT_TRY(Composition::validate(options));

@@ -98,8 +98,8 @@ public:
     ///
     /// It is safe to ignore the result: if the call fails, transact() commits nothing and returns the error.
     ///
-    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, the value exceeds
-    ///     1 GiB, or the transaction's writes exceed 2 GiB.
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds
+    ///     1 GiB.
     /// @retval other The first use of a TTL updates the manifest, which can fail with Errc::read_only, Errc::full or
     ///     Errc::io.
     template <class Value>
@@ -108,8 +108,7 @@ public:
     }
     /// Buffers the removal of `key`. As with put(), it is safe to ignore the result.
     ///
-    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the transaction's
-    ///     writes exceed 2 GiB.
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables.
     Result<void> erase(KeyView key, const EraseOptions& options = {}) {
         return Writes<Transaction>::erase(key, options);
     }
@@ -143,8 +142,8 @@ private:
 
 namespace detail {
 
-// Whether this attempt (counted from 1) blocks other writers. One such attempt normally succeeds. If it fails, the
-// function is waiting for another writer or conflicts with itself, so later ones are spaced out exponentially.
+// Whether this attempt (counted from 1) blocks other writers. A blocking attempt normally succeeds. If it fails, the
+// function is waiting for another writer or conflicts with itself, so further blocking attempts back off exponentially.
 constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions& options) noexcept {
     constexpr std::size_t optimistic_attempts = 3;
     if (attempt == options.attempts_max) return attempt > 1;
@@ -173,11 +172,11 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// own errors and kvilt's can return `std::expected<T, std::variant<E, Error>>` directly. Ambiguous return types, such
 /// as `std::error_code` and `std::optional<kvilt::Error>`, are rejected at compile time.
 ///
-/// **Progress.** The first three attempts are optimistic and do not block anyone. The fourth attempt (or the last
-/// retry, if the limit is lower) blocks writes from other threads, so neither they nor an expiring TTL can make it
-/// fail. Reads and bulk loads are never blocked. Writers are blocked for at most 100 ms plus four times the longest
-/// earlier run of the function, so a function that waits for another writer causes a delay but not a deadlock. On etcd,
-/// every attempt is optimistic.
+/// **Progress.** The first three attempts are optimistic and do not block anyone. The fourth attempt blocks writes from
+/// other threads, so it cannot fail because of those writes or an expiring TTL. If `attempts_max` is 2 or 3, the
+/// last attempt blocks them instead. Reads and bulk loads are never blocked. Writers are blocked for at most 100 ms
+/// plus four times the longest earlier run of the function, so a function that waits for another writer causes a delay
+/// but not a deadlock. On etcd, every attempt is optimistic.
 ///
 /// **Calls that bypass the transaction.** Key-value writes made directly on the store, such as `store.put()`, take
 /// effect immediately and are not rolled back. Inside the function, the following fail with Errc::invalid_argument:
@@ -235,7 +234,7 @@ template <class S, class Function>
 template <class S, class Function>
     requires(!std::invocable<Function&, Transaction<S>&>)
 auto transact(S&, Function&&, const TransactionOptions& = {}) {
-    // An error in the body of a generic lambda also leads here, after the compiler has reported it.
+    // This overload is also selected if the body of a generic lambda has an error, which the compiler reports first.
     constexpr bool by_value = requires(Function& function, Transaction<S> (&make)()) { function(make()); };
     static_assert(!by_value,
                   "kvilt: the function of transact() must take the transaction by reference, as in [&](auto& t).");

@@ -58,7 +58,8 @@ struct AllEqual {
 /// Selects the state that a read sees. `{}` selects the newest state at the backend's default consistency level.
 template <class ReadPoint>
 struct ReadAt {
-    /// The result of `take_snapshot()`, or null for the latest state. It need only outlive the call; cursors copy it.
+    /// The result of `take_snapshot()`, or null for the latest state. Cursors make their own copy, so it only has to
+    /// stay valid during the call.
     const ReadPoint* snapshot = nullptr;
     /// The consistency level. Backends without Capability::consistency_levels ignore it.
     ConsistencyLevel level = ConsistencyLevel::standard;

@@ -28,12 +28,12 @@ struct Migration {
 /// consecutively, pass them in order, and never change a migration after releasing it. A newly created collection
 /// starts at the highest number.
 ///
-/// `open()` runs every row through the migrations that it has not yet been through. The new rows replace the old ones
-/// only after every call has succeeded and all unique indexes have been checked. From then on, programs that lack the
-/// migration cannot open the collection.
+/// `open()` applies each pending migration to every row. The new rows replace the old ones only after every call has
+/// succeeded and all unique indexes have been checked. From then on, programs that lack the migration cannot open the
+/// collection.
 ///
-/// Rings, Redis, DualStore and stores with unordered keys cannot migrate during `open()`. There, `function` runs each
-/// time an old row is read, so it must be deterministic and thread-safe.
+/// Rings, Redis, DualStore and stores with unordered keys cannot migrate during `open()`. In these stores, `function`
+/// runs each time an old row is read, so it must be deterministic and thread-safe.
 ///
 /// The collection keeps a copy of `function`, so anything that it captures by reference must outlive all handles to the
 /// collection.

@@ -32,8 +32,8 @@ namespace kvilt {
 ///
 /// **Keys.** Key arguments are matched by value, not by type: you can pass `7` for a `std::uint64_t` key, or a string
 /// literal for a `std::string` field of a tuple. An integer outside the range of the key type matches no key, and as a
-/// query bound it sorts before or after all keys. The store's size limits apply, except that the map's prefix takes up
-/// to 17 bytes of each key.
+/// query bound it sorts before or after all keys. The store's size limits apply, but up to 17 bytes of each key are
+/// reserved for a prefix that identifies the map.
 ///
 /// **Lifetime and thread safety.** A Map is a handle: copies are cheap and refer to the same data. It has the same
 /// thread safety as its store and remains valid if the store is moved. Once the store is closed or destroyed,
@@ -155,9 +155,9 @@ public:
     ///
     /// @retval Errc::invalid_argument The key is outside the range of `Key`.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
-    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    /// @retval other The common write errors (see Map) that can occur before the commit: Errc::invalid_argument,
+    ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::unavailable.
     template <class K = BracedKey>
         requires collections::is_transaction<S>
     WriteResult put(const K& key, ValueArgument value, const PutOptions& options = {}) {
@@ -229,9 +229,9 @@ public:
     /// Removes `key` within a transaction. As with put(), it is safe to ignore the result.
     ///
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
-    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    /// @retval other The common write errors (see Map) that can occur before the commit: Errc::invalid_argument,
+    ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::io, Errc::corruption,
+    ///     Errc::unavailable.
     template <class K = BracedKey>
         requires collections::is_transaction<S>
     WriteResult erase(const K& key, const EraseOptions& options = {}) {
@@ -521,7 +521,8 @@ private:
     auto cursor() const { return collections::scan_map<S>(*backend_, at_, collection_, all_rows()); }
 };
 
-/// Adds writes to a map to a batch. Obtain one from `batch.in(map)`, and apply the batch to the map's store.
+/// Adds the puts and erases of a Map to a Batch. Obtain one from `batch.in(map)`, and apply the batch to the map's
+/// store.
 ///
 /// One batch can atomically update several collections as well as the store's own keys. If a call fails, applying the
 /// batch fails with the same error, so it is safe to ignore the individual results. If the map's schema changes before
@@ -539,9 +540,8 @@ public:
     /// @retval Errc::incompatible Stored rows may have fields that `Value` lacks, which a batch cannot preserve.
     /// @retval Errc::invalid_argument The key is outside the range of `Key`, or `options.sync` is set.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
-    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    /// @retval other The common write errors (see Map) that can occur before the batch is applied: Errc::incompatible,
+    ///     Errc::locked, Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::unavailable.
     template <class K = typed::BracedKey<Key>>
     Result<void> put(const K& key, typename Target::ValueArgument value,
                      const typename Target::PutOptions& options = {}) {
@@ -555,9 +555,8 @@ public:
     /// Adds an erase to the batch.
     ///
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
-    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    /// @retval other The common write errors (see Map) that can occur before the batch is applied: Errc::incompatible,
+    ///     Errc::locked, Errc::not_found, Errc::read_only, Errc::io, Errc::corruption, Errc::unavailable.
     template <class K = typed::BracedKey<Key>>
     Result<void> erase(const K& key) {
         return map_.erase_in_batch(batch_, [&] { return map_.row_of(key); });

@@ -48,7 +48,7 @@ private:
 };
 
 // Encodes the key fields of a query. `Keys` is a std::tuple of the fields, or a map's key type. Each field's encoding
-// is self-delimiting, so the encoding of some leading fields is a prefix of exactly the keys that have those fields.
+// is self-delimiting, so a key starts with the encoding of some leading fields if and only if it has those values.
 template <class Keys, bool is_map>
 struct KeyLayout {
     using Members = typename typed::MembersOf<Keys>::type;
@@ -207,7 +207,8 @@ public:
         reverse_ = !reverse_;
         return *this;
     }
-    /// Returns at most `rows_max` entries. A negative limit counts as 0, and the smallest of several limits applies.
+    /// Limits the query to `rows_max` entries. A negative limit is treated as 0. If you set several limits, the
+    /// smallest one applies.
     template <std::integral Count = std::size_t>
     Query& limit(Count rows_max) & {
         rows_max_ = std::min(rows_max_, static_cast<std::size_t>(std::max(rows_max, Count{0})));

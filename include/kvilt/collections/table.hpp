@@ -22,7 +22,7 @@
 
 namespace kvilt {
 
-/// The primary template, which is a compile-time error: the second argument of a table must be a PrimaryKey.
+/// The primary template, which reports a compile-time error if the second template argument is not a PrimaryKey.
 template <class Row, class Key, class... Rest>
 class Table {
     static_assert(sizeof(Row) == 0, "kvilt: the second argument of a table is its key, as in "
@@ -40,8 +40,8 @@ class Table {
 /// `batch.in(orders)`. This class is unrelated to the `Table` policy of Store, which manages SSTables.
 ///
 /// **Keys.** Operations take the fields of the primary key as separate arguments, in order. Arguments are matched by
-/// value, not by type, and an integer outside the range of its field matches no row. The store's size limits apply,
-/// except that the table uses up to 20 bytes of each key.
+/// value, not by type, and an integer outside the range of its field matches no row. The store's size limits apply, but
+/// up to 20 bytes of each key are reserved for the table's own use.
 ///
 /// **Lifetime and thread safety.** A Table is a handle: copies are cheap and refer to the same data. It has the same
 /// thread safety as its store and remains valid if the store is moved. Once the store is closed or destroyed,
@@ -156,9 +156,9 @@ public:
     ///
     /// @retval Errc::exists The row would violate a unique index.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
-    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    /// @retval other The common write errors (see Map) that can occur before the commit: Errc::invalid_argument,
+    ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::unavailable.
     WriteResult put(const Row& row, const PutOptions& options = {})
         requires collections::is_transaction<S>
     {
@@ -228,9 +228,9 @@ public:
     /// Removes a row within a transaction. As with put(), it is safe to ignore the result.
     ///
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
-    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    /// @retval other The common write errors (see Map) that can occur before the commit: Errc::invalid_argument,
+    ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::io, Errc::corruption,
+    ///     Errc::unavailable.
     WriteResult erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {})
         requires collections::is_transaction<S>
     {
@@ -545,8 +545,8 @@ private:
     }
     std::string key_of(const Row& row) const { return *find_key(row.*partition, row.*sort...); }
 
-    // In the functions below, a backend that does not satisfy CommitsRows never has index entries to maintain: either
-    // open() rejected the indexes, or the definition rejects all writes.
+    // The functions below ignore indexes if the backend does not satisfy CommitsRows. That is safe because, with such a
+    // backend, either open() has rejected the indexes or the table's definition rejects all writes.
     WriteResult put_row(const Row& row, const PutOptions& options) {
         KVILT_TRY(this->check_write());
         const std::string key = key_of(row);
@@ -618,7 +618,7 @@ private:
     }
 };
 
-/// Adds writes to a table to a batch. Obtain one from `batch.in(table)`.
+/// Adds the puts and erases of a Table to a Batch. Obtain one from `batch.in(table)`.
 ///
 /// The table must not have indexes; use transact() for tables that do. Errors and lifetimes work as they do for a map's
 /// BatchWriter.
@@ -639,9 +639,8 @@ public:
     /// @retval Errc::incompatible The stored table has fields or indexes that this program does not know about.
     /// @retval Errc::invalid_argument `options.sync` is set. Pass `sync` to `apply()` instead.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
-    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    /// @retval other The common write errors (see Map) that can occur before the batch is applied: Errc::incompatible,
+    ///     Errc::locked, Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::unavailable.
     Result<void> put(const Row& row, const typename Target::PutOptions& options = {}) {
         return table_.add_row(batch_, row, options);
     }
@@ -650,9 +649,8 @@ public:
     ///
     /// @retval Errc::incompatible The stored table has indexes that this program does not know about.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
-    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    /// @retval other The common write errors (see Map) that can occur before the batch is applied: Errc::incompatible,
+    ///     Errc::locked, Errc::not_found, Errc::read_only, Errc::io, Errc::corruption, Errc::unavailable.
     Result<void> erase(Argument<partition> first, Argument<sort>... rest) {
         return table_.erase_in_batch(batch_, [&] { return table_.find_key(first, rest...); });
     }

@@ -17,15 +17,16 @@ struct WriteStamp {
     /// The node that is stamping the write.
     NodeId node{};
 
-    /// Distinguishes the node's restarts, so that a stamp lost in a crash is never issued again. A node may keep its
-    /// incarnation after a clean shutdown with all data synced.
+    /// A number that changes when the node restarts, so that a stamp lost in a crash is never issued again. It may stay
+    /// the same after a clean shutdown in which all data was synced.
     std::uint32_t incarnation = 0;
 
     /// A reading of the policy's `Clock` if it defines one. Otherwise, the last sequence number of the engine that
     /// receives the write.
     std::uint64_t time = 0;
 
-    /// The fence epoch of the replica that applies the write, for policies that build on the current cell.
+    /// The fence epoch of the replica that applies the write, for policies with `needs_current_value`. A ring starts a
+    /// new fence epoch before a purge, rebuild or membership change, and then rejects requests from earlier epochs.
     std::uint64_t fence_epoch = 0;
 };
 
@@ -38,7 +39,7 @@ struct WriteStamp {
 ///
 /// All members are static. In addition to the members of Policy, every conflict policy defines:
 ///
-/// - `constexpr bool total_order`, which is true if one of any two cells always wins.
+/// - `constexpr bool total_order`, which is true if any two cells have a clear winner, so that there are no siblings.
 /// - `constexpr std::size_t stamp_bytes`, the minimum size of a stamp. It is 0 for a policy that relies on the sequence
 ///   numbers of a single engine to order writes.
 ///

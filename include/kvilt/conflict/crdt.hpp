@@ -60,7 +60,7 @@ struct Crdt : VectorClock<> {
     /// Encodes an operation that inserts `item` into a set.
     static std::string insert(Bytes item) { return std::string(1, 'i').append(item); }
 
-    /// Encodes an operation that removes the inserts of `item` observed in the cell `seen`.
+    /// Encodes an operation that removes `item` from a set. It cancels only the inserts that appear in the cell `seen`.
     ///
     /// `fence_epoch` must have been obtained before `seen` was read. If the ring has since entered a later epoch, the
     /// write fails with `Errc::conflict` and the set must be read again.
@@ -145,8 +145,8 @@ struct Crdt : VectorClock<> {
 
     // ---- Pruning
 
-    /// The number of parts above which a purge consolidates a counter. Parts accumulate because a node starts a new one
-    /// after each crash. Above this limit, nodes stop updating parts from earlier fence epochs.
+    /// A purge consolidates a counter once it has more than this many parts. Parts accumulate because a node starts a
+    /// new one after each crash. Above this limit, nodes stop updating parts from earlier fence epochs.
     static constexpr std::size_t counter_parts_max = 8;
 
     /// Returns whether the cell is a counter with too many parts, or has a version vector that needs pruning.

@@ -44,7 +44,7 @@ struct Expiring {
     static constexpr Capabilities provides{Capability::total_order, Capability::expires};
     /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
-    /// Of any two writes, the later one wins.
+    /// Writes are totally ordered: the later write always wins.
     static constexpr bool total_order = true;
     /// Records need no stamp unless they have a deadline.
     static constexpr std::size_t stamp_bytes = 0;

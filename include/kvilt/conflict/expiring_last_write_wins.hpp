@@ -79,8 +79,8 @@ struct ExpiringLastWriteWins : LastWriteWins<Clock_> {
     /// Returns the winner of the two cells.
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return covers(a, b) ? a : b; }
 
-    /// Returns whether `a` wins over or equals `b`. If the cells differ only in their deadlines, which takes a faulty
-    /// clock, the stamp with the greater bytes wins.
+    /// Returns whether `a` wins over or equals `b`. If the cells differ only in their deadlines, which can happen only
+    /// with a faulty clock, the stamp that is greater in byte order wins.
     static bool covers(const Cell& a, const Cell& b) noexcept {
         return Base::covers(a, b) && (!Base::covers(b, a) || a.stamp >= b.stamp);
     }

@@ -37,7 +37,7 @@ struct LastWriteWins {
     static constexpr Capabilities provides{Capability::total_order};
     /// This policy requires a replicated store.
     static constexpr Capabilities needs{Capability::replicated};
-    /// Of any two cells, one always wins.
+    /// Any two cells have a clear winner.
     static constexpr bool total_order = true;
     /// The size of the stamp in each record, in bytes.
     static constexpr std::size_t stamp_bytes = 13;

@@ -23,7 +23,7 @@ struct Overwrite {
     static constexpr Capabilities provides{Capability::total_order};
     /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
-    /// Of any two writes, the later one wins.
+    /// Writes are totally ordered: the later write always wins.
     static constexpr bool total_order = true;
     /// Records carry no stamp.
     static constexpr std::size_t stamp_bytes = 0;

@@ -64,7 +64,7 @@ struct VectorClock {
     /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 
-    /// The maximum number of siblings that a put may leave a key with.
+    /// The maximum number of siblings that a key can have after a put.
     ///
     /// A join is not allowed to fail, so this limit and the following ones restrict each write to a fraction of what a
     /// record can hold. That leaves room to join the cells of eight nodes that accepted writes independently.
@@ -81,8 +81,8 @@ struct VectorClock {
     /// erased.
     static constexpr std::size_t erased_stamp_bytes_max = stamp_bytes_max / 2;
 
-    /// The number of vector entries without a sibling above which a stamp should be pruned. Three nodes reach this
-    /// limit after about ten crashes each.
+    /// A stamp needs pruning once its version vector has more than this many idle entries, which are entries that no
+    /// current sibling refers to. Three nodes reach this limit after about ten crashes each.
     static constexpr std::size_t idle_entries_max = 32;
 
     /// Merges two cells, keeping every sibling that neither cell has superseded. Allocates only if neither cell covers
@@ -163,7 +163,7 @@ struct VectorClock {
         return detail::write_join(left, right, added, summary, scratch);
     }
 
-    /// Returns whether the version vector has accumulated too many entries without a sibling.
+    /// Returns whether the version vector has too many idle entries, which are entries that no sibling refers to.
     ///
     /// Like a tombstone, such an entry keeps a replaced value from reappearing. It can be dropped once all replicas
     /// agree and no older message is still in flight.
@@ -173,7 +173,8 @@ struct VectorClock {
         return entries > idle_entries_max + values(cell);
     }
 
-    /// Returns `cell` without the vector entries that have no sibling. The result points into `scratch` and `cell`.
+    /// Returns `cell` with the idle entries removed from its version vector. The result points into `scratch` and
+    /// `cell`.
     static Cell pruned(const Cell& cell, std::string& scratch) {
         detail::PrunedWriter writer;
         detail::visit_join(detail::JoinInput(cell), detail::JoinInput(Bytes()), {}, writer);

@@ -32,7 +32,7 @@ struct Version {
     static constexpr Capabilities provides{Capability::total_order};
     /// This policy requires a replicated store.
     static constexpr Capabilities needs{Capability::replicated};
-    /// Of any two cells, one always wins.
+    /// Any two cells have a clear winner.
     static constexpr bool total_order = true;
     /// The size of the stamp in each record, in bytes.
     static constexpr std::size_t stamp_bytes = 17;
@@ -50,8 +50,8 @@ struct Version {
     /// Returns whether `a` wins over or equals `b`.
     static bool covers(const Cell& a, const Cell& b) noexcept { return compare(a, b) >= 0; }
 
-    /// Returns whether `incoming` loses to the stored cell `present`. If another replica has just accepted `incoming`,
-    /// that write is lost.
+    /// Returns whether `incoming` loses to the stored cell `present`. If `incoming` is a new write that another replica
+    /// has accepted, this means that the write is lost.
     static bool drops_incoming(const Cell& present, const Cell& incoming) noexcept {
         return compare(incoming, present) < 0;
     }

@@ -6,7 +6,7 @@
 
 namespace kvilt {
 
-/// The reason why an operation had to wait.
+/// The reason for a stall, in which an operation has to wait.
 enum class StallCause : std::uint8_t {
     /// Too many memtables were waiting to be flushed.
     memtables_full,
@@ -18,7 +18,7 @@ enum class StallCause : std::uint8_t {
     device_full,
     /// The write-ahead log had to start a new file.
     log_file,
-    /// With threads::One, the operation performed part of a flush or compaction.
+    /// The operation had to do part of a flush or compaction itself. This happens only with threads::One.
     maintenance,
     /// The operation waited for the disk to make writes durable.
     sync,

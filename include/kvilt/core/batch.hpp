@@ -36,8 +36,10 @@ class BatchWriter;
 /// applied several times, and can be reused after clear(). It is not thread-safe.
 ///
 /// put() and erase() do not return errors. If an entry is invalid, `apply()` rejects the whole batch.
-// An oversized entry is stored as a put whose key is one byte too long. Every backend rejects that key, so the commit
-// fails even if the records were copied to another batch, a transaction or a bulk load without calling check().
+///
+/// In place of an oversized entry, the batch stores a marker: a put whose key is one byte over the limit. Every backend
+/// rejects that key, so the commit fails even if the records are copied to another batch, a transaction or a bulk load
+/// without a call to check().
 class Batch {
 public:
     /// Adds a write of `value` under `key`. To set a TTL, use in().
@@ -49,7 +51,7 @@ public:
     /// Adds the removal of `key`.
     void erase(KeyView key) { add_own({.key = key, .cell = {.kind = Kind::tombstone}}); }
 
-    /// Returns a BatchWriter that adds writes to a map or table to this batch: `batch.in(links).put("k3x", link)`.
+    /// Returns a BatchWriter for updating a map or table as part of this batch: `batch.in(links).put("k3x", link)`.
     ///
     /// If `target` is a store, the writer adds puts with a TTL. `target` must outlive the writer, and the batch can
     /// then be applied only to the store that `target` belongs to.
@@ -114,7 +116,7 @@ public:
     }
 
     /// @cond
-    // Adds a write to a map or table that belongs to `store`.
+    // Adds a write for a map or table. `store` is the store that the collection belongs to.
     void add_row(const Record& record, const void* store) {
         mixes_stores_ |= maps_of_ != nullptr && maps_of_ != store;
         maps_of_ = store;

@@ -19,7 +19,7 @@ namespace kvilt {
 struct Change {
     /// The key that was written, or the first key of an erased range.
     Bytes key{};
-    /// The new value, or empty if the key was erased. If it is empty, also check `erased_up_to`.
+    /// The new value, or an empty optional for an erase or range deletion. Use `erased_up_to` to tell the two apart.
     std::optional<Bytes> value{};
     /// For a range deletion, the exclusive end of the range that starts at `key`. An empty string means no upper bound.
     ///
@@ -33,8 +33,9 @@ struct Change {
 ///
 ///     for (const kvilt::Change& change : commit) ...
 ///
-/// Iteration covers the store's own keys, and yields multiple changes to one key in the order they were made. For maps
-/// and tables, use Map::visit_changes() and Table::visit_changes(). A commit can be moved but not copied.
+/// Iteration covers only the store's own keys. For maps and tables, use Map::visit_changes() and
+/// Table::visit_changes(). If the commit changed a key more than once, the changes appear in the order they were made.
+/// A commit can be moved but not copied.
 class Commit {
 public:
     /// Creates a commit with no changes.
@@ -58,7 +59,7 @@ public:
 
     /// Returns the position to pass to subscribe() to resume after this commit.
     ///
-    /// It is empty for all but the last part of the initial copy that copy_and_subscribe() delivers.
+    /// During the initial copy that copy_and_subscribe() delivers, the position is empty for every chunk but the last.
     const std::string& position() const noexcept { return position_; }
     /// Sets the position. Only change feed implementations need to call this.
     void set_position(std::string position) noexcept { position_ = std::move(position); }

@@ -13,7 +13,7 @@
 
 namespace kvilt {
 
-/// A `std::chrono` duration of type `Unit` to which any other duration converts implicitly and without overflow.
+/// A `std::chrono` duration that saturates instead of overflowing. Any other duration converts to it implicitly.
 ///
 /// The count is rounded to the nearest unit and clamped to [-count_max, count_max], so `seconds::max()` and
 /// `hours::min()` are safe to pass. NaN is treated as `count_max`.
@@ -55,7 +55,8 @@ using Duration = Saturated<std::chrono::microseconds>;
 /// A time to live (TTL). Any value beyond about 292,000 years means `forever`.
 using Ttl = Duration;
 
-/// A time limit for a call, in milliseconds. It is capped at 100 years so that adding two in nanoseconds is safe.
+/// A time limit for a call, in milliseconds. It is capped at 100 years, so that the sum of two timeouts cannot overflow
+/// when converted to nanoseconds.
 using Timeout = Saturated<std::chrono::milliseconds, std::int64_t{100} * 365 * 24 * 3600 * 1000>;
 
 /// A wall-clock time with microsecond resolution.
@@ -63,9 +64,9 @@ using Timeout = Saturated<std::chrono::milliseconds, std::int64_t{100} * 365 * 2
 /// Any `std::chrono::system_clock` time point converts to it implicitly, including times after the year 2262, which
 /// `system_clock::time_point` itself cannot represent.
 struct WallTime : std::chrono::time_point<std::chrono::system_clock, std::chrono::microseconds> {
-    /// Creates the time of the Unix epoch.
+    /// Creates a time point at the Unix epoch.
     WallTime() = default;
-    /// Creates the time that is `since_epoch` after the Unix epoch.
+    /// Creates a time point from its offset from the Unix epoch.
     constexpr explicit WallTime(Duration since_epoch) noexcept : time_point(duration(since_epoch.count())) {}
     /// Converts from a system clock time point of any resolution.
     template <class Unit>

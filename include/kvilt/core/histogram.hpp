@@ -41,7 +41,7 @@ struct Buckets {
 
 /// A distribution of latencies. It is a plain value, and does not change as more calls are recorded.
 struct Histogram {
-    /// The number of calls in each bucket. There are eight buckets per power of two nanoseconds.
+    /// The number of calls in each bucket. Each doubling of the latency, in nanoseconds, spans eight buckets.
     std::array<std::uint64_t, detail::Buckets::count> buckets{};
     /// The total duration of all calls.
     std::chrono::nanoseconds sum{};

@@ -14,7 +14,7 @@ namespace kvilt {
 
 /// The number of low bits of a hybrid timestamp that hold the logical counter.
 ///
-/// The remaining bits hold microseconds since the Unix epoch, which lasts until the year 2112. If the counter
+/// The remaining bits hold microseconds since the Unix epoch, and are sufficient until the year 2112. If the counter
 /// overflows, it carries into the microseconds.
 inline constexpr unsigned hybrid_counter_bits = 12;
 
@@ -24,9 +24,9 @@ namespace clocks {
 struct Options {
     /// How far a new write's timestamp may be ahead of a node's clock, from zero to `drift_limit`.
     ///
-    /// A node rejects a write with Errc::clock_ahead if its timestamp is further than this ahead of both the wall clock
-    /// and every timestamp that the node has seen. A higher limit tolerates more clock skew, but lets a node with a
-    /// fast clock override other writes for longer.
+    /// A node rejects a write with Errc::clock_ahead if the timestamp is more than `drift_max` ahead of both its wall
+    /// clock and the highest timestamp that it has seen. A higher limit tolerates more clock skew, but lets a node with
+    /// a fast clock override other writes for longer.
     Duration drift_max = 500ms;
 };
 
@@ -55,8 +55,8 @@ class HybridClock {
 public:
     /// Creates a clock whose timestamps are all greater than `floor`.
     ///
-    /// After a restart, `floor` must be at least the highest timestamp issued before. A node ensures this by persisting
-    /// an upper bound before it issues timestamps up to that bound.
+    /// After a restart, `floor` must be at least as high as any timestamp issued before the restart. To guarantee this,
+    /// a node persists an upper bound in advance and issues timestamps only up to that bound.
     explicit HybridClock(const clocks::Options& options = {}, std::uint64_t floor = 0) noexcept
         : drift_us_max_(to_us(options.drift_max)), last_(floor) {}
 
@@ -76,7 +76,8 @@ public:
     /// The check uses last() as well as `wall_us`, because the wall clock may have been set back after this clock
     /// issued a later timestamp.
     ///
-    /// @retval Errc::clock_ahead `time` is more than `drift_max` ahead of both. The clock is unchanged.
+    /// @retval Errc::clock_ahead `time` is more than `drift_max` ahead of both `wall_us` and last(). The clock is
+    ///     unchanged.
     [[gnu::always_inline]] Result<void> observe(std::uint64_t time, std::uint64_t wall_us) {
         const std::uint64_t time_us = time >> hybrid_counter_bits;
         if (time_us > wall_us && time_us - wall_us > drift_us_max_) [[unlikely]] {

@@ -46,7 +46,7 @@ enum class Capability : std::uint8_t {
     sharded,
     /// Each key is stored on several replicas.
     replicated,
-    /// The versions of a key are totally ordered, so one of any two always wins.
+    /// The versions of a key are totally ordered, so any two versions have a clear winner.
     total_order,
     /// Concurrent writes to a key are all kept, as siblings.
     siblings,

@@ -114,7 +114,8 @@ public:
         return false;
     }
 
-    /// Comparing an Answer with a `bool` is a compile-time error, because a failure would look like an answer.
+    /// Comparing an Answer with a `bool` is a compile-time error, because a failed call could be mistaken for a valid
+    /// result.
     template <std::same_as<bool> Bool>
     bool operator==(const Bool&) const noexcept {
         return static_cast<bool>(*this);
@@ -122,8 +123,9 @@ public:
 
     /// Returns the value, or `fallback` if the operation failed.
     ///
-    /// If `T` is an optional, `fallback` must be one too. Otherwise `value_or(0)` would read like a default for a
-    /// missing key, when it would really turn errors into 0. For a default, write `.value().value_or(0)`.
+    /// If `T` is an optional, `fallback` must be an optional too. This rule exists because `value_or(0)` looks like a
+    /// default for a missing key, but would actually turn errors into 0. To supply a default for a missing key, write
+    /// `.value().value_or(0)`.
     template <class U = T>
     T value_or(U&& fallback) const& {
         return Answer(*this).value_or(std::forward<U>(fallback));

@@ -21,7 +21,7 @@ struct NeedsExpiry {
 
 } // namespace detail
 
-/// The options of a write to a store without replication or TTLs, and of erases and batches.
+/// The options of erases and batches, and of puts in a store without replication or TTLs.
 struct WriteOptions {
     /// A placeholder; setting it is a compile-time error. TTLs need conflict::Expiring and ExpiringWriteOptions.
     [[no_unique_address]] detail::NeedsExpiry<0> expires_in{};

@@ -30,9 +30,9 @@ concept ErasableStore = std::derived_from<std::remove_cvref_t<S>, Maintenance<st
 /// A type-erased store: it owns a store of any composition that provides the `listed` capabilities.
 ///
 /// Source files that use only this class do not compile the storage engine, which shortens builds. Capabilities are
-/// still checked at compile time, both when you call an operation and when you convert a store. Database has the
-/// capabilities that suit most programs; docs/guides/database.md describes each capability and gives lists for less
-/// capable stores.
+/// still checked at compile time, both when you call an operation and when you convert a store. Most programs can use
+/// Database, which has a standard set of capabilities. docs/guides/database.md describes each capability and shows
+/// which ones to list for stores that provide fewer.
 ///
 /// The operations are inherited from Reads, Writes and Maintenance, and each adds one virtual call. Maps, tables and
 /// transact() accept the handle wherever they accept a store. Maintenance operations that do not apply to the
@@ -128,10 +128,10 @@ public:
 
     /// Opens the DefaultStore in `directory`, creating it if necessary. Requires `<kvilt/database.hpp>`.
     ///
-    /// In a header-only build, the calling file compiles the store. With `KVILT_SEPARATE_COMPILATION`, the store comes
-    /// from the `kvilt::compiled` library.
+    /// In a header-only build, the storage engine is compiled into every source file that calls this function. With
+    /// `KVILT_SEPARATE_COMPILATION`, it comes from the `kvilt::compiled` library instead.
     ///
-    /// @tparam Unused Do not specify this. It only keeps files that never call open() from compiling the store.
+    /// @tparam Unused Do not specify this. It exists so that files that never call open() do not compile the engine.
     /// @retval Errc::not_found No store exists in `directory`, and `options.create` is false or `options.read_only` is
     ///     true.
     /// @retval Errc::locked Another store still had the directory open after `options.lock_timeout`.

@@ -21,8 +21,8 @@ public:
 
     /// Schedules the task to run. Must be thread-safe, must not block and must not run the task inline.
     virtual void wake() = 0;
-    /// Also runs the task once per `interval`, even if wake() is never called. An interval of zero or less turns the
-    /// periodic runs off.
+    /// Schedules the task to run once per `interval`, in addition to any runs triggered by wake(). An interval of zero
+    /// or less turns the periodic runs off.
     virtual void tick_every(Duration interval) = 0;
 };
 

@@ -139,7 +139,7 @@ public:
     virtual Result<std::unique_ptr<Mapping>> map(MapMode mode) = 0;
     /// Closes the file and, unlike the destructor, reports errors. Closing does not sync.
     ///
-    /// @retval Errc::full An earlier write turned out not to fit on the disk.
+    /// @retval Errc::full An earlier write failed because the disk was full, and the error was deferred until now.
     /// @retval Errc::io Closing failed for another reason.
     virtual Result<void> close() = 0;
 };
@@ -159,7 +159,7 @@ enum class LockMode : std::uint8_t {
     exclusive ///< A writer's lock, which conflicts with every other lock.
 };
 
-/// Identifies a file or directory, whichever path is used to reach it.
+/// Identifies a file or directory independently of the path used to reach it.
 struct FileId {
     std::uint64_t device = 0; ///< The device number. It may change with each mount, so it must not be persisted.
     std::uint64_t inode = 0;  ///< The inode number. It survives renames and remounts, but not copying.

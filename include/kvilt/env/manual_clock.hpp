@@ -28,8 +28,8 @@ public:
     void set_wall_time(WallTime time) noexcept { wall_offset_us_ = to_us(time) - now_us_; }
 
     std::uint64_t boot_id() const override { return boot_id_; }
-    /// Takes over the time of `other`, to simulate the clock of a new process. If `restarted` is true, this simulates a
-    /// reboot as well: the monotonic time starts again at 0 and boot_id() changes.
+    /// Copies the current time from `other`, to simulate the clock of a new process. If `restarted` is true, this
+    /// simulates a reboot as well: the monotonic time starts again at 0 and boot_id() changes.
     void continue_from(const ManualClock& other, bool restarted) noexcept {
         now_us_ = restarted ? 0 : other.now_us_.load();
         boot_id_ = other.boot_id_ + (restarted ? 1 : 0);

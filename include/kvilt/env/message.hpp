@@ -52,9 +52,9 @@ enum class MessageKind : std::uint8_t {
     /// Asks which of the tombstones in `payload` (keys and digests) the receiver also stores durably. The reply lists
     /// them in `payload`.
     confirm_tombstones,
-    /// Moves the receiver to the fence epoch in `number`, after which it rejects messages from earlier epochs.
-    /// `context` holds times that its future stamps must exceed. The reply carries the number of stored hints in
-    /// `number` and a later time in `context`.
+    /// Moves the receiver to the fence epoch in `number`, after which it rejects messages from earlier epochs. The
+    /// receiver's future timestamps must exceed the times in `context`. In the reply, `number` is the number of stored
+    /// hints and `context` is a later time.
     fence,
     /// Drops the tombstones in `payload`. Every replica must already have confirmed them. `number` is a fence epoch
     /// that all nodes had entered before those confirmations.
@@ -72,9 +72,9 @@ enum class MessageKind : std::uint8_t {
     read_catch_up,
     /// Delivers missing data to a follower. `payload` holds the data and `context` describes how to apply it.
     apply_catch_up,
-    /// Fetches the receiver's member table, which the reply carries in `payload`. The reply's `number` is the version
-    /// of the latest shard moves for which the receiver has all the data. Its `hinted_for` names the receiver if that
-    /// node stores hints, and its `context` has the same meaning as in a `fence` reply.
+    /// Fetches the receiver's member table, which the reply carries in `payload`. In the reply, `number` is the version
+    /// of the latest shard moves for which the receiver has all the data, `hinted_for` is the receiver's own ID if it
+    /// is storing hints, and `context` has the same meaning as in a `fence` reply.
     read_members,
     /// Installs the member table in `payload`, which takes effect with this fence epoch. `context` has the same meaning
     /// as in a `fence` request.
@@ -116,7 +116,8 @@ struct Message {
     NodeId hinted_for = no_node;           ///< For hinted handoff, the replica that the write is meant for.
     /// The version of the sender's placement. A node rejects requests whose version differs from its own.
     PlacementVersion placement_version = 0;
-    /// The sender's fence epoch. A node rejects requests that were sent before its latest fence.
+    /// The sender's fence epoch. A ring starts a new epoch before a purge, rebuild or membership change, and a node
+    /// that has entered the new epoch rejects requests from earlier ones.
     std::uint64_t fence_epoch = 0;
     std::uint64_t operation = 0; ///< Identifies the sender's operation; the reply echoes it.
     std::uint64_t number = 0;    ///< A numeric argument or result whose meaning depends on `kind`.

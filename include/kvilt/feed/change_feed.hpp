@@ -55,6 +55,8 @@ public:
     ///     copy_and_subscribe() to start over.
     /// @retval Errc::read_only The log could not be synced because an earlier write failed.
     /// @retval Errc::io The log could not be read or synced.
+    /// @retval Errc::full The disk filled up while the log was being synced.
+    /// @retval Errc::not_found The store's files were deleted while it was open.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Answer<std::optional<Commit>> next() {
         KVILT_TRY(backend_.check());
@@ -77,7 +79,8 @@ public:
     /// The calling thread sleeps between polls, for at most 2 ms at a time.
     ///
     /// @return The commit, or an empty optional if the wait timed out.
-    /// @retval other The same codes as next(): Errc::gap, Errc::read_only, Errc::io, Errc::closed.
+    /// @retval other The same codes as next(): Errc::gap, Errc::read_only, Errc::io, Errc::full, Errc::not_found,
+    ///     Errc::closed.
     [[nodiscard]] Answer<std::optional<Commit>> next(Duration wait_at_most) {
         static_assert(P::Threads::many, "kvilt: this store is single-threaded, so no commit can arrive while next() "
                                         "waits. Call next() without a timeout, or use threads::Many.");
@@ -95,9 +98,10 @@ public:
         }
     }
 
-    /// Returns true if next() has a commit ready that was made before the feed last checked for new ones.
+    /// Returns true if next() has yet to return some of the commits that the feed already knows about.
     ///
-    /// Use this to drain a backlog and then stop. On a busy store, next() itself might never run out of commits.
+    /// The feed looks for new commits only when next() is called with this backlog empty. Use has_more() to drain the
+    /// backlog and then stop, since on a busy store next() might never run out of commits.
     [[nodiscard]] bool has_more() const noexcept {
         if (!readers_.is_open()) return false;
         for (std::size_t shard = 0; shard < shards_; ++shard)
@@ -133,8 +137,9 @@ private:
         return {};
     }
 
-    // Returns the next commit of `shard`, or one that must come before it. Commits depend only on earlier commits, so
-    // the search visits each shard at most once, unless the history is damaged.
+    // Returns the next commit of `shard` or, if that commit depends on an undelivered commit in another shard, the
+    // earlier commit. Dependencies have no cycles, so the search visits each shard at most once, unless the history is
+    // damaged.
     Result<Batch> take_from(std::size_t shard) {
         for (std::size_t visited = 0; visited < shards_; ++visited) {
             KVILT_TRY_ASSIGN(frame, (*readers_)[shard].peek(durable_[shard]));
@@ -181,7 +186,7 @@ private:
             if ((*readers_)[shard].seen() < first) shards.push_back(shard);
             return true;
         });
-        // Otherwise the feed would get stuck at this part, or deliver a part twice.
+        // If a shard were missing or listed twice, the feed would get stuck at this part or deliver a part twice.
         const auto occurs_once = [&](std::size_t shard) { return std::ranges::count(shards, shard) == 1; };
         if (!occurs_once(origin) || !std::ranges::all_of(shards, occurs_once)) return damaged_batch();
         return take(shards, true);

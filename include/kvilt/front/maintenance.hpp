@@ -83,9 +83,9 @@ public:
 
     /// Makes the store writable again after a failure has made it read-only. Fix the cause of the failure first.
     ///
-    /// After a failed write or sync, resume() rewrites any data that may not be durable from memory to new files. If a
-    /// flush, a compaction or log cleaning found corrupt data, resume() runs verify(). If the call fails, the store
-    /// stays read-only.
+    /// After a failed write or sync, resume() writes the in-memory copy of any data that may not be durable to new
+    /// files. If a flush, a compaction or log cleaning found corrupt data, resume() runs verify(). If the call fails,
+    /// the store stays read-only.
     ///
     /// @retval Errc::full The disk is still full.
     /// @retval Errc::io File operations are still failing.

@@ -27,7 +27,7 @@ class SnapshotGuard;
 
 namespace detail {
 
-// The type of a read's last argument when it is omitted or braced. Without replication it is empty and costs nothing.
+// The type of a read's last argument if it is omitted or is a braced list. Without replication, it is an empty struct.
 template <class S>
 using ReadOptionsOf =
     std::conditional_t<Provides<BackendIn<S>, Capability::consistency_levels>, ReadOptions, NoOptions>;
@@ -304,7 +304,7 @@ private:
     [[gnu::always_inline]] auto guard_callback([[maybe_unused]] At& at) const {
         using B = detail::BackendIn<Derived>;
         if constexpr (Provides<B, Capability::in_transaction>) {
-            // A transaction frees an overwritten value immediately unless a snapshot can see it, so hold one.
+            // A transaction frees an overwritten value immediately unless a snapshot can see it, so take a snapshot.
             struct PinnedWrites {
                 PinnedWrites(const B& transaction, At& read) : guard(transaction) {
                     if (read.snapshot == nullptr) read = guard.at();

@@ -48,11 +48,11 @@ class Writes {
 public:
     /// Stores `value` under `key`, replacing any existing value.
     ///
-    /// If the store supports TTLs, `options` can set one. Otherwise the new value never expires, even if the old value
-    /// had a TTL.
+    /// If the store supports TTLs, `options` can set one. A value that is written without a TTL never expires, even if
+    /// the value that it replaces had one.
     ///
     /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds
-    ///     1 GiB. On a ring, also if `options.context` was not read from this key or the consistency level is
+    ///     1 GiB. A ring also returns this if `options.context` was not read from this key or the consistency level is
     ///     unsupported.
     /// @retval Errc::conflict On a ring, `options.context` is missing or out of date (conflict::Version), or refers to
     ///     a write that never happened (vector clocks). Fetch the key again.
@@ -88,8 +88,8 @@ public:
 
     /// Removes `key` and its value. Erasing a key that does not exist is not an error.
     ///
-    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables. On a ring, also if
-    ///     `options.context` was not read from this key or the consistency level is unsupported.
+    /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables. A ring also returns
+    ///     this if `options.context` was not read from this key or the consistency level is unsupported.
     /// @retval Errc::conflict On a ring with conflict::Version or vector clocks, `options.context` is missing or does
     ///     not match the stored version. Fetch the key again.
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
@@ -119,8 +119,8 @@ public:
 
     /// Atomically replaces the value of `key` if it currently equals `expected`. Not available on a ring.
     ///
-    /// Values are compared by their encoded bytes, so a string matches any value with the same bytes. The new value
-    /// inherits the TTL of the old one unless `options` sets a new TTL.
+    /// Values are compared by their encoded bytes, so if `expected` is a string, it matches a value of any type that
+    /// has those bytes. The new value inherits the TTL of the old one unless `options` sets a new TTL.
     ///
     /// Costs one point lookup, plus one write on success. If the values differ and `expected` is not a string, a second
     /// lookup checks the type of the stored value.
@@ -180,7 +180,7 @@ public:
     /// scans skip the whole range at once, and the space is reclaimed in the background. Inside a transaction, the keys
     /// are erased one at a time.
     ///
-    /// @retval Errc::invalid_argument In a transaction, the buffered writes would exceed 2 GiB.
+    /// @retval Errc::invalid_argument The lower bound of `range` exceeds the 64 KiB limit on keys.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.

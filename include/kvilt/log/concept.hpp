@@ -55,11 +55,12 @@ struct SealedSegment {
 struct LogState {
     /// The listed segments. Each one is durable up to its recorded end.
     std::vector<SealedSegment> sealed{};
-    /// The lowest number that a live segment can have without being listed in `sealed`.
+    /// Segments numbered below this are live only if they are listed in `sealed`.
     SegmentNumber unlisted_from = 1;
     /// The freed segments whose numbers are at least `unlisted_from`, in ascending order.
     std::vector<SegmentNumber> freed{};
-    /// The position at which an unlisted segment was reopened. If that segment is live, it is durable up to here.
+    /// The position at which recovery reopened a segment that is not in `sealed`. If that segment is live, it is
+    /// durable up to this position.
     LogPosition reopened{};
 
     /// Returns whether segment `number` is live.
@@ -88,7 +89,8 @@ struct LogScan {
     LogPosition cut{};                     ///< The end of the valid prefix. Meaningful only if `bytes_cut > 0`.
     std::uint64_t bytes_cut = 0;           ///< The bytes to discard: the torn tail and everything after it.
 
-    /// Also discards everything from `position` onward. Recovery uses this to drop an incomplete multi-shard batch.
+    /// Moves the end of the valid prefix back to `position`. Recovery uses this to drop an incomplete multi-shard
+    /// batch.
     void truncate(LogPosition position);
 };
 
@@ -150,7 +152,7 @@ struct LogCursor {
 /// - `Result<void> end_segment()` ends the active segment without starting a new one. If it fails, the log is
 ///   unchanged.
 /// - `void prepare_ahead(bool may_grow)` *(files)* prepares the memory that the writer will need next. If `may_grow` is
-///   true, it also prepares the next file. It runs concurrently with the writer, but never with itself.
+///   true, it also prepares the next file. It may run concurrently with the writer, but only one call runs at a time.
 ///
 /// **Durability**
 ///
@@ -199,8 +201,8 @@ struct LogCursor {
 ///
 /// - `Bytes contents(SegmentNumber) const` returns the file header and all frames of a segment.
 /// - `Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = all)
-///   const` verifies the frames that start between `from` and the offset `until`, and always at least one. It returns
-///   the offset at which they end.
+///   const` verifies the frames that start between `from` and the offset `until`. It always verifies at least one
+///   frame, and returns the offset at which the last one ends.
 /// - `Result<Bytes> verify_at(const char* address) const` verifies the frame that contains `address` and returns its
 ///   records. The result is empty if the address is not in any segment.
 ///

@@ -25,9 +25,9 @@ public:
     void reopen(std::size_t) noexcept {}
     void file_replaced(std::size_t) noexcept {}
 
-    // Switches the rest of the segment to small pages, so that a small synced commit writes back little data. Only
-    // readahead creates large folios for a mapping, and only unmapped pages can be evicted. Earlier records that are
-    // evicted along with the tail are read back in the background.
+    // Switches the rest of the segment to small pages, so that syncing a small commit writes back little data. To do
+    // so, it turns off readahead, which is the only source of large folios in a mapping, and unmaps the pages so that
+    // they can be evicted. Any earlier records that are evicted along with them are read back in the background.
     void use_small_pages(File& file, std::size_t end) const noexcept {
         const std::size_t begin = folio_begin(end);
         mapping_->advise(Mapping::Advice::random, begin, mapping_->bytes() - begin);
@@ -44,7 +44,7 @@ public:
             mapping_->advise(Mapping::Advice::dont_need, begin, mapping_->bytes() - begin);
     }
 
-    // Faults the pages in ahead of the writer. In a virtual machine, each page fault would cost it about two
+    // Faults the pages in ahead of the writer. In a virtual machine, each page fault would cost the writer about two
     // microseconds.
     void will_append(std::size_t begin, std::size_t end) const noexcept {
         mapping_->advise(Mapping::Advice::will_write, begin, end - begin);

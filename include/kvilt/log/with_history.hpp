@@ -71,7 +71,7 @@ public:
     }
     bool drop_history() { return history_.drop_half(); }
 
-    // Adds segments to the history just before the manifest frees them. They must no longer receive frames.
+    // Adds segments to the history just before the manifest frees them. No more frames may be appended to them.
     void keep(const std::vector<SegmentNumber>& numbers) {
         if (numbers.empty()) return;
         const auto [first, last] = std::minmax_element(numbers.begin(), numbers.end());

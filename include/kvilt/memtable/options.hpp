@@ -20,7 +20,7 @@ struct Options {
     std::size_t entries_max = 0;
 };
 
-/// The minimum for Options::bytes_max, which is the default size of the first log segment.
+/// The smallest allowed value of Options::bytes_max. It equals the default size of the first log segment.
 inline constexpr std::size_t bytes_max_least = 64_KiB;
 
 /// Checks memtable options. A custom memtable policy can call this from its `validate()`.

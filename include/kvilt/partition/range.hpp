@@ -23,9 +23,9 @@ namespace kvilt::partition {
 struct Range {
     /// The split points and nodes of the store. Set them through the `.partition` field of the store's options.
     struct Options {
-        /// The first key of every shard but the first, in strictly ascending order. There may be up to #splits_max
-        /// keys, none of them empty. More shards spread the load better, but each one may have its own engine, with its
-        /// own memory and files.
+        /// The split points, in strictly ascending order. Each is the first key of a shard. There may be up to
+        /// #splits_max of them, and none may be empty. More shards spread the load better, but each one may have its
+        /// own engine, with its own memory and files.
         std::vector<std::string> splits{};
 
         /// The nodes, each of which receives a run of consecutive shards. An empty list stands for one node per shard,

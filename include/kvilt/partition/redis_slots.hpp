@@ -42,11 +42,11 @@ constexpr Bytes hash_tag(Bytes key) noexcept {
 
 } // namespace detail
 
-/// Assigns each key to the same one of 16,384 hash slots as Redis Cluster does.
+/// Assigns keys to 16,384 hash slots in exactly the same way as Redis Cluster.
 ///
 /// The slot is determined by the CRC-16 of the key, or of its hash tag if it has one. For example, `{user1}.cart` and
-/// `{user1}.name` share a slot. As with `redis-cli`, each node gets a contiguous range of slots, so a longer node list
-/// also shifts slots between the existing nodes.
+/// `{user1}.name` share a slot. As with `redis-cli`, each node gets a contiguous range of slots, so adding a node to
+/// the list also moves slots between the existing nodes.
 ///
 /// Source: the Redis Cluster specification.
 struct RedisSlots {

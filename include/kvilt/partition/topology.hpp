@@ -13,7 +13,7 @@
 
 namespace kvilt::partition::detail {
 
-// Knows the site and rack of each node, and spreads a shard's replicas across them.
+// Records the site and rack of each node, and spreads a shard's replicas across them.
 class Topology {
 public:
     // If `given` is empty, the topology consists of `count_if_none` default nodes.

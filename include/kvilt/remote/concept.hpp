@@ -15,8 +15,8 @@ namespace kvilt::remote {
 ///
 /// An engine defines a `name`, a default-constructible `Options` type, and a client class `Backend` that satisfies
 /// kvilt::Backend and is safe to call from any thread. `Backend::open(options)` connects to the servers, and `close()`
-/// closes all connections. A failed write must return `Errc::unavailable` only if nothing was written, and
-/// `Errc::unknown` if the write may have been applied or may still be.
+/// closes all connections. A failed write may return `Errc::unavailable` only if nothing was written. If the write may
+/// have been applied, or may still be applied later, it must return `Errc::unknown`.
 template <class E>
 concept Engine = requires(const typename E::Options& options, typename E::Backend& backend) {
     { E::name } -> std::convertible_to<std::string_view>;

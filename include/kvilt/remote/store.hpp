@@ -32,7 +32,7 @@ namespace kvilt {
 ///
 /// **Errors.** In addition to its own errors, any operation can fail with `Errc::unavailable`, which means that no
 /// server could be reached in time and nothing was written. A write can also fail with `Errc::unknown`, which means
-/// that it may have been applied or may still be.
+/// that it may have been applied, or may still be applied later.
 template <remote::Engine E>
 class RemoteStore : public Reads<RemoteStore<E>>, public Writes<RemoteStore<E>>, public Maintenance<RemoteStore<E>> {
     using Backend = typename E::Backend;

@@ -47,8 +47,8 @@ struct LeaderFollower {
         /// more than this many writes catches up without a full scan. A higher value uses more memory.
         std::size_t recent_writes_max = 256;
 
-        /// The maximum size of the data sent for those recent writes, in bytes. A higher value avoids more full scans,
-        /// but allows larger catch-up messages.
+        /// The maximum number of bytes that the leader sends to catch a follower up from its recent writes. A higher
+        /// value avoids more full scans, but allows larger catch-up messages.
         std::size_t recent_bytes_max = 4_MiB;
 
         /// The size of each page of a full scan, in bytes. Must be at least 1. Larger pages need fewer round trips, but
@@ -90,8 +90,8 @@ struct LeaderFollower {
             "replication::LeaderFollower: catch_up_page_bytes is 0, so no follower could catch up: choose at least 1");
     }
 
-    /// Returns the plan for a write. The required replicas, which include the leader, must have this write and all
-    /// earlier ones.
+    /// Returns the plan for a write. A replica counts toward `needed` only if it has this write and all earlier ones.
+    /// The leader is included in the count.
     /// @retval Errc::invalid_argument `level` is `linearizable` and `ack` is `Ack::async`.
     static Result<WritePlan> write_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
@@ -101,8 +101,9 @@ struct LeaderFollower {
                                                                            : N)};
     }
 
-    /// Returns the plan for a read. The required replicas, which include the leader, must confirm the leader's term and
-    /// have the value being returned. A read at `ConsistencyLevel::one` can instead be served by any replica.
+    /// Returns the plan for a read. A replica counts toward `needed` only if it confirms the leader's term and has the
+    /// value being returned. The leader is included in the count. A read at `ConsistencyLevel::one` can instead be
+    /// served by any replica.
     /// @retval Errc::invalid_argument `level` is `linearizable` and `ack` is `Ack::async`.
     static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));

@@ -36,7 +36,7 @@ struct MultiLeader {
     struct Options {
         /// The site of the store's own coordinator. If empty, the site of the first node is used.
         std::string site{};
-        /// When a read updates the stale replicas that it finds.
+        /// Controls read repair, in which a read updates any stale replicas that it finds.
         ReadRepair read_repair = ReadRepair::after;
 
         /// The maximum total size of the hints that each node stores for unreachable nodes, in bytes. A higher limit

@@ -65,8 +65,8 @@ struct Quorum {
 
     /// Options for quorum replication. Set them through the `.replication` field of the store's options.
     struct Options {
-        /// When a read updates the stale replicas that it finds. In `Mode::linearizable`, a read at the standard level
-        /// always repairs before it returns, regardless of this option.
+        /// Controls read repair, in which a read updates any stale replicas that it finds. In `Mode::linearizable`, a
+        /// read at the standard level always repairs before it returns, regardless of this option.
         ReadRepair read_repair = ReadRepair::after;
 
         /// The maximum total size of the hints that each node stores for unreachable nodes, in bytes. A higher limit

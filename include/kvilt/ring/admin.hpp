@@ -316,8 +316,8 @@ public:
 
     /// Adds a node to the ring and moves its share of the shards to it.
     ///
-    /// MoveReport::node identifies the new node. Its number may not be the next in sequence, because numbers are never
-    /// reused and the store's own coordinator takes the number after the initial nodes.
+    /// MoveReport::node identifies the new node. Do not assume that node numbers are consecutive: they are never
+    /// reused, and the first number after the initial nodes is reserved for the store's own coordinator.
     ///
     /// @param spec The directory, capacity and location of the node. By default, it gets a subdirectory of the store.
     /// @param progress An optional callback, invoked after each batch of shards.
@@ -356,8 +356,8 @@ public:
     /// Removes a node that is permanently down, and re-replicates its shards from the surviving replicas.
     ///
     /// If other nodes are also lost, nothing is copied yet and MoveReport::remaining is nonzero. The missing replicas
-    /// are created when you remove the last lost node. If you replace that node instead, call continue_moves()
-    /// afterwards.
+    /// are created when you remove the last of the lost nodes. If you call replace() on that last node instead, follow
+    /// it with continue_moves().
     ///
     /// @param node The node to remove. If it is still running, use leave() instead.
     /// @param progress An optional callback, invoked after each batch of shards.
@@ -550,7 +550,7 @@ private:
     }
 
     // Reconciles two nodes, retrying once. The first attempt can fail because a node is damaged, in which case we
-    // rebuild it, or because a node only learns of a new fence when its request is rejected.
+    // rebuild it, or because a node is in an old fence epoch, which it discovers only when a request is rejected.
     Result<void> exchange(NodeId a, NodeId b, RepairReport& report) {
         for (int attempt = 0;; ++attempt) {
             Result<void> result;

@@ -196,8 +196,8 @@ private:
 
 /// A client that sends its requests through one particular coordinator, returned by `store.via(node)`.
 ///
-/// The store's own coordinator can reach every running node, whereas a node can reach only the nodes that it is not
-/// partitioned from. This makes RingClient useful for testing network partitions, and for choosing a site with
+/// The store's own coordinator can reach every running node, whereas a node that acts as coordinator is subject to
+/// network partitions. This makes RingClient useful for testing partitions, and for choosing a site with
 /// replication::MultiLeader.
 ///
 /// A client is copyable and as thread-safe as the store. It may outlive the store, in which case its operations fail

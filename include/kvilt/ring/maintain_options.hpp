@@ -25,21 +25,21 @@ struct MaintainOptions {
     /// The budget for traffic between nodes in one call, in bytes. The trade-off is the same as for `time_max`.
     std::uint64_t bytes_max = 4_MiB;
 
-    /// How long to wait after a node loses its data before rebuilding it in place. The ring is under-replicated while
-    /// it waits. This is disabled by default, because the ring cannot tell a failed disk from an unmounted one, and
-    /// would write the data to the file system underneath the mount point.
+    /// How long to wait after a node loses its data before rebuilding it in place. The ring is under-replicated in the
+    /// meantime. Automatic rebuilds are disabled by default because the ring cannot tell a failed disk from an
+    /// unmounted one, and rebuilding onto an unmounted disk would write to the file system underneath the mount point.
     Duration rebuild_after = never;
 
-    /// How long a node that can be neither started nor rebuilt may stay down before it is removed and its keys are
-    /// re-replicated. Use this where failed disks are not replaced. It is disabled by default, and applies only if the
-    /// ring supports membership changes and enough nodes would remain.
+    /// How long to wait before removing a node that cannot be started or rebuilt, and re-replicating its keys. Use this
+    /// in deployments where failed disks are not replaced. It is disabled by default, and applies only if the ring
+    /// supports membership changes and enough nodes would remain.
     ///
     /// A running node is never removed, even if its files have been deleted, because it can still read them and may
     /// hold the only copy of a write.
     Duration remove_after = never;
 
-    /// The interval between full anti-entropy rounds, which also compare replicas that are not known to have missed a
-    /// write. A longer interval costs less I/O, but lets undetected differences persist for longer.
+    /// The interval between full anti-entropy rounds. A full round compares all replicas, not just those known to have
+    /// missed a write. A longer interval costs less I/O, but lets undetected differences persist for longer.
     Duration compare_every = 24h;
 
     /// The interval between scrubs, which verify all files of a node. A longer interval costs less I/O, but lets

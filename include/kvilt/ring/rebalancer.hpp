@@ -27,8 +27,8 @@ struct RebalancerOptions {
     /// ignores longer bursts, but reacts more slowly.
     unsigned steps_to_act = 2;
 
-    /// The size at which a shard is split, in bytes of keys and values, or 0 to never split by size. Larger shards are
-    /// fewer, but each takes longer to move. This option applies only to partition::Range.
+    /// The size at which a shard is split, in bytes of keys and values, or 0 to never split by size. A larger size
+    /// means fewer shards, but each takes longer to move. This option applies only to partition::Range.
     std::uint64_t bytes_per_shard = 0;
 };
 
@@ -90,9 +90,9 @@ public:
 
     /// Measures the load since the previous step, and splits or swaps shards if necessary.
     ///
-    /// A step either splits shards or performs up to 16 swaps, so the new shards from a split are balanced by later
-    /// steps. The call blocks until the affected data has moved. If it fails, the next step finishes the interrupted
-    /// move.
+    /// A step either splits shards or performs up to 16 swaps, but not both, so newly split shards are redistributed
+    /// only in later steps. The call blocks until the affected data has moved. If it fails, the next step finishes the
+    /// interrupted move.
     ///
     /// @retval Errc::unavailable A node is down or unreachable, so shards cannot move.
     /// @retval Errc::invalid_argument A concurrent membership change invalidated the planned move or split.
@@ -142,8 +142,8 @@ private:
     static constexpr bool splits = cluster::shards_can_split<Ring>;
     static constexpr std::size_t exchanges_max = 16; // per step
     static constexpr double requests_min = 3'000;    // the load meter samples about 50 of these
-    // A shard is too hot if it gets more than this fraction of an average node's requests. Smaller shards can be
-    // distributed almost evenly.
+    // A shard is too hot if it gets more than this fraction of an average node's requests. Shards below this threshold
+    // can be spread almost evenly over the nodes.
     static constexpr double hot_share = 0.25;
     static constexpr std::uint64_t read_at_once = 4; // one step scans up to this multiple of bytes_per_shard
 

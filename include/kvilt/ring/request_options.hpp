@@ -33,8 +33,9 @@ struct RingWriteOptions {
     /// Setting an expiry time is a compile-time error here, for the same reason as `expires_in`.
     [[no_unique_address]] detail::NeedsExpiringRing<1> expires_at{};
 
-    /// The context from the `fetch()` whose values this write replaces, for conflict::VectorClock and
-    /// conflict::Version. The write fails with `Errc::invalid_argument` if the context came from a different key.
+    /// The context returned by an earlier `fetch()` of this key. The write replaces the values that the fetch returned.
+    /// Used with conflict::VectorClock and conflict::Version. The write fails with `Errc::invalid_argument` if the
+    /// context came from a different key.
     std::string context{};
 
     /// How many replicas must acknowledge the write. Waiting for more replicas makes the write safer, but increases

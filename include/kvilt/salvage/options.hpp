@@ -11,8 +11,8 @@ namespace kvilt {
 struct SalvageOptions {
     /// The directory of an older copy of the store, such as a restored backup, or empty if there is none.
     ///
-    /// It is read only if the catalogue, which records the names and types of all maps and tables, is lost. No other
-    /// data is taken from it.
+    /// salvage() uses this copy only if the catalogue, which records the names and types of all maps and tables, is
+    /// lost. No other data is taken from it.
     std::string older_copy{};
     /// The file system and other system services to use.
     Environment environment = Environment::system();

@@ -62,7 +62,8 @@ struct SalvageReport {
     /// The tables whose indexes may not have matched the salvaged rows. The next Table::open() rebuilds those indexes.
     std::vector<std::string> reindexed_tables{};
 
-    /// Returns true if the stored key `key` falls within any loss. If it does not, the key was recovered exactly.
+    /// Returns true if the stored key `key` is in the key range of any of the `losses`. All other keys were recovered
+    /// exactly.
     bool may_be_stale(Bytes key) const {
         return std::any_of(losses.begin(), losses.end(), [&](const auto& loss) { return loss.keys.contains(key); });
     }

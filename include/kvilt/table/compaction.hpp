@@ -117,8 +117,8 @@ public:
     // Plans to merge all files into one run, at the first level that is large enough to hold it.
     KVILT_DECL std::optional<CompactionPlan> pick_everything() const;
 
-    // Plans a read-triggered compaction. Each of the `reads` lookups searched every run, and each extra run searched
-    // earns the right to rewrite one entry. The plan merges as many of the upper levels as this budget covers.
+    // Plans a read-triggered compaction. Each of the `reads` lookups searched every run, and each extra run that it
+    // searched adds one entry to a rewrite budget. The plan merges as many of the upper levels as the budget covers.
     KVILT_DECL std::optional<CompactionPlan> pick_for_reads(std::uint64_t reads) const;
 
     // Returns the compaction debt: the bytes in excess of each level's run limit or size limit. Data that a compaction

@@ -33,7 +33,7 @@ struct TableFile {
 
     /// A summary of when the file's records expire. It is stored in the manifest, not in the file.
     FileDeadlines deadlines{};
-    /// No range tombstone with a sequence number up to this value covers a record in the file. Not persisted.
+    /// Range tombstones up to this sequence number are known not to cover any record in the file. Not persisted.
     Sequence erased_until = 0;
 
     /// Compares all fields.
@@ -164,8 +164,8 @@ struct TableStats {
 /// **Verification and backup**
 ///
 /// - `Result<bool> check_ahead(std::size_t bytes)` uses idle time to verify about `bytes` bytes of newly written files,
-///   sparing the first reader that work. It returns true if more remains. It reports each error only once, but reads of
-///   the damaged data report the error again.
+///   so that the first reader does not have to. It returns true if there is more to verify. It reports each error only
+///   once, but reads of the damaged data report the error again.
 /// - `Result<std::uint64_t> verify(const Version&) const` verifies all files and returns the number of bytes checked.
 /// - `Result<bool> verify_next(const Version&, std::uint64_t& number) const` verifies the first file whose number is
 ///   greater than `number`. It is optional; without it, ring maintenance scrubs all files in one step.

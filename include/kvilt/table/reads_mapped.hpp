@@ -79,8 +79,8 @@ public:
         prefetch_lines(data_ + address, 3); // enough for most entries
     }
 
-    // Asks the kernel to read the blocks [first, last) ahead of a cursor. The request costs as much as tens of cursor
-    // steps, so after many useless requests in a row, only one in every `read_ahead_one_in` calls makes it.
+    // Asks the kernel to read the blocks [first, last) ahead of a cursor. A request costs as much as tens of cursor
+    // steps, so after many useless requests in a row, only one call in `read_ahead_one_in` issues a request.
     KVILT_DECL void read_ahead(const FileParts& parts, std::size_t first, std::size_t last) const noexcept;
 
     // Prefetches the key heads, which a search within the block reads first.

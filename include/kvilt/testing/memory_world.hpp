@@ -14,10 +14,10 @@ namespace kvilt {
 /// Open a store with environment(), run a workload, call crash() and reopen the store in the world that it returns.
 /// Time advances and background work runs only when the test asks for it, through clock() and run_pending().
 ///
-/// The file system gives only the guarantees that a real one must give. Every file has current contents and durable
-/// contents. File::sync() makes a file's contents and length durable, FileSystem::sync_directory() makes a directory's
-/// entries durable, and FileSystem::create_directory() makes the new directories durable. Nothing else becomes durable
-/// on its own.
+/// The file system provides only the minimum durability that a real one guarantees. Every file has current contents and
+/// durable contents. File::sync() makes a file's contents and length durable, FileSystem::sync_directory() makes a
+/// directory's entries durable, and FileSystem::create_directory() makes the new directories durable. Nothing else
+/// becomes durable on its own.
 ///
 /// A failed sync marks the dirty 4 KiB pages clean, as Linux does. Reads still see their contents until power is lost,
 /// but a later successful sync does not persist them unless they are written again. A write through a mapping that
@@ -65,8 +65,9 @@ public:
     /// unsynced changes are still unsynced. As with crash(), this world is not modified.
     KVILT_DECL std::unique_ptr<MemoryWorld> kill() const;
 
-    /// Makes the dirty sectors and file lengths that `choice` selects durable, as kernel writeback may do at any time.
-    /// A later crash can lose newer writes to those sectors, but not the contents that were written back.
+    /// Simulates kernel writeback, which can happen at any time, by persisting the dirty sectors and file lengths that
+    /// `choice` selects. A later crash can lose newer writes to those sectors, but not the contents that were written
+    /// back.
     KVILT_DECL void write_back(const CrashChoice& choice);
 
     /// Returns every change that a power loss could drop now, in the order in which crash() offers them to its

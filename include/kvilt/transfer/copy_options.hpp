@@ -21,7 +21,7 @@ struct CopyProgress {
 
 /// Options for copy(), LiveCopy and DualStore::copy().
 struct CopyOptions {
-    /// Roughly how many bytes to read before writing them to the target. Larger chunks use more memory but fewer
+    /// Roughly how many bytes to read before writing them to the target. Larger chunks use more memory but need fewer
     /// writes.
     std::size_t memory_bytes_max = 1_MiB;
     /// An optional callback that is called after each chunk is written.

@@ -56,7 +56,8 @@ struct FileDeadlines {
 
 /// A histogram of bytes by remaining TTL, which computes the FileDeadlines of a file as the file is written.
 ///
-/// The buckets round a TTL up by at most one eighth. This gives the histogram a fixed size, so add() cannot fail.
+/// Each TTL is rounded up to a bucket boundary, which adds at most 12.5%. The number of buckets is fixed, so add()
+/// cannot fail.
 class DeadlineSummary {
 public:
     /// Clears the histogram and measures TTLs from `now`.

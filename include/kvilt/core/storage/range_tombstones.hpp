@@ -48,8 +48,9 @@ public:
     KVILT_DECL explicit RangeTombstones(std::vector<RangeTombstone> elements);
     /// Builds a copy of `older` with `newest` added.
     ///
-    /// No current or future reader may read at a sequence number below `first_reader`. Each fragment then needs only
-    /// the newest of the tombstones up to that number, which keeps the fragment count low when many ranges are nested.
+    /// `first_reader` must be a lower bound on the sequence numbers of all current and future readers. Of the
+    /// tombstones at or below that number, each fragment then needs to keep only the newest, which limits the number of
+    /// fragments when many ranges are nested.
     KVILT_DECL RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader);
 
     /// Returns the tombstones in ascending order of sequence number.
@@ -85,7 +86,7 @@ private:
 
     KVILT_DECL void simplify(Sequence first_reader);
 
-    // Of the sequence numbers up to `first_reader`, drops all but the highest.
+    // Keeps only the highest of the sequence numbers that are at or below `first_reader`.
     KVILT_DECL static void drop_first(std::vector<Sequence>& sequences, Sequence first_reader) noexcept;
 
     std::vector<RangeTombstone> elements_{};

@@ -116,8 +116,8 @@ public:
     /// Marks a record that will never be committed by giving it the largest sequence number, so that readers skip to
     /// the next older version.
     ///
-    /// Readers load the sequence number non-atomically, after loading the last published sequence number, because an
-    /// atomic load makes `view()` 6% slower.
+    /// Readers load a record's sequence number non-atomically, because an atomic load makes `view()` 6% slower. They do
+    /// so only after loading the last published sequence number.
     void roll_back() noexcept { __atomic_store_n(&tag_, tag_ | ~std::uint64_t{0xff}, __ATOMIC_RELAXED); }
 
     /// Returns the next older version of the key, or null. Safe to call from any thread.

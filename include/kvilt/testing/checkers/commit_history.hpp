@@ -30,8 +30,8 @@ KVILT_DECL void apply(Content& content, const LogRecord& record);
 KVILT_DECL std::string difference(const Content& wanted, const Content& found);
 
 // States are stored as fingerprints, so a value must never be written twice. A cross-shard batch counts as one commit
-// in each shard that it touches. It must put a key that is never deleted in each of those shards, or a missing part
-// would go undetected.
+// in each shard that it touches. In each of those shards, the batch must write a key that is never deleted afterwards;
+// otherwise the loss of that shard's part could go undetected.
 class CommitHistory {
 public:
     using ShardOf = std::function<std::size_t(Bytes)>;
@@ -45,7 +45,7 @@ public:
     // Records the start of a commit. From now on, the commit may survive a crash.
     KVILT_DECL void begin(const Batch& batch);
 
-    // Records that the last commit returned. It must now survive a process crash, provided that the log does.
+    // Records that the last commit returned. It must now survive a process crash, if the log policy guarantees that.
     void acknowledge() { acknowledged_ = begun(); }
 
     // Returns the batch of the last commit.
@@ -67,9 +67,9 @@ public:
     // The store's contents after all commits that have started.
     const Content& content() const noexcept { return content_; }
 
-    // Checks that each shard of `found` matches its state after between `least` and `most` commits, and that no batch
-    // was partially applied. On success, stores the matching counts in `commits` and returns an empty string; otherwise
-    // describes the violation.
+    // Checks that each shard of `found` matches the state after n commits, for some n from `least` to `most`, and that
+    // no batch was partially applied. On success, stores the matching counts in `commits` and returns an empty string;
+    // otherwise describes the violation.
     KVILT_DECL std::string check(const Content& found, const CommitCounts& least, const CommitCounts& most,
                                  CommitCounts& commits) const;
 

@@ -21,7 +21,7 @@ namespace kvilt::sim {
 //  2. The rest of the search depends only on the current state and the set of placed operations, so no such combination
 //     is explored twice.
 //  3. A read-only operation is placed as soon as its response is valid, because delaying it never helps.
-//  4. The search never leaves a state that a remaining operation needs and that none can produce again.
+//  4. The search does not move out of a state if a remaining operation needs that state and none can recreate it.
 template <SequentialModel Model>
 class LinearizationSearch {
 public:

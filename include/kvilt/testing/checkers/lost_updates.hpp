@@ -13,9 +13,10 @@ namespace kvilt::sim {
 /// Checks that a store with siblings lost no update: every acknowledged write either survives or was replaced by a
 /// client that had seen it.
 ///
-/// An acknowledged value must be in `final`, or in the context of a write or erase that started no earlier and is not
-/// known to have failed. Conversely, each final value must have been written and must not be in the context of an
-/// acknowledged write or erase. Runs in nearly linear time.
+/// An acknowledged value must either be in `final` or have been replaced. It counts as replaced if it is in the context
+/// of a write or erase that started at the same time or later and is not known to have failed. Conversely, each final
+/// value must have been written and must not be in the context of an acknowledged write or erase. Runs in nearly linear
+/// time.
 ///
 /// @param operations The history of one key. Each value must be written only once.
 /// @param final The key's siblings after all faults have ended and all replicas have converged.

@@ -15,9 +15,9 @@ namespace kvilt::sim {
 /// Checks that a key behaves as a regular register: no read misses a write that was acknowledged before the read
 /// started.
 ///
-/// A successful read must return a write that started before the read ended, and no write acknowledged before the read
-/// started may be newer than the returned one. If two writes both have versions, the higher version is newer, as in a
-/// quorum read. Otherwise a write is newer if it started after the other ended.
+/// A successful read must return the value of a write that started before the read ended. That write must not be older
+/// than any write that was acknowledged before the read started. If two writes both have versions, the higher version
+/// is newer, as in a quorum read. Otherwise a write is newer if it started after the other ended.
 ///
 /// With a single writer, a read therefore returns either the last completed write or a concurrent one (Lamport, "On
 /// interprocess communication", 1986). With multiple writers and no versions, this is condition MWR1 of Shao, Welch,

@@ -12,8 +12,8 @@ namespace kvilt::sim {
 
 /// Selects the guarantees that check_sessions() verifies.
 struct SessionGuarantees {
-    bool monotonic_reads = true;  ///< A client never reads an older value than it has already read.
-    bool read_your_writes = true; ///< A client never reads an older value than it has successfully written.
+    bool monotonic_reads = true;  ///< A client's read is never older than its previous reads.
+    bool read_your_writes = true; ///< A client's read is never older than its own successful writes.
 };
 
 /// Checks the session guarantees of Terry et al. (1994) for each client in the history of one key.

@@ -42,9 +42,9 @@ template <class C>
 concept KeepsSiblings = C::provides.has(Capability::siblings) ||
                         requires(const Cell& cell, std::string& scratch) { C::merged(cell, scratch); };
 
-// Writes to one key at random and pairs each cell with a model of two bit sets: the writes that the cell has seen, and
-// the writes whose values it still holds. Models are joined as sets. A cell that differs from its model means that the
-// policy lost or resurrected a value.
+// Makes random writes to one key, and pairs each cell with a model that consists of two bit sets: the writes that the
+// cell has seen, and the writes whose values it still holds. Models are joined as sets. If a cell differs from its
+// model, the policy has lost or resurrected a value.
 template <ConflictPolicy C>
     requires(C::stamp_bytes != 0)
 class ConflictHarness {

@@ -119,8 +119,8 @@ private:
 /// Runs `steps` random operations in a MemoryWorld, and simulates power loss and process crashes before and after file
 /// system calls, including calls made during recovery. Regardless of which unsynced changes survive:
 ///
-/// - Recovery finds a prefix of the commits that includes every synced commit. After a process crash, a log that claims
-///   to survive one must recover all commits.
+/// - Recovery finds a prefix of the commits that includes every synced commit. If `L::survives_process` is true, it
+///   finds all commits after a process crash.
 /// - A recovery that is interrupted and restarted finds the same commits.
 /// - Writes made after recovery are not lost.
 ///

@@ -65,7 +65,7 @@ struct Fault {
     std::uint64_t call = 1;         ///< Which matching call fails, counting from 1 after the injection.
     int os_code = EIO;              ///< The `errno` value that the call fails with.
     bool for_ever = false;          ///< Whether the fault is permanent, so that all later matching calls fail too.
-    std::uint64_t bytes_done = 0;   ///< The number of bytes that a failing write still writes.
+    std::uint64_t bytes_done = 0;   ///< The number of bytes that a write transfers before it fails.
     std::string path{};             ///< Matches only calls whose path contains this string.
 };
 

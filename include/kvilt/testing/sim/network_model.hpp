@@ -14,7 +14,7 @@
 
 namespace kvilt::sim {
 
-/// The latency and reliability of a simulated network link. Messages with different delays overtake each other.
+/// The latency and reliability of a simulated network link. Delays vary, so messages can arrive out of order.
 struct LinkOptions {
     Duration delay_min = 100us;      ///< The minimum delay of a message.
     Duration delay_spread = 400us;   ///< The maximum jitter, drawn uniformly and added to `delay_min`.

@@ -105,7 +105,7 @@ private:
 
     // Injects a second crash during recovery. `commits` is the result of an uninterrupted recovery. If the first crash
     // was a power loss, the next recovery must find the same commits. A process crash is the harder case, because it
-    // leaves unsynced data that recovery reads as if it were durable.
+    // leaves behind unsynced data that recovery cannot tell apart from durable data.
     std::string crash_in_recovery(const CrashState& outer, const Bounds& bounds, const CommitCounts& commits,
                                   unsigned depth) {
         const Bounds same{outer.power_lost ? commits : bounds.power, commits, commits};

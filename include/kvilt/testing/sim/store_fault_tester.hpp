@@ -37,7 +37,7 @@ public:
         const char* name;         ///< The description used in reports.
         int os_code;              ///< The `errno` value.
         bool for_ever;            ///< Whether later calls of the same kind fail too.
-        std::uint64_t bytes_done; ///< The number of bytes that a failing write still writes.
+        std::uint64_t bytes_done; ///< The number of bytes that a write transfers before it fails.
     };
     /// The failure modes that run() tries: transient and permanent `EIO` and `ENOSPC`.
     static constexpr FailureMode failure_modes[] = {{"once with EIO", EIO, false, 0},

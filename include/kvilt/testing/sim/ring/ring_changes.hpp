@@ -109,7 +109,7 @@ private:
             const bool receives = receive_shards();
             deliver_hints_of_leaving();
             if (settled_) return;
-            // Each step raises a fence, which interrupts transfers in progress, so usually wait for them to finish.
+            // Each step starts a new fence epoch, which interrupts running transfers, so usually let them finish first.
             if (receives && state_.random.below(20) != 0) return schedule(pause_us);
             if (state_.must_rebuild() && state_.random.below(4) != 0) return schedule(retry_delay_us);
             change_members();

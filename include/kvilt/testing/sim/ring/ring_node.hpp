@@ -228,8 +228,8 @@ private:
         return fresh ? record_files() : Result<void>{};
     }
 
-    // Records the contents of the files, minus trailing zeros. By the time the node is complete, a synced frame follows
-    // the recorded bytes.
+    // Records the contents of the files, minus trailing zeros. By the time the node has all of its data, the log has a
+    // synced frame after the recorded bytes.
     Result<void> record_files() {
         files_at_start_.clear();
         KVILT_TRY_ASSIGN(names, world_->files().list("node"));

@@ -54,8 +54,8 @@ struct RingOptions {
     std::size_t bit_flips = 0;
     Duration bit_flip_interval = 40ms; ///< The time between two bit flips.
     Rebuild rebuild = Rebuild::fenced; ///< How a node that has lost its data is brought back.
-    /// If set, only disks at this site are lost. The site may then lose all of its disks at once, so no guarantees are
-    /// checked for its clients.
+    /// If set, disk losses are confined to this site. Because the site may then lose all of its disks at once, no
+    /// guarantees are checked for its clients.
     std::optional<std::size_t> lost_site{};
     ReadsDuringSync reads_during_sync{}; ///< Makes some reads race with a sync, to expose dirty reads.
     /// An optional hook that can modify, drop, duplicate or falsely acknowledge each message as it is sent. kvilt's own

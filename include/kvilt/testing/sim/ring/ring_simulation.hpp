@@ -96,7 +96,7 @@ public:
         run_until_idle();
         if constexpr (Ring::has_member_table)
             state_.require_success(changes_.finish(), "changing members without faults");
-        for (const bool certain : {false, true}) // the first rejection may be how a node learns of a fence
+        for (const bool certain : {false, true}) // the first try may hit a newer fence epoch
             each_pair([&](Node& from, Node& to) {
                 operator_.deliver_hints(from, to, certain);
                 run_until_idle();

@@ -95,7 +95,7 @@ ValueIds final_values(RingSimulation<Ring>& simulation, const std::string& key) 
 /// Each string describes the first violation of its guarantee, and is empty if the guarantee held or was not checked. A
 /// ring need not provide all of them, so test only the fields that your configuration promises.
 struct RingVerdict {
-    /// An operation that must succeed, such as a restart or a repair, failed. If this is set, nothing else was checked.
+    /// The unexpected failure of an operation such as a restart or repair. If this is set, nothing else was checked.
     std::string failed{};
     std::string diverged{};       ///< The replicas still differ after healing; see check_converged().
     std::string unlinearizable{}; ///< A history is not linearizable; see LinearizabilityChecker.
