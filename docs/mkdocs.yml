@@ -104,7 +104,7 @@ nav:
           - SQLite: guides/from_sqlite.md
   - Reference:
       - Maps and tables: reference/collections.md
-      - Composition rules: reference/composition.md
+      - Composition and custom policies: reference/composition.md
       - Presets: reference/presets.md
       - Errors: reference/errors.md
       - Thread safety: reference/threads.md

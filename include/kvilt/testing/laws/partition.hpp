@@ -1,4 +1,4 @@
-// Conformance tests for partition policies. See docs/policies/partition.md.
+// Conformance tests for partition policies. See docs/reference/composition.md.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
