@@ -98,8 +98,7 @@ nav:
           - Conflict resolution: guides/conflict_resolution.md
           - etcd and Redis: guides/etcd_and_redis.md
       - Coming from another store:
-          - RocksDB: guides/from_rocksdb.md
-          - LevelDB: guides/from_leveldb.md
+          - RocksDB and LevelDB: guides/from_rocksdb.md
           - LMDB: guides/from_lmdb.md
           - SQLite: guides/from_sqlite.md
   - Reference:
